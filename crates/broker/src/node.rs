@@ -58,6 +58,7 @@ pub(crate) struct Node {
     pub(crate) signals: Vec<Signal>,
     /// Writes large groups in a reactor's place.
     pub(crate) committer: Committer,
+    pub(crate) segment_writer: Committer,
     pub(crate) examiner: Examiner,
     /// Rung when upkeep should look at the storage.
     pub(crate) upkeep: Bell,
@@ -75,9 +76,24 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// How far the log is on disk, or only written.
-    pub(crate) fn reached(&self, durable: bool) -> Lsn {
-        if durable { self.storage.durable_lsn() } else { self.storage.written_lsn() }
+    /// How far the log is on disk, or only written; `with_segments` also the batches that it refers to.
+    pub(crate) fn reached(&self, durable: bool, with_segments: bool) -> Lsn {
+        match (with_segments, durable) {
+            (false, _) => self.storage.entries_lsn(durable),
+            (true, true) => self.storage.durable_lsn(),
+            (true, false) => self.storage.written_lsn(),
+        }
+    }
+
+    /// Returns when the storage can take `bytes` more.
+    pub(crate) async fn wait_for_room(&self, bytes: usize) {
+        while !self.storage.has_room(bytes) {
+            let room = self.room.notified();
+            if self.storage.needs_upkeep_for(bytes) || !self.segment_writer.ask(false) {
+                self.upkeep.ask_for_room();
+            }
+            room.await;
+        }
     }
 
     /// The free space of its disk, if that is too little to take records.

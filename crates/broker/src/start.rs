@@ -144,6 +144,7 @@ pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -
     let (reactors, dealt) = spawn_reactors(&node).map_err(StartError::System)?;
     let upkeep = upkeep::spawn(&node).map_err(StartError::System)?;
     let committer = committer::spawn(&node).map_err(StartError::System)?;
+    let segment_writer = committer::spawn_segment_writer(&node).map_err(StartError::System)?;
     let replication = replication::spawn(&node).map_err(StartError::System)?;
     let control = control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
@@ -198,7 +199,7 @@ pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -
     });
     let threads_failed = runtime.block_on(async {
         tokio::select! {
-            failed = close(&node, reactors.into_iter().chain([upkeep, disk_watch, repair]).chain(control).chain(replication).collect(), committer) => failed,
+            failed = close(&node, reactors.into_iter().chain([upkeep, disk_watch, repair]).chain(control).chain(replication).collect(), [committer, segment_writer]) => failed,
             _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
             _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
         }
@@ -216,7 +217,7 @@ const INTERRUPTED: &str = "the node stopped immediately, because it received a s
                            Fix: start the node again";
 
 /// Waits for the threads of a node that stops, then puts its storage in order. True if one of them panicked.
-async fn close(node: &Arc<Node>, threads: Threads, committer: JoinHandle<()>) -> Result<bool, RunError> {
+async fn close(node: &Arc<Node>, threads: Threads, committers: [JoinHandle<()>; 2]) -> Result<bool, RunError> {
     let node = Arc::clone(node);
     let (tell, told) = oneshot::channel();
     // A thread of its own, so that signals are heard meanwhile.
@@ -224,7 +225,8 @@ async fn close(node: &Arc<Node>, threads: Threads, committer: JoinHandle<()>) ->
         let failed = threads.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0;
         // Only now: reactors end when nobody waits for a commit any more.
         node.committer.stop();
-        let failed = committer.join().is_err() || failed;
+        node.segment_writer.stop();
+        let failed = committers.map(JoinHandle::join).iter().any(Result::is_err) || failed;
         if !failed && !node.has_failed() {
             node.metadata.snapshot_if_due(&node.metrics.snapshots);
             // Nobody appends any more: what is left goes to segments, so that the next start replays nothing.
@@ -428,7 +430,7 @@ impl Prepared {
             cluster_id: cluster_id.clone(),
             node_id: config.node_id,
             recovered_entries: recovered.entries,
-            torn_tail: recovered.torn_tail,
+            torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
         // Every thread that appends: those that serve connections, then the one that replicates, last the one that keeps the metadata.
         let threads = reactor_count(&config) + usize::from(replication.has_thread()) + usize::from(cluster.is_some());
@@ -442,6 +444,7 @@ impl Prepared {
             tallies: Tallies::default(),
             signals: (0..threads).map(|_| ReactorSignal::default()).collect(),
             committer: Committer::default(),
+            segment_writer: Committer::default(),
             examiner: Examiner::default(),
             upkeep: Bell::default(),
             connections: AtomicUsize::new(0),

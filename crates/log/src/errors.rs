@@ -28,8 +28,9 @@ impl Fatal {
         }
     }
 
-    pub(crate) fn undecided(error: &UpkeepError) -> Self {
-        Fatal(format!("a log was cut, and that could not be written down: {error}"))
+    pub(crate) fn space_lost(directory: &Path) -> Self {
+        let directory = directory.display();
+        Fatal(format!("writing {directory}: the disk is full, although the file system had reserved space for these records"))
     }
 
     pub(crate) fn damaged(error: &ReadError) -> Self {

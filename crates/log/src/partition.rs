@@ -22,8 +22,9 @@ use parking_lot::Mutex;
 use crate::checkpoint::ActiveRow;
 use crate::chunk::ChunkSlice;
 use crate::storage::Shared;
-use crate::wal::Lsn;
+use crate::wal::{Lsn, SyncClass};
 
+mod adopt;
 mod append;
 mod behind;
 mod cut;
@@ -47,7 +48,9 @@ pub(crate) use files::OpenFiles;
 pub(crate) use recover::{Captured, sync_captured};
 pub use read::{FileRange, Piece, ReadOutcome, ReadRequest};
 use index::IndexBuilder;
-use reference::ReplayedEnd;
+use adopt::ReplayedEnd;
+pub(crate) use adopt::Verifier;
+use reference::Referring;
 pub(crate) use segment::Segment;
 use segment::{Bounds, ReadContext, SegmentView};
 pub use time::TimestampOffset;
@@ -136,13 +139,10 @@ struct State {
     cut: bool,
     /// Where the segments end by the last replayed entry that says so, until the files are looked at: it says it all, as what lies before it
     /// was never touched again.
-    replayed_end: Option<ReplayedEnd>,
+    replayed_end: Option<Box<ReplayedEnd>>,
     /// Written since the last checkpoint.
     unsynced: Vec<Arc<Segment>>,
-    /// The write-ahead log may refer to segments: it has since the last checkpoint.
-    is_referred: bool,
-    /// So many ask that no batch gets a reference.
-    whole_batches: u8,
+    referring: Referring,
     /// It has changed since its row in the checkpoint, and is on the list of those that have.
     dirty: bool,
     /// It is on the list of those whose tail is to be moved to segments.
@@ -160,7 +160,7 @@ struct Opened {
     active: Option<Arc<Segment>>,
 }
 
-/// A batch that so far is only in memory and in the write-ahead log.
+/// A batch that is in no segment yet.
 #[derive(Clone)]
 struct TailBatch {
     bytes: ChunkSlice,
@@ -171,8 +171,6 @@ struct TailBatch {
     max_timestamp: TimestampMs,
     appended_ms: TimestampMs,
     end_lsn: Lsn,
-    /// The write-ahead log has a reference to it, and not its bytes.
-    is_referred: bool,
 }
 
 impl PartitionLog {
@@ -301,7 +299,8 @@ impl PartitionLog {
     /// The log's end, if all before it is on the disk: nothing that was appended waits for a sync.
     pub fn durable_end_offset(&self) -> Option<Offset> {
         let state = self.state.lock();
-        (state.last_lsn <= self.shared.wal.durable_lsn()).then(|| self.log_end_offset())
+        let is_durable = state.last_lsn <= self.shared.wal.durable_lsn() && !self.needs_segments(&state, SyncClass::Commit);
+        is_durable.then(|| self.log_end_offset())
     }
 
     fn set_log_end(&self, offset: Offset) {
@@ -342,8 +341,7 @@ impl State {
             cut: false,
             replayed_end: None,
             unsynced: Vec::new(),
-            is_referred: false,
-            whole_batches: 0,
+            referring: Referring::default(),
             dirty: false,
             ripe: false,
             touched_ms: 0,
@@ -354,6 +352,11 @@ impl State {
     /// The `position` of the next batch.
     fn next_position(&self) -> u64 {
         self.tail.back().or(self.recent.back()).map_or(0, |last| last.position + last.bytes.len() as u64)
+    }
+
+    /// Where the tail will end in the active segment, if no other segment is begun before.
+    fn tail_end(&self) -> u64 {
+        self.active.map_or(0, |active| active.length) + self.tail_bytes
     }
 
     fn active_bounds(&self) -> Option<Bounds> {

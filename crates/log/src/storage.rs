@@ -1,6 +1,6 @@
 //! All logs of a node, on one write-ahead log.
 //!
-//! Nothing here waits for work or starts a thread. Appenders call `commit`; one thread in the background calls `upkeep`
+//! Nothing here waits for work or starts a thread. Appenders call `commit`, and `commit_segments` for large batches; one thread in the background calls `upkeep`
 //! when `pressure` says so, and `retention` from time to time.
 
 use std::any::Any;
@@ -17,6 +17,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::chunk::ChunkPool;
 use crate::damage::{DamagedSegment, Damages};
+use crate::disk::gather::LARGE_WRITE_BYTES;
 use crate::disk::{Disk, DiskSpace};
 use crate::errors::{Fatal, UpkeepError};
 use crate::partition::{LogConfig, OpenFiles, PartitionLog, Prune};
@@ -26,17 +27,21 @@ use crate::wal::{Lsn, ReserveError, Wal};
 mod checkpointer;
 mod compact;
 mod ease;
+mod mutation;
 mod open;
 mod references;
 mod release;
 mod remove;
+mod replay;
 mod upkeep;
 
 pub(crate) use checkpointer::Checkpointer;
 pub use compact::wal_file_bytes;
 use ease::Ease;
-pub(crate) use references::Pending;
+#[cfg_attr(not(feature = "mutations"), allow(unreachable_pub))]
+pub use mutation::Mutation;
 use references::References;
+pub(crate) use references::Referred;
 use release::Removed;
 pub use upkeep::Pressure;
 
@@ -62,9 +67,13 @@ pub struct StorageOptions {
     /// Appends are refused when the file system has less left.
     pub disk_reserve_bytes: u64,
     /// Batches from this size on are written to their segment only, where that is allowed.
-    pub reference_bytes_min: usize,
-    /// So much space is set aside for such batches behind the end of a segment.
+    pub reference_bytes_min: u64,
+    /// One round writes about so many bytes of such batches before it syncs and acknowledges them.
+    pub round_bytes: u64,
+    /// At most so much space is reserved for such batches behind the end of a segment.
     pub segment_space_bytes: u64,
+    /// Writes to a segment from this size on are made of whole blocks, which need no page cache.
+    pub direct_write_bytes: usize,
     /// A segment's index gets an entry about every so many bytes.
     pub index_interval_bytes: u64,
     /// Batches from this size on are so placed in memory that whole blocks of them can be written to segments without a copy.
@@ -90,22 +99,6 @@ pub struct StorageOptions {
     pub mutation: Option<Mutation>,
 }
 
-/// A rule that can be taken out.
-#[cfg(feature = "mutations")]
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mutation {
-    /// Recovery believes entries without looking at their checksums.
-    EntriesUnchecked,
-    /// All files of the write-ahead log have the same salt, so that blocks of an earlier life look like those of this one.
-    OneSalt,
-    /// A checkpoint is written before the segments it speaks of are synced.
-    CheckpointBeforeSegments,
-    /// References are filled before the segments they speak of are synced.
-    ReferenceBeforeSegments,
-    /// Files of segments are closed although something written to them was not synced.
-    ClosedBeforeSync,
-}
-
 impl StorageOptions {
     /// The defaults, with data under `data_directory`.
     pub fn new(data_directory: impl Into<PathBuf>) -> Self {
@@ -120,7 +113,9 @@ impl StorageOptions {
             tail_bytes_max: 64 << 20,
             disk_reserve_bytes: 64 << 20,
             reference_bytes_min: 256 << 10,
-            segment_space_bytes: 32 << 20,
+            round_bytes: 4 << 20,
+            segment_space_bytes: 64 << 20,
+            direct_write_bytes: LARGE_WRITE_BYTES,
             index_interval_bytes: 4096,
             aligned_batch_bytes: 32 << 10,
             chunk_bytes: 2 << 20,
@@ -135,11 +130,6 @@ impl StorageOptions {
             mutation: None,
         }
     }
-
-    #[cfg(feature = "mutations")]
-    fn lacks(&self, mutation: Mutation) -> bool {
-        self.mutation == Some(mutation)
-    }
 }
 
 /// What opening found.
@@ -151,6 +141,10 @@ pub struct Recovered {
     pub bytes: u64,
     /// A write was cut short by a crash; its whole entries were kept, the rest was never acknowledged.
     pub torn_tail: bool,
+    /// Logs that end before a large batch which had not reached its segment whole. It was never called durable.
+    pub torn_logs: usize,
+    /// End of the last entry that a running node had appended; starts may have added others.
+    pub end_lsn: Lsn,
     /// The last stop was clean: nothing had to be replayed.
     pub clean: bool,
 }
@@ -264,7 +258,7 @@ impl Storage {
     /// Deletes a log; its files go in the background. Returns the LSN at which that is durable.
     pub fn delete(&self, id: LogId) -> Result<Lsn, UpkeepError> {
         let Some(log) = self.log(id) else { return Ok(self.durable_lsn()) };
-        let _whole = log.without_references()?;
+        let _suspension = log.suspend_references()?;
         let lsn = log.delete().map_err(|error: ReserveError| UpkeepError::from(error))?;
         self.logs.write().remove(&id);
         self.shared.note_deleted(id, Some(Arc::clone(&log)), lsn);
@@ -286,7 +280,8 @@ impl Storage {
         self.logs.read().keys().copied().collect()
     }
 
-    /// Writes and syncs everything appended, unless another thread is at it.
+    /// Writes and syncs all entries of the write-ahead log, unless another thread is at it. Large batches need
+    /// [`Storage::commit_segments`].
     pub fn commit(&self) -> Result<Commit, Fatal> {
         self.shared.wal.commit()
     }
@@ -299,29 +294,43 @@ impl Storage {
 
     /// Makes durable what was written without a sync: the timer of [`SyncClass::Interval`](crate::SyncClass).
     pub fn sync_written(&self) -> Result<Lsn, Fatal> {
-        self.shared.wal.sync_written()
+        self.shared.sync_referred()?;
+        self.sync_entries()?;
+        Ok(self.durable_lsn())
     }
 
-    /// Bytes that were appended and not yet written.
+    /// The same for the write-ahead log alone.
+    pub fn sync_entries(&self) -> Result<(), Fatal> {
+        self.shared.wal.sync_written().map(drop)
+    }
+
+    /// Bytes that were appended to the write-ahead log and not yet written.
     pub fn unwritten_bytes(&self) -> u64 {
         // In this order: what is written has been appended before.
-        let written = self.written_lsn();
+        let written = self.shared.wal.written_lsn();
         self.appended_lsn() - written
     }
 
-    /// The number of the write or sync of the write-ahead log that is under way, and which the disk has not answered yet; none if there is none.
-    pub fn open_disk_call(&self) -> Option<u64> {
-        self.shared.wal.open_disk_call()
+    /// The numbers of the calls that acknowledgements wait for and that the disk has not answered yet: one of the write-ahead log,
+    /// a write of large batches, and their sync.
+    pub fn open_disk_calls(&self) -> [Option<u64>; 3] {
+        let references = &self.shared.references;
+        [self.shared.wal.open_disk_call(), references.write_calls.open(), references.sync_calls.open()]
+    }
+
+    /// How far the write-ahead log alone is `durable`, or else written. The batches of its references may be behind.
+    pub fn entries_lsn(&self, durable: bool) -> Lsn {
+        if durable { self.shared.wal.durable_lsn() } else { self.shared.wal.written_lsn() }
     }
 
     /// Everything before this survives a power cut.
     pub fn durable_lsn(&self) -> Lsn {
-        self.shared.wal.durable_lsn()
+        self.shared.durable_lsn()
     }
 
     /// Everything before this has been given to the operating system.
     pub fn written_lsn(&self) -> Lsn {
-        self.shared.wal.written_lsn()
+        self.shared.written_lsn()
     }
 
     /// Everything before this has been appended.
@@ -392,6 +401,7 @@ impl Drop for Storage {
     fn drop(&mut self) {
         // They know what all logs share, which knows them.
         self.shared.lists.lock().deleted.clear();
+        self.shared.references.clear();
     }
 }
 

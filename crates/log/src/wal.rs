@@ -30,7 +30,7 @@ pub(crate) mod reference;
 pub use entry::Lsn;
 use entry::{BLOCK_HEADER_BYTES, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES};
 use files::{Spare, WalFile};
-use reference::Unfilled;
+use reference::SegmentMarks;
 
 /// When an append counts as acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -70,8 +70,10 @@ pub(crate) struct Wal {
     placed: AtomicU64,
     /// The next file, while it is being made ready.
     preparing: Mutex<Option<files::Preparing>>,
-    /// Files that are begun from now on may hold references.
     allows_references: AtomicBool,
+    pub(crate) segment_marks: SegmentMarks,
+    /// The rest of the chunk for batches that lie in no block.
+    batch_memory: Mutex<Option<ChunkWriter>>,
     /// The current file is so far used that the next one should be ready, and is not.
     wants_spare: AtomicBool,
     fatal: OnceLock<Fatal>,
@@ -94,8 +96,6 @@ struct Placing {
     placed: u64,
     spares: Vec<Spare>,
     chunk: Option<ChunkWriter>,
-    /// For batches that lie in no block.
-    batches: Option<ChunkWriter>,
     open: Option<OpenBlock>,
     sealed: Vec<PlacedBlock>,
 }
@@ -107,7 +107,6 @@ struct OpenBlock {
     lsn: Lsn,
     entries: u32,
     class: SyncClass,
-    unfilled: Unfilled,
 }
 
 /// A block with its place on disk, waiting for a commit.
@@ -120,7 +119,6 @@ struct PlacedBlock {
     payload_bytes: u32,
     entries: u32,
     class: SyncClass,
-    unfilled: Unfilled,
 }
 
 /// A place for one entry, to be filled outside the lock.
@@ -129,10 +127,14 @@ pub(crate) struct Reserved {
     lsn: Lsn,
     salt: u64,
     gap_bytes: u16,
-    unfilled: Unfilled,
 }
 
 impl Reserved {
+    /// Where the entry begins.
+    pub(crate) fn lsn(&self) -> Lsn {
+        self.lsn
+    }
+
     /// The LSN up to which the write-ahead log must be durable for the entry to be.
     pub(crate) fn end_lsn(&self) -> Lsn {
         self.lsn + self.range.length() as u64
@@ -157,7 +159,9 @@ impl NewEntry {
     /// Bytes of the entry if it begins `at` bytes behind the beginning of its block, and of the gap in it.
     fn bytes_at(&self, at: usize) -> (usize, u16) {
         let payload_at = at + ENTRY_HEADER_BYTES;
-        let gap = self.lies_at.map_or(0, |wanted| (usize::from(wanted) + BLOCK_BYTES - payload_at % BLOCK_BYTES) % BLOCK_BYTES);
+        let gap = self
+            .lies_at
+            .map_or(0, |wanted| (usize::from(wanted) + BLOCK_BYTES - payload_at % BLOCK_BYTES) % BLOCK_BYTES);
         (ENTRY_HEADER_BYTES + gap + self.payload_bytes, gap as u16)
     }
 }
@@ -232,8 +236,14 @@ impl Wal {
     }
 
     /// Copies the payload to its place, lets `patch` change it there, and seals the entry.
-    pub(crate) fn write(&self, reserved: Reserved, entry: &NewEntry, payload: &[u8], patch: impl FnOnce(&mut [u8])) -> Written {
-        let Reserved { mut range, lsn, salt, gap_bytes, unfilled: _ } = reserved;
+    pub(crate) fn write(
+        &self,
+        reserved: Reserved,
+        entry: &NewEntry,
+        payload: &[u8],
+        patch: impl FnOnce(&mut [u8]),
+    ) -> Written {
+        let Reserved { mut range, lsn, salt, gap_bytes } = reserved;
         let mut header = range.split_front(ENTRY_HEADER_BYTES);
         range.split_front(usize::from(gap_bytes)).fill_zero();
         range.fill(payload);
@@ -260,13 +270,16 @@ impl Wal {
             placing.seal_open();
             let (bytes, _) = entry.bytes_at(BLOCK_HEADER_BYTES);
             if !placing.fits_file(entry, BLOCK_HEADER_BYTES + bytes, tail)
-                && !placing.begin_file(entry, BLOCK_HEADER_BYTES + bytes, tail, self)
+                && !placing.begin_file(entry.kind, BLOCK_HEADER_BYTES + bytes, tail, self)
             {
                 return None;
             }
             placing.open_block(BLOCK_HEADER_BYTES + bytes, &self.pool);
         }
         let reserved = placing.take(entry);
+        if entry.kind == EntryKind::Reference {
+            self.segment_marks.add(reserved.lsn, reserved.end_lsn());
+        }
         if placing.spares.is_empty() && placing.position > self.options.file_bytes / 8 {
             self.wants_spare.store(true, Ordering::Relaxed);
         }
@@ -280,8 +293,7 @@ impl Wal {
 impl Placing {
     fn fits_open(&self, entry: &NewEntry, tail: u64) -> bool {
         let Some(open) = &self.open else { return false };
-        if entry.kind == EntryKind::Reference && !open.unfilled.has_had_any() {
-            // Earlier entries do not wait for it.
+        if !self.file.takes(entry.kind) {
             return false;
         }
         let (bytes, _) = entry.bytes_at(open.memory.length());
@@ -291,8 +303,7 @@ impl Placing {
 
     fn fits_file(&self, entry: &NewEntry, block_bytes: usize, tail: u64) -> bool {
         let on_disk = block_bytes.next_multiple_of(BLOCK_BYTES) as u64 + tail;
-        let is_known = entry.kind != EntryKind::Reference || self.file.has_references;
-        is_known && self.position + on_disk <= self.file.length
+        self.file.takes(entry.kind) && self.position + on_disk <= self.file.length
     }
 
     /// Ends the open block and gives it its place in the file.
@@ -313,17 +324,16 @@ impl Placing {
             payload_bytes,
             entries: open.entries,
             class: open.class,
-            unfilled: open.unfilled,
         });
     }
 
-    /// Goes on to a spare file that has room for a block of `bytes` with `entry`. False if there is none.
-    fn begin_file(&mut self, entry: &NewEntry, bytes: usize, tail: u64, wal: &Wal) -> bool {
+    /// Goes on to a spare file that has room for a block of `bytes` with an entry of this kind. False if there is none.
+    fn begin_file(&mut self, kind: EntryKind, bytes: usize, tail: u64, wal: &Wal) -> bool {
         let needed = FILE_HEADER_BYTES as u64 + bytes.next_multiple_of(BLOCK_BYTES) as u64 + tail;
         let Some(index) = self.spares.iter().position(|spare| spare.length >= needed) else { return false };
         let spare = self.spares.remove(index);
         let mut file = WalFile::after(&self.file, spare, self.next_lsn, &wal.options);
-        file.has_references = wal.allows_references() || entry.kind == EntryKind::Reference;
+        file.has_references = kind.needs_references() || (self.file.has_references && wal.allows_references());
         self.file = Arc::new(file);
         self.position = FILE_HEADER_BYTES as u64;
         true
@@ -334,8 +344,7 @@ impl Placing {
         let chunk = chunk.unwrap_or_else(|| pool.take(bytes));
         let mut memory = chunk.open_block();
         let header = memory.take(BLOCK_HEADER_BYTES);
-        let (entries, class, unfilled) = (0, SyncClass::Interval, Unfilled::default());
-        self.open = Some(OpenBlock { memory, header, lsn: self.next_lsn, entries, class, unfilled });
+        self.open = Some(OpenBlock { memory, header, lsn: self.next_lsn, entries: 0, class: SyncClass::Interval });
     }
 
     fn take(&mut self, entry: &NewEntry) -> Reserved {
@@ -346,9 +355,8 @@ impl Placing {
         if entry.class == SyncClass::Commit {
             open.class = SyncClass::Commit;
         }
-        let unfilled = if entry.kind == EntryKind::Reference { open.unfilled.add() } else { Unfilled::default() };
         let lsn = self.next_lsn;
         self.next_lsn += bytes as u64;
-        Reserved { range, lsn, salt: self.file.salt, gap_bytes, unfilled }
+        Reserved { range, lsn, salt: self.file.salt, gap_bytes }
     }
 }

@@ -56,7 +56,7 @@ fn a_follower_holds_the_bytes_of_its_leader() {
     let log = storage.create(LOG, config).unwrap();
     let replicate = Replicate { now_ms: 77, sync: SyncClass::Commit, privileged: false };
     let copies = batch::batches(&bytes).map(|batch| log.append_replica(batch.unwrap().verify().unwrap(), replicate).unwrap());
-    let last = copies.last().unwrap();
+    let last = copies.last().unwrap().lsn;
     assert_eq!(storage.commit().unwrap(), Commit::Done { durable_lsn: last });
     assert!(all_bytes(&log) == bytes);
     let epochs = log.epochs();

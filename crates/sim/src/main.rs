@@ -216,6 +216,8 @@ fn soak(seeds: u64, from: u64) -> ExitCode {
         total.recoveries += outcome.statistics.recoveries;
         total.interrupted_recoveries += outcome.statistics.interrupted_recoveries;
         total.torn_tails += outcome.statistics.torn_tails;
+        total.torn_logs += outcome.statistics.torn_logs;
+        total.referred += outcome.statistics.referred;
         total.appended += outcome.statistics.appended;
         if let Some(failure) = outcome.failure {
             failures += 1;
@@ -227,11 +229,13 @@ fn soak(seeds: u64, from: u64) -> ExitCode {
         }
     }
     println!(
-        "{seeds} seeds from {from}: {failures} failures; {} batches, {} recoveries ({} interrupted), {} torn tails; {:.0} s",
+        "{seeds} seeds from {from}: {failures} failures; {} batches ({} waited for a segment), {} recoveries ({} interrupted), {} torn tails, {} torn references; {:.0} s",
         total.appended,
+        total.referred,
         total.recoveries,
         total.interrupted_recoveries,
         total.torn_tails,
+        total.torn_logs,
         begun.elapsed().as_secs_f64(),
     );
     if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }

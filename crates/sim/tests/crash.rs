@@ -11,15 +11,16 @@ const SEEDS_TO_NOTICE: u64 = 2_000;
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_is_invented() {
-    let mut torn_tails = 0;
+    let (mut torn_tails, mut torn_logs) = (0, 0);
     for seed in 0..SEEDS {
         let outcome = run(seed, &Plan::default());
         torn_tails += outcome.statistics.torn_tails;
+        torn_logs += outcome.statistics.torn_logs;
         if let Some(failure) = outcome.failure {
             panic!("{}\n    cargo run -p chronik-sim -- replay {seed}", failure.what);
         }
     }
-    assert!(torn_tails > 0, "the disk tears writes");
+    assert!(torn_tails > 0 && torn_logs > 0, "the disk tears writes");
 }
 
 #[test]
@@ -70,8 +71,22 @@ fn it_is_noticed_when_a_checkpoint_does_not_wait_for_segments() {
 }
 
 #[test]
-fn it_is_noticed_when_references_do_not_wait_for_segments() {
-    assert_noticed(&Plan { mutation: Some(Mutation::ReferenceBeforeSegments), ..Plan::default() });
+fn it_is_noticed_when_any_rule_of_references_is_left_out() {
+    for mutation in [
+        Mutation::ReferenceBeforeSegments,
+        Mutation::ReferencesUnchecked,
+        Mutation::TailUnchecked,
+        Mutation::ReusedSpaceUnchecked,
+        Mutation::VerifiedUnsynced,
+        Mutation::TornUnrecorded,
+        Mutation::SmallBeforeLarge,
+        Mutation::ReferenceToNewSegment,
+        Mutation::RollBeforeReference,
+        Mutation::CutBeforeSegments,
+        Mutation::PruneBeforeMark,
+    ] {
+        assert_noticed(&Plan { mutation: Some(mutation), ..Plan::default() });
+    }
 }
 
 #[test]
@@ -81,8 +96,8 @@ fn it_is_noticed_when_files_are_closed_before_they_are_synced() {
 
 fn assert_noticed(plan: &Plan) {
     let noticed = (0..SEEDS_TO_NOTICE).find_map(|seed| noticed_in(seed, plan));
-    let (seed, what) = noticed.expect("a missing rule goes unnoticed");
-    println!("noticed at seed {seed}: {what}");
+    let (seed, what) = noticed.unwrap_or_else(|| panic!("a missing rule goes unnoticed: {plan:?}"));
+    println!("{:?} noticed at seed {seed}: {what}", plan.mutation);
 }
 
 /// What is found; a storage that trusts garbage may also panic on it.

@@ -48,7 +48,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         topics.push((topic.name.clone(), partitions));
     }
     if let Some(lsn) = wait_for
-        && request.reactor.until(Position { lsn, durable: true }).await.is_err()
+        && request.reactor.until(Position { lsn, durable: true, needs_segments: true }).await.is_err()
     {
         fail_all(&mut topics, ErrorCode::RequestTimedOut);
     }

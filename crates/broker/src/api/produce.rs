@@ -322,10 +322,7 @@ impl Work<'_> {
 
     /// Remembers the furthest position. What must be on disk is further than anything only written.
     fn wait_for(&mut self, position: Position) {
-        self.position = Some(match self.position {
-            None => position,
-            Some(before) => Position { lsn: before.lsn.max(position.lsn), durable: before.durable || position.durable },
-        });
+        self.position = Some(self.position.map_or(position, |before| before.and(position)));
     }
 
     fn answer(

@@ -95,12 +95,16 @@ pub(crate) fn spawn(node: &Arc<Node>) -> std::io::Result<JoinHandle<()>> {
     })
 }
 
+fn open_calls(node: &Node) -> impl Iterator<Item = Option<u64>> {
+    node.storage.open_disk_calls().into_iter().chain([node.metadata.open_disk_call()])
+}
+
 async fn watch(node: &Arc<Node>) {
     let session_ms = node.config.cluster.as_ref().map_or(ALONE_LIMIT_MS, |cluster| cluster.session_timeout_ms);
     let look_every = if node.cluster.is_some() { LOOK_EVERY } else { ALONE_LOOK_EVERY };
     let watch = DiskWatch::new(i64::try_from(session_ms).unwrap_or(i64::MAX), look_every.as_millis() as i64, steady_ms());
-    // The write-ahead log, and the files beside it that the control thread writes.
-    let mut disks = [watch.clone(), watch];
+    // The calls that acknowledgements of records wait for, and the files that the control thread writes.
+    let mut disks = vec![watch; open_calls(node).count()];
     let mut stopping = node.stopping();
     let mut reports = Reports::default();
     loop {
@@ -109,7 +113,7 @@ async fn watch(node: &Arc<Node>) {
             () = sleep(look_every) => {}
         }
         let state = &node.disk;
-        let (open, now_ms) = ([node.storage.open_disk_call(), node.metadata.open_disk_call()], steady_ms());
+        let (open, now_ms) = (open_calls(node), steady_ms());
         let silent_ms = disks.iter_mut().zip(open).filter_map(|(disk, open)| disk.look(open, now_ms)).max().map(i64::unsigned_abs);
         let standing = match silent_ms {
             None if state.hangs.swap(false, Ordering::AcqRel) => {

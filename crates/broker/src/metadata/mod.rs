@@ -254,7 +254,7 @@ impl Metadata {
         let node = &reactor.node;
         let unfinished = Unfinished { node };
         let sync = async |lsn: Lsn| {
-            reactor.until(Position { lsn, durable: true }).await.map_err(|_| CouncilError::NodeStops)
+            reactor.until(Position { lsn, durable: true, needs_segments: false }).await.map_err(|_| CouncilError::NodeStops)
         };
         let settled = council.settle(now_ms(), sync, async |applied| self.take_in(node, applied).await).await;
         std::mem::forget(unfinished);

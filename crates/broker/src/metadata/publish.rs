@@ -24,6 +24,7 @@ impl Metadata {
     /// longer knows.
     pub(crate) fn take_lead(&self, node: &Node) -> Result<(), LoadError> {
         let image = self.image();
+        node.storage.allow_references(image.allows_references());
         node.replication.on_brokers(node.config.node_id, &image);
         node.replication.on_configs(node.config.node_id, &image);
         let is_held = |id: &LogId| image.partition(id.topic, id.partition).is_some_and(|partition| partition.replicas.contains(&node.config.node_id));
@@ -81,6 +82,7 @@ impl Metadata {
         let image = Arc::new(image);
         let before = self.image.swap(Arc::clone(&image));
         self.published.send_replace(());
+        node.storage.allow_references(image.allows_references());
         count_changes(node, &before, records);
         changes::tell(&before, &image, records);
         for record in records {

@@ -1,25 +1,29 @@
-//! Writes large groups on a thread of its own, so that the reactor which took them in can read on meanwhile.
+//! Threads that write for the reactors, so that these can read on meanwhile: one commits large groups of the write-ahead log, the other
+//! writes large batches to their segments (ADR 0026).
 //!
 //! A reactor commits inline: a hand-off costs more than what a small write makes others wait for. A group of half a megabyte is the
 //! other way round. Its write takes several times as long as the hand-off, and the peer that sends so fast fills the socket meanwhile and has to stop.
 //!
-//! The committer is to a reactor what another reactor is that holds the commit lock: it wakes all who wait when it is done (see
+//! Each of them is to a reactor what another reactor is that holds the commit lock: it wakes all who wait when it is done (see
 //! `Signal` in `reactor.rs`).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use chronik_log::{Commit, Fatal};
+use chronik_log::{Commit, Fatal, UpkeepError};
 use parking_lot::{Condvar, Mutex};
 
-use crate::node::Node;
+use crate::node::{Node, now_ms};
 
 /// Groups of at least so many bytes are handed over.
 const LARGE_GROUP_BYTES: u64 = 512 << 10;
 
-/// The way to the committer's thread.
+/// How long the segment writer waits for a file descriptor before it tries again.
+const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(50);
+
+/// The way to one of the two threads.
 #[derive(Default)]
 pub(crate) struct Committer {
     state: Mutex<State>,
@@ -43,9 +47,11 @@ impl Committer {
     ///
     /// The caller has said before that it waits (`Signal`), and is woken after the commit.
     pub(crate) fn takes_over(&self, node: &Node, sync: bool) -> bool {
-        if node.storage.unwritten_bytes() < LARGE_GROUP_BYTES {
-            return false;
-        }
+        node.storage.unwritten_bytes() >= LARGE_GROUP_BYTES && self.ask(sync)
+    }
+
+    /// Asks the thread for a commit, with `sync` for a durable one. False if it does not run.
+    pub(crate) fn ask(&self, sync: bool) -> bool {
         let mut state = self.state.lock();
         if !state.runs {
             return false;
@@ -73,26 +79,66 @@ impl Committer {
     }
 }
 
-/// Starts the committer's thread. It ends with [`Committer::stop`].
+/// Starts the thread for large groups. It ends with [`Committer::stop`].
 pub(crate) fn spawn(node: &Arc<Node>) -> std::io::Result<JoinHandle<()>> {
-    node.committer.state.lock().runs = true;
+    spawn_thread(node, "commit", |node| &node.committer, commit_groups)
+}
+
+/// Starts the thread for large batches. It ends with [`Committer::stop`].
+pub(crate) fn spawn_segment_writer(node: &Arc<Node>) -> std::io::Result<JoinHandle<()>> {
+    spawn_thread(node, "segments", |node| &node.segment_writer, write_segments)
+}
+
+/// One round of large batches. The storage wakes the reactors that wait for it.
+pub(super) fn commit_segments(node: &Node, sync: bool) -> Result<(), Fatal> {
+    let began = Instant::now();
+    match node.storage.commit_segments(sync, now_ms()) {
+        Ok(Commit::Done { .. }) => node.metrics.wal_sync.observe(began.elapsed()),
+        Ok(Commit::Idle | Commit::Busy) => {}
+        Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
+        Err(UpkeepError::Full | UpkeepError::NoDescriptor) => std::thread::sleep(DESCRIPTOR_PAUSE),
+    }
+    node.room.notify_waiters();
+    node.upkeep.ring_if_needed(&node.storage);
+    Ok(())
+}
+
+fn spawn_thread(
+    node: &Arc<Node>,
+    name: &'static str,
+    of: fn(&Node) -> &Committer,
+    run: fn(&Node) -> Result<(), Fatal>,
+) -> std::io::Result<JoinHandle<()>> {
+    of(node).state.lock().runs = true;
     let thread_node = Arc::clone(node);
-    let spawned = std::thread::Builder::new().name("commit".to_owned()).spawn(move || {
+    let spawned = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
         let node = thread_node;
         match catch_unwind(AssertUnwindSafe(|| run(&node))) {
             Ok(Ok(())) => {}
             Ok(Err(fatal)) => node.fail(&fatal),
-            Err(_) => node.fail(&"the committer's thread panicked; this is a bug, and the lines above show where"),
+            Err(_) => {
+                node.fail(&format_args!("the thread `{name}` panicked; this is a bug, and the lines above show where"))
+            }
         }
-        node.committer.state.lock().runs = false;
+        of(&node).state.lock().runs = false;
     });
     if spawned.is_err() {
-        node.committer.state.lock().runs = false;
+        of(node).state.lock().runs = false;
     }
     spawned
 }
 
-fn run(node: &Node) -> Result<(), Fatal> {
+fn write_segments(node: &Node) -> Result<(), Fatal> {
+    while let Some(sync) = node.segment_writer.asked() {
+        commit_segments(node, sync)?;
+        if node.storage.has_segment_work() && !node.has_failed() {
+            node.segment_writer.ask(false);
+        }
+    }
+    Ok(())
+}
+
+fn commit_groups(node: &Node) -> Result<(), Fatal> {
     while let Some(sync) = node.committer.asked() {
         // A reactor that commits at this moment wakes those that wait itself, and they ask again.
         let began = Instant::now();
@@ -102,7 +148,7 @@ fn run(node: &Node) -> Result<(), Fatal> {
         }
         if committed != Commit::Busy {
             if sync {
-                node.storage.sync_written()?;
+                node.storage.sync_entries()?;
             }
             node.wake_reactors(None);
         }

@@ -178,7 +178,7 @@ enum Blocked {
     /// The parked answers must leave first.
     Release,
     /// The log takes nothing more for the moment.
-    Room,
+    Room { bytes: usize },
 }
 
 impl<'a> Connection<'a> {
@@ -266,8 +266,8 @@ impl<'a> Connection<'a> {
                     self.wait_for_release().await?;
                     continue;
                 }
-                Blocked::Room => {
-                    self.wait_for_room().await?;
+                Blocked::Room { bytes } => {
+                    self.wait_for_room(bytes).await?;
                     continue;
                 }
             };
@@ -372,7 +372,7 @@ impl<'a> Connection<'a> {
             Ok(Produced::NoAnswer) => self.reactor.metrics().served(ApiKey::Produce, outcome, taken.elapsed()),
             Ok(Produced::NoRoom(begun)) => {
                 self.begun = begun;
-                return Ok(Step::Blocked(Blocked::Room));
+                return Ok(Step::Blocked(Blocked::Room { bytes: length }));
             }
             Err(closed) => {
                 self.reactor.metrics().served(ApiKey::Produce, outcome, taken.elapsed());
@@ -516,14 +516,12 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    async fn wait_for_room(&mut self) -> Result<(), Closed> {
+    async fn wait_for_room(&mut self, bytes: usize) -> Result<(), Closed> {
         self.wait_for_release().await?;
         self.settle().await?;
         let node = Arc::clone(&self.reactor.node);
-        let room = node.room.notified();
-        node.upkeep.ask_for_room();
         tokio::select! {
-            () = room => Ok(()),
+            () = node.wait_for_room(bytes) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
         }
     }

@@ -3,7 +3,8 @@
 //! Appends of one turn share one sync. A connection that appended leaves its replies parked here by log
 //! position; the committer, a task that queues behind all that the same turn made ready, writes and syncs
 //! whatever waits, inline, and releases exactly what the sync covers. When another reactor is committing,
-//! this one is woken as soon as that ends and looks again.
+//! this one is woken as soon as that ends and looks again. Appends that need their segment wait apart, for the segment writer,
+//! and hold up no others.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -18,13 +19,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Instant;
 
-use chronik_log::{Commit, Fatal, Lsn};
+use chronik_log::{Appended, Commit, Fatal, Lsn};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::error;
 
 use super::buffer::BufferPool;
-use super::connection;
+use super::{committer, connection};
 use crate::metrics::ThreadMetrics;
 use crate::node::Node;
 use crate::partition::Partition;
@@ -54,6 +55,23 @@ pub(crate) struct Position {
     pub(crate) lsn: Lsn,
     /// Whether it must be on disk, or only written.
     pub(crate) durable: bool,
+    /// Whether the large batches before it must have come as far, in their segments.
+    pub(crate) needs_segments: bool,
+}
+
+impl Position {
+    pub(crate) fn of(appended: &Appended, durable: bool) -> Self {
+        Position { lsn: appended.lsn, durable, needs_segments: appended.needs_segments }
+    }
+
+    /// A position that is not reached before both are.
+    pub(crate) fn and(self, other: Position) -> Self {
+        Position {
+            lsn: self.lsn.max(other.lsn),
+            durable: self.durable || other.durable,
+            needs_segments: self.needs_segments || other.needs_segments,
+        }
+    }
 }
 
 /// The node can no longer keep its promises and goes down.
@@ -66,8 +84,23 @@ pub(crate) struct Reactor {
     pub(crate) buffers: BufferPool,
     index: usize,
     connections: Cell<usize>,
+    /// Appends that wait for the write-ahead log alone, and those that wait for segments as well.
+    for_entries: Waiting,
+    for_segments: Waiting,
+    /// Only the segment writer will wake this thread, so a new append has to ask for its commit.
+    rests: Cell<bool>,
+}
+
+#[derive(Default)]
+struct Waiting {
     durable: RefCell<Releases>,
     written: RefCell<Releases>,
+}
+
+impl Waiting {
+    fn is_empty(&self) -> bool {
+        self.durable.borrow().first().is_none() && self.written.borrow().first().is_none()
+    }
 }
 
 /// What waits for the log to come to a position, first come first.
@@ -80,7 +113,8 @@ struct Releases {
 impl Releases {
     /// What is waited for first.
     fn first(&self) -> Option<Lsn> {
-        let (reader, writer) = (self.readers.front().map(|reader| reader.0), self.writers.front().map(|writer| writer.0));
+        let (reader, writer) =
+            (self.readers.front().map(|reader| reader.0), self.writers.front().map(|writer| writer.0));
         reader.into_iter().chain(writer).min()
     }
 }
@@ -100,8 +134,9 @@ impl Reactor {
             buffers: BufferPool::default(),
             index,
             connections: Cell::new(0),
-            durable: RefCell::default(),
-            written: RefCell::default(),
+            for_entries: Waiting::default(),
+            for_segments: Waiting::default(),
+            rests: Cell::new(false),
         })
     }
 
@@ -168,7 +203,7 @@ impl Reactor {
 
     /// True once the log has come to `position`.
     pub(crate) fn reached(&self, position: Position) -> bool {
-        position.lsn <= self.node.reached(position.durable)
+        position.lsn <= self.node.reached(position.durable, position.needs_segments)
     }
 
     /// Returns once the log has come to `position`.
@@ -193,13 +228,14 @@ impl Reactor {
     }
 
     fn releases(&self, position: Position) -> &RefCell<Releases> {
-        if position.durable { &self.durable } else { &self.written }
+        let waiting = if position.needs_segments { &self.for_segments } else { &self.for_entries };
+        if position.durable { &waiting.durable } else { &waiting.written }
     }
 
     fn ask_for_commit(&self) {
         let signal = &self.node.signals[self.index];
         // Set before the committer tries the lock: whoever holds it then looks here after letting go.
-        if !signal.waiting.swap(true, Ordering::SeqCst) {
+        if !signal.waiting.swap(true, Ordering::SeqCst) || self.rests.take() {
             signal.wake.notify_one();
         }
     }
@@ -220,6 +256,22 @@ impl Reactor {
     fn commit(&self) -> Result<(), Fatal> {
         // Before the hand-over: what it leaves is still said to wait, and so is woken.
         self.release();
+        let needs_round = !self.for_segments.is_empty() || self.node.storage.has_segment_work();
+        if needs_round {
+            let sync = self.for_segments.durable.borrow().first().is_some();
+            if !self.node.segment_writer.ask(sync) {
+                committer::commit_segments(&self.node, sync)?;
+            }
+        }
+        // A round commits the write-ahead log too.
+        if !needs_round || !self.for_entries.is_empty() {
+            self.commit_entries()?;
+        }
+        self.rests.set(self.for_entries.is_empty() && !self.for_segments.is_empty());
+        Ok(())
+    }
+
+    fn commit_entries(&self) -> Result<(), Fatal> {
         if self.node.committer.takes_over(&self.node, self.waits_for_sync()) {
             return Ok(());
         }
@@ -236,10 +288,11 @@ impl Reactor {
             Commit::Done { .. } => self.node.metrics.wal_sync.observe(began.elapsed()),
             Commit::Idle => {}
         }
-        if self.release() {
+        self.release();
+        if !self.for_entries.is_empty() {
             // All of it is written, so what is left waits for a sync that nobody else may ever ask for: it was appended
             // when its topic did not, and is a retry's original, or shares a request with records that do.
-            self.node.storage.sync_written()?;
+            self.node.storage.sync_entries()?;
             self.release();
         }
         // Also after a commit that found nothing: whoever came meanwhile found the log taken.
@@ -250,19 +303,21 @@ impl Reactor {
     /// True if something that is written already has to be synced. While large groups keep coming, this thread does not come to
     /// ask for it itself.
     fn waits_for_sync(&self) -> bool {
-        self.durable.borrow().first().is_some_and(|first| first <= self.node.reached(false))
+        self.for_entries.durable.borrow().first().is_some_and(|first| first <= self.node.storage.entries_lsn(false))
     }
 
-    /// Lets go what the log has covered; true if something is left. That waits for the reactor that is committing now,
-    /// which wakes this one.
-    fn release(&self) -> bool {
-        let left_durable = release_up_to(&self.durable, self.node.reached(true), true);
-        let left_written = release_up_to(&self.written, self.node.reached(false), false);
-        let left = left_durable || left_written;
+    /// Lets go what the log has covered. The rest waits for the thread that is committing now, which wakes this one.
+    fn release(&self) {
+        let mut left = false;
+        for (waiting, needs_segments) in [(&self.for_segments, true), (&self.for_entries, false)] {
+            if !waiting.is_empty() {
+                left |= release_up_to(&waiting.durable, self.node.reached(true, needs_segments), true);
+                left |= release_up_to(&waiting.written, self.node.reached(false, needs_segments), false);
+            }
+        }
         if !left {
             self.node.signals[self.index].waiting.store(false, Ordering::SeqCst);
         }
-        left
     }
 }
 

@@ -132,7 +132,7 @@ impl Partition {
             base_offset: appended.base_offset,
             end_offset: appended.last_offset + 1,
             log_append_time_ms: appended.log_append_time_ms,
-            position: Position { lsn: appended.lsn, durable },
+            position: Position::of(&appended, durable),
             duplicate: appended.duplicate,
         })
     }

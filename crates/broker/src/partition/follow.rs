@@ -327,8 +327,8 @@ impl Partition {
                     _ => AppendError::Full,
                 })?;
             }
-            let lsn = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged })?;
-            appended = Some((Position { lsn, durable }, batch.last_offset() + 1));
+            let last = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged })?;
+            appended = Some((Position::of(&last, durable), batch.last_offset() + 1));
         }
         Ok(appended)
     }

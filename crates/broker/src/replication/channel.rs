@@ -247,10 +247,8 @@ impl Channel {
 
     /// Until the log can take so much: nothing is dropped, the peer waits.
     async fn wait_for_room(&self, hub: &Hub, bytes: usize) {
-        while self.direction == Direction::Follows && !hub.node.storage.has_room(bytes) {
-            let room = hub.node.room.notified();
-            hub.node.upkeep.ask_for_room();
-            room.await;
+        if self.direction == Direction::Follows {
+            hub.node.wait_for_room(bytes).await;
         }
     }
 

@@ -13,13 +13,10 @@ pub(crate) const LARGE_WRITE_BYTES: usize = 128 << 10;
 /// Buffers in one write.
 const RUNS_MAX: usize = 512;
 
-/// Writes `buffers` one after another at `position`. Where there is much, whole blocks of the file are written from memory
+/// Writes `buffers` one after another at `position`. Whole blocks of the file are written from memory
 /// that is aligned, as [`DiskFile::write_at`] likes it; with copies, in memory of `pool`, of what is not.
 pub(crate) fn write_gathered(file: &dyn DiskFile, pool: &Arc<ChunkPool>, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-    if buffers.iter().map(|buffer| buffer.len()).sum::<usize>() < LARGE_WRITE_BYTES {
-        return file.write_at(buffers, position);
-    }
-    let mut memory = pool.take(LARGE_WRITE_BYTES);
+    let mut memory = pool.take(BLOCK_BYTES);
     let mut memory = memory.take(memory.remaining());
     let memory = memory.bytes_mut();
     let mut source = Source { buffers, skip: 0 };

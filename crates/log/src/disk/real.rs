@@ -174,7 +174,10 @@ impl DiskFile for BufferedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
+        // Linux marks pages that it could not write as clean. They must go, or the next process would take them for durable.
+        self.file.sync_data().inspect_err(|_| {
+            let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+        })
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {

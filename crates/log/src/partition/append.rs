@@ -5,10 +5,12 @@ use std::sync::Arc;
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
 use chronik_state::partition::producers::{self, ProducerBatch, Verdict};
 
+use super::reference::Incoming;
 use super::{PartitionLog, State, TailBatch};
 use crate::batch::{self, BatchView, ValidBatch};
 use crate::disk::BLOCK_BYTES;
 use crate::errors::AppendError;
+use crate::storage::Mutation;
 use crate::wal::entry::EntryKind;
 use crate::wal::{Lsn, NewEntry, SyncClass};
 
@@ -63,6 +65,9 @@ pub struct Appended {
     pub last_offset: Offset,
     /// The batch is acknowledged when `durable_lsn` (or `written_lsn`, for [`SyncClass::Interval`]) reaches this.
     pub lsn: Lsn,
+    /// It is written to its segment only, or follows such a batch of its log. If not, it need not wait for those of other logs:
+    /// [`Storage::entries_lsn`](crate::Storage::entries_lsn) is enough.
+    pub needs_segments: bool,
     /// The broker's time that was put into the batch; −1 where the producer's stands.
     pub log_append_time_ms: TimestampMs,
     /// The producer had sent it before; offsets are those of the first time (KIP-98).
@@ -78,7 +83,12 @@ impl PartitionLog {
 
     /// As [`PartitionLog::append`], for a batch whose newest record was found to be of `max_timestamp`: where its header says
     /// something else, or that the times are the broker's, the stored one is put right.
-    pub fn append_checked(&self, batch: ValidBatch<'_>, max_timestamp: TimestampMs, append: Append) -> Result<Appended, AppendError> {
+    pub fn append_checked(
+        &self,
+        batch: ValidBatch<'_>,
+        max_timestamp: TimestampMs,
+        append: Append,
+    ) -> Result<Appended, AppendError> {
         let mut state = self.state.lock();
         if state.deleted {
             return Err(AppendError::Deleted);
@@ -86,7 +96,7 @@ impl PartitionLog {
         let producer = producer_batch(&batch);
         if let Some(producer) = &producer {
             if let Verdict::Duplicate(original) = state.producers.check(producer)? {
-                return Ok(state.duplicate(original));
+                return Ok(state.duplicate(original, self.needs_segments(&state, append.sync)));
             }
             let is_known = state.producers.knows(producer.producer_id);
             state.late_beginnings.check(producer, is_known)?;
@@ -104,11 +114,11 @@ impl PartitionLog {
     }
 
     /// Appends a batch as a follower: as the leader wrote it, with its offset, epoch and time. What its producer wrote before
-    /// is noted, not asked about: the leader did that. Returns the LSN to wait for.
+    /// is noted, not asked about: the leader did that.
     ///
     /// # Panics
     /// If the batch begins before the log's end; but the first batch of an empty log may reach over its start.
-    pub fn append_replica(&self, batch: ValidBatch<'_>, replicate: Replicate) -> Result<Lsn, AppendError> {
+    pub fn append_replica(&self, batch: ValidBatch<'_>, replicate: Replicate) -> Result<Appended, AppendError> {
         let mut state = self.state.lock();
         if state.deleted {
             return Err(AppendError::Deleted);
@@ -123,7 +133,7 @@ impl PartitionLog {
         let append = Append { leader_epoch, now_ms, sync, privileged };
         let assigned = Assigned { base_offset, leader_epoch, times: Times::AsWritten };
         let producer = producer_batch(&batch);
-        Ok(self.append_new(&mut state, batch, producer, append, assigned)?.lsn)
+        self.append_new(&mut state, batch, producer, append, assigned)
     }
 
     fn refuse_if_full(&self, privileged: bool) -> Result<(), AppendError> {
@@ -151,10 +161,17 @@ impl PartitionLog {
             }
         };
         self.mark_dirty(state);
-        let memory = self.memory_for_reference(state, batch.bytes().len(), &append);
-        let is_referred = memory.is_some();
-        let written = match memory {
-            Some(memory) => self.append_reference(memory, &batch, assign, &append)?,
+        let last_offset = base_offset + i64::from(batch.last_offset_delta());
+        let max_timestamp = match times {
+            Times::AsWritten => batch.max_timestamp(),
+            Times::Created(timestamp) | Times::Appended(timestamp) => timestamp,
+        };
+        let incoming = Incoming { bytes: batch.bytes().len() as u64, last_offset, max_timestamp };
+        let segment = self.segment_for(state, &incoming, &append);
+        let overtakes = self.shared.options.lacks(Mutation::SmallBeforeLarge);
+        let needs_segments = segment.is_some() || (self.needs_segments(state, append.sync) && !overtakes);
+        let written = match segment {
+            Some(segment) => self.append_reference(state, segment, &batch, &incoming, assign, &append)?,
             None => {
                 let entry = NewEntry {
                     kind: EntryKind::Batch,
@@ -169,36 +186,42 @@ impl PartitionLog {
                 self.shared.wal.write(reserved, &entry, batch.bytes(), assign)
             }
         };
-        state.is_referred |= is_referred;
-        let last_offset = base_offset + i64::from(batch.last_offset_delta());
         let tail_batch = TailBatch {
             bytes: written.payload,
             position: state.next_position(),
             base_offset,
             last_offset,
-            max_timestamp: match times {
-                Times::AsWritten => batch.max_timestamp(),
-                Times::Created(timestamp) | Times::Appended(timestamp) => timestamp,
-            },
+            max_timestamp,
             appended_ms: append.now_ms,
             end_lsn: written.end_lsn,
-            is_referred,
         };
         state.touched_ms = append.now_ms;
         self.take_in(state, tail_batch, leader_epoch, producer);
         let log_append_time_ms = if let Times::Appended(now_ms) = times { now_ms } else { -1 };
-        Ok(Appended { base_offset, last_offset, lsn: written.end_lsn, log_append_time_ms, duplicate: false })
+        Ok(Appended {
+            base_offset,
+            last_offset,
+            lsn: written.end_lsn,
+            needs_segments,
+            log_append_time_ms,
+            duplicate: false,
+        })
     }
 
     /// Where in a disk block the next batch will begin once it is in a segment, if it is large enough for that to matter
     /// and no segment is begun before: whole blocks of it are then written to the segment from where they lie.
-    fn lies_at(&self, state: &State, bytes: usize) -> Option<u16> {
-        let position = state.active.map_or(0, |active| active.length) + state.tail_bytes;
-        (bytes >= self.shared.options.aligned_batch_bytes).then_some((position % BLOCK_BYTES as u64) as u16)
+    pub(super) fn lies_at(&self, state: &State, bytes: usize) -> Option<u16> {
+        (bytes >= self.shared.options.aligned_batch_bytes).then_some((state.tail_end() % BLOCK_BYTES as u64) as u16)
     }
 
     /// What a batch changes, whether it was just appended or is replayed.
-    pub(super) fn take_in(&self, state: &mut State, batch: TailBatch, epoch: LeaderEpoch, producer: Option<ProducerBatch>) {
+    pub(super) fn take_in(
+        &self,
+        state: &mut State,
+        batch: TailBatch,
+        epoch: LeaderEpoch,
+        producer: Option<ProducerBatch>,
+    ) {
         self.note_batch(state, &batch, epoch, producer);
         let bytes = batch.bytes.len() as u64;
         state.tail_bytes += bytes;
@@ -207,7 +230,13 @@ impl PartitionLog {
         self.shared.note_tail(self.id, bytes, newly_ripe);
     }
 
-    pub(super) fn note_batch(&self, state: &mut State, batch: &TailBatch, epoch: LeaderEpoch, producer: Option<ProducerBatch>) {
+    pub(super) fn note_batch(
+        &self,
+        state: &mut State,
+        batch: &TailBatch,
+        epoch: LeaderEpoch,
+        producer: Option<ProducerBatch>,
+    ) {
         if state.epochs.latest().is_none_or(|latest| latest.epoch != epoch) && epoch >= 0 {
             // What lies before the log's start is no part of it: cut back to there, the log knows this epoch no more.
             Arc::make_mut(&mut state.epochs).assign(epoch, batch.base_offset.max(self.log_start_offset()));
@@ -227,12 +256,13 @@ impl PartitionLog {
 
 impl State {
     /// The answer to a batch that is in the log already: durable when the log's last entry is, if not before.
-    fn duplicate(&self, original: producers::Appended) -> Appended {
+    fn duplicate(&self, original: producers::Appended, needs_segments: bool) -> Appended {
         let in_tail = self.tail.binary_search_by_key(&original.base_offset, |batch| batch.base_offset);
         Appended {
             base_offset: original.base_offset,
             last_offset: original.last_offset,
             lsn: in_tail.map_or(self.last_lsn, |index| self.tail[index].end_lsn),
+            needs_segments,
             log_append_time_ms: if self.config.log_append_time { original.timestamp } else { -1 },
             duplicate: true,
         }
@@ -317,7 +347,11 @@ mod tests {
             log.append(builder.build().as_valid(), APPEND).unwrap();
             let batch = log.state.lock().tail.back().expect("just appended").clone();
             let memory_at = batch.bytes.as_ptr().addr() % BLOCK_BYTES;
-            assert_eq!(memory_at == position % BLOCK_BYTES, bytes >= 32 << 10, "a batch of {bytes} bytes at {position}");
+            assert_eq!(
+                memory_at == position % BLOCK_BYTES,
+                bytes >= 32 << 10,
+                "a batch of {bytes} bytes at {position}"
+            );
             position += batch.bytes.len();
             if bytes == 33_000 {
                 storage.upkeep(2, true).unwrap();

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use chronik_state::ids::{OFFSET_MAX, Offset, TimestampMs};
 
 use super::segment::{Bounds, Segment, SegmentError, SegmentView};
-use super::reference::ReplayedEnd;
+use super::adopt::ReplayedEnd;
+use super::mend::is_damage;
 use super::{Opened, PartitionLog, State};
 use crate::checkpoint::ActiveRow;
 use crate::errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError};
@@ -37,7 +38,7 @@ impl PartitionLog {
     /// Cuts the log's end: the batch that holds `offset`, and all after it, are gone. Returns when that is durable,
     /// for a follower that must not forget it (KIP-101). For slow paths: it waits for the disk.
     pub fn truncate_to(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CutError> {
-        let _whole = self.without_references()?;
+        let _suspension = self.suspend_references()?;
         let mut checkpointer = self.shared.checkpointer.lock();
         {
             let _writer = self.segments_writer.lock();
@@ -93,24 +94,25 @@ impl PartitionLog {
 
     /// Removes segments that lie before the log's start.
     pub(crate) fn prune(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+        self.vouch_before_start()?;
         let _checkpointer = self.shared.checkpointer.lock();
         let _writer = self.segments_writer.lock();
         let mut removed = Vec::new();
         {
             let mut state = self.state.lock();
-            let is_durable = state.log_start_lsn <= self.shared.wal.durable_lsn();
+            let is_durable = state.log_start_lsn <= self.shared.durable_lsn();
             if state.deleted || !is_durable {
                 // Deleted: all of it goes. Raised again meanwhile: that is on the list too.
                 return Ok(());
             }
-            if state.cut {
+            if state.cut || self.verifies_before_start(&state) {
                 // After the next checkpoint.
                 self.shared.note_prune(self.id, state.log_start_lsn);
                 return Ok(());
             }
             self.ensure_open(&mut state, now_ms).map_err(|error| self.upkeep_error(error))?;
             self.take_pruned(&mut state, now_ms, &mut removed);
-            if (!state.tail.is_empty() || state.is_referred) && state.roll_next && state.segments_end <= self.log_start_offset() && state.active.is_some() {
+            if !state.tail.is_empty() && state.roll_next && state.segments_end <= self.log_start_offset() && state.active.is_some() {
                 // Its active segment goes once the records that follow lie in another.
                 self.shared.note_prune(self.id, state.log_start_lsn);
             }
@@ -149,13 +151,13 @@ impl PartitionLog {
         let cut = Cut::decode(&entry.payload);
         if let Some(reset) = cut.filter(|cut| cut.base == RESET && (0..OFFSET_MAX).contains(&cut.offset)) {
             self.reset_numbers(state, reset.offset, end_lsn);
-            state.replayed_end = Some(ReplayedEnd::of_cut(reset));
+            state.replayed_end = Some(Box::new(ReplayedEnd::Cut(reset)));
             return Ok(());
         }
         let cut = cut.filter(|cut| (start..=end).contains(&cut.offset));
         let cut = cut.ok_or_else(|| self.contradiction(entry, format!("a cut within {start}..={end} was expected")))?;
         if self.cut_numbers(state, cut, end_lsn) {
-            state.replayed_end = Some(ReplayedEnd::of_cut(cut));
+            state.replayed_end = Some(Box::new(ReplayedEnd::Cut(cut)));
             if cut.base == NOTHING {
                 state.forget_segments();
             }
@@ -170,7 +172,7 @@ impl PartitionLog {
     /// Does in the files what replayed cuts did. Only the last one: an earlier one may need what it removed.
     pub(super) fn repeat_cut(&self, state: &mut State, cut: Cut) -> Result<(), StorageError> {
         let mut removed = self.open_for_cut(state, cut.base).map_err(|error| self.unreadable(error))?;
-        removed.extend(self.cut_segments(state, cut, 0).map_err(|error| self.unreadable(error))?);
+        removed.extend(self.cut_segments(state, cut, 0, None).map_err(|error| self.unreadable(error))?);
         for segment in removed {
             segment.remove(self.shared.disk.as_ref()).map_err(StorageError::io("removing", segment.path()))?;
         }
@@ -214,7 +216,7 @@ impl PartitionLog {
         let removed = removed.map_err(|error| self.shared.wal.stop(Fatal::damaged(&error)))?;
         drop(state);
         // Before anything is written over what was cut.
-        self.shared.sync_decision()?;
+        self.shared.wal.sync_all()?;
         let disk = self.shared.disk.as_ref();
         for segment in &removed {
             segment.remove(disk).map_err(|error| self.stop("removing", segment, &error))?;
@@ -275,7 +277,7 @@ impl PartitionLog {
     /// Cuts; returns the segments whose files are to go.
     fn apply_cut(&self, state: &mut State, cut: Cut, now_ms: TimestampMs, end_lsn: Lsn) -> Result<Vec<Arc<Segment>>, ReadError> {
         match self.cut_numbers(state, cut, end_lsn) {
-            true => self.cut_segments(state, cut, now_ms),
+            true => self.cut_segments(state, cut, now_ms, None),
             false => Ok(Vec::new()),
         }
     }
@@ -304,7 +306,9 @@ impl PartitionLog {
     }
 
     /// Makes the segment that is cut the active one; those after it go.
-    pub(super) fn cut_segments(&self, state: &mut State, cut: Cut, now_ms: TimestampMs) -> Result<Vec<Arc<Segment>>, ReadError> {
+    ///
+    /// With `max_timestamp` the last segment need not be readable: its damage is noted, and it goes on without an index.
+    pub(super) fn cut_segments(&self, state: &mut State, cut: Cut, now_ms: TimestampMs, max_timestamp: Option<TimestampMs>) -> Result<Vec<Arc<Segment>>, ReadError> {
         let opened = state.opened.as_mut().expect("opened by the caller");
         let mut segments: Vec<_> = opened.sealed.drain(..).chain(opened.active.take()).collect();
         let kept = segments.partition_point(|segment| segment.base <= cut.base);
@@ -331,7 +335,14 @@ impl PartitionLog {
         }
         let context = self.context(state, now_ms);
         let expected = Bounds { length, index_length: 0, end: cut.offset, max_timestamp: -1 };
-        let bounds = active.cut_index(expected, &context)?;
+        let bounds = match (active.cut_index(expected, &context), max_timestamp) {
+            (Err(error), Some(max_timestamp)) if is_damage(&error) => {
+                self.note_damage(&error);
+                active.index(context.disk.as_ref()).and_then(|index| index.set_length(0)).map_err(|error| active.io(error))?;
+                Bounds { max_timestamp, ..expected }
+            }
+            (bounds, _) => bounds?,
+        };
         // Entries of what was cut must not come back after a crash, as entries of what will be written there.
         active.sync_index(context.disk.as_ref()).map_err(|error| active.io(error))?;
         state.active = Some(ActiveRow {
@@ -357,9 +368,7 @@ impl PartitionLog {
         while opened.all().nth(1).is_some_and(|second| second.base <= log_start) {
             removed.extend(opened.sealed.pop_front());
         }
-        // Replay would look for the last segment that the write-ahead log refers to.
-        let all_gone =
-            state.tail.is_empty() && log_start >= state.segments_end && state.roll_next && !state.is_referred;
+        let all_gone = state.tail.is_empty() && log_start >= state.segments_end && state.roll_next;
         if all_gone && opened.sealed.len() <= 1 {
             removed.extend(opened.sealed.pop_front());
             removed.extend(opened.active.take());

@@ -5,7 +5,6 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use chronik_state::ids::{Offset, TimestampMs};
-use parking_lot::MutexGuard;
 
 use super::index::{IndexBuilder, IndexEntry};
 use super::mend::is_damage;
@@ -15,6 +14,7 @@ use crate::checkpoint::ActiveRow;
 use crate::disk::gather::write_gathered;
 use crate::disk::is_full;
 use crate::errors::{ReadError, UpkeepError};
+use crate::storage::Mutation;
 
 /// How far a move of a tail has come.
 pub(crate) struct Progress {
@@ -36,8 +36,6 @@ struct Move {
     active: ActiveRow,
     index: IndexBuilder,
     batches: Vec<TailBatch>,
-    /// How long the segment may become.
-    length_max: u64,
 }
 
 impl PartitionLog {
@@ -48,18 +46,24 @@ impl PartitionLog {
 
     /// The same as far as `until`, and of that no more than about `bytes_max`. While something is left of that, the log is the
     /// caller's still; afterwards it is in the list again if it has a tail.
-    pub(crate) fn materialise_some(&self, until: Offset, bytes_max: u64, now_ms: TimestampMs) -> Result<Progress, UpkeepError> {
+    pub(crate) fn materialise_some(
+        &self,
+        until: Offset,
+        bytes_max: u64,
+        now_ms: TimestampMs,
+    ) -> Result<Progress, UpkeepError> {
         let _writer = self.segments_writer.lock();
         self.move_tail(until, bytes_max, now_ms, true)
     }
 
-    /// Moves the tail as it is now, for who holds the segments' lock. Where the log is in the list it stays there.
-    pub(super) fn materialise_as_writer(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
-        // What is appended meanwhile is for another time, or there might be no end to it.
-        self.move_tail(self.log_end_offset(), u64::MAX, now_ms, false).map(drop)
-    }
-
-    pub(super) fn move_tail(&self, until: Offset, bytes_max: u64, now_ms: TimestampMs, is_taken: bool) -> Result<Progress, UpkeepError> {
+    /// Moves the batches before `until`, and no others. The caller holds the segments' lock.
+    pub(super) fn move_tail(
+        &self,
+        until: Offset,
+        bytes_max: u64,
+        now_ms: TimestampMs,
+        is_taken: bool,
+    ) -> Result<Progress, UpkeepError> {
         let mut bytes = 0;
         loop {
             let mut state = self.state.lock();
@@ -75,21 +79,14 @@ impl PartitionLog {
                 Some(_) => {}
             }
             let left = WRITE_BYTES.min(bytes_max.saturating_sub(bytes));
-            let Some(mut step) = self.plan(&mut state, left, now_ms)? else { return Ok(Progress { bytes, is_done: true }) };
+            let Some(mut step) = self.plan(&mut state, until, left, now_ms)? else {
+                return Ok(Progress { bytes, is_done: true });
+            };
             drop(state);
             let entries = self.write(&mut step)?;
             bytes += self.publish(&mut self.state.lock(), step, entries, now_ms);
             self.shared.limit_open()?;
         }
-    }
-
-    /// Moves what is left of the tail without letting go of the log: nothing can be appended meanwhile.
-    pub(super) fn materialise_locked(&self, state: &mut MutexGuard<'_, State>, now_ms: TimestampMs) -> Result<(), UpkeepError> {
-        while let Some(mut step) = self.plan(state, WRITE_BYTES, now_ms)? {
-            let entries = self.write(&mut step)?;
-            self.publish(state, step, entries, now_ms);
-        }
-        Ok(())
     }
 
     /// Lets go of the oldest `count` batches that are in segments anyway.
@@ -100,23 +97,32 @@ impl PartitionLog {
     }
 
     /// The next batches, about `bytes_max` of them and at least one.
-    fn plan(&self, state: &mut State, bytes_max: u64, now_ms: TimestampMs) -> Result<Option<Move>, UpkeepError> {
+    fn plan(
+        &self,
+        state: &mut State,
+        until: Offset,
+        bytes_max: u64,
+        now_ms: TimestampMs,
+    ) -> Result<Option<Move>, UpkeepError> {
         if state.deleted || state.tail.is_empty() {
             return Ok(None);
         }
         self.ensure_open(state, now_ms).map_err(|error| self.upkeep_error(error))?;
         self.know_first_timestamp(state).map_err(|error| self.upkeep_error(error))?;
-        if state.must_roll() {
+        // References have said where the batches up to here lie, whatever the configuration says by now.
+        let placed_lsn =
+            if self.shared.options.lacks(Mutation::RollBeforeReference) { 0 } else { state.referring.last_lsn };
+        if state.tail[0].end_lsn > placed_lsn && state.must_roll() {
             self.roll(state).map_err(|error| self.shared.upkeep_error("rolling", &self.directory(), error))?;
         }
         let active = state.active.expect("a segment was rolled to");
         let opened = state.opened.as_ref().expect("opened above");
         let segment = Arc::clone(opened.active.as_ref().expect("a segment was rolled to"));
-        let first_timestamp = state.first_timestamp.or(state.tail.front().map(|first| first.max_timestamp)).unwrap_or(-1);
-        let length_max = state.config.segment_bytes.min(POSITION_MAX);
-        let mut room = length_max.saturating_sub(active.length).min(bytes_max);
+        let first_timestamp =
+            state.first_timestamp.or(state.tail.front().map(|first| first.max_timestamp)).unwrap_or(-1);
+        let mut room = state.segment_bytes_max().saturating_sub(active.length).min(bytes_max);
         let mut batches = Vec::new();
-        for batch in state.tail.iter().take(WRITE_BATCHES) {
+        for batch in state.tail.iter().take(WRITE_BATCHES).take_while(|batch| batch.base_offset < until) {
             let bytes = batch.bytes.len() as u64;
             let far = batch.last_offset - active.base > i64::from(i32::MAX);
             let late = batch.is_late(first_timestamp, active.first_append_ms, state.config.segment_ms);
@@ -127,16 +133,20 @@ impl PartitionLog {
             batches.push(batch.clone());
         }
         let index = state.index.expect("set with the active segment");
-        Ok(Some(Move { segment, active, index, batches, length_max }))
+        Ok(Some(Move { segment, active, index, batches }))
     }
 
     fn write(&self, step: &mut Move) -> Result<Vec<u8>, UpkeepError> {
         let failed = |error| self.shared.upkeep_error("writing", step.segment.path(), error);
         let disk = self.shared.disk.as_ref();
         let buffers: Vec<IoSlice<'_>> = step.batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
-        let pool = &self.shared.pool;
         let files = step.segment.write(disk).map_err(failed)?;
-        write_gathered(files.data.as_ref(), pool, &buffers, step.active.length).map_err(failed)?;
+        let options = &self.shared.options;
+        let written = match buffers.iter().map(|buffer| buffer.len()).sum::<usize>() >= options.direct_write_bytes {
+            true => write_gathered(files.data.as_ref(), &self.shared.pool, &buffers, step.active.length),
+            false => files.data.write_at(&buffers, step.active.length),
+        };
+        written.map_err(failed)?;
         let mut entries = Vec::new();
         let mut position = step.active.length;
         for batch in &step.batches {
@@ -147,16 +157,11 @@ impl PartitionLog {
         if !entries.is_empty() {
             let written = files.index.write_at(&[IoSlice::new(&entries)], step.active.index_length);
             // References wait for these batches, or later ones, which have space. Without entries they are searched from the one before.
-            if written.as_ref().is_err_and(is_full) && self.shared.references.are_any() {
+            if written.as_ref().is_err_and(is_full) && self.shared.references.unwritten_bytes() > 0 {
                 entries.clear();
             } else {
                 written.map_err(failed)?;
             }
-        }
-        let options = &self.shared.options;
-        if step.batches.iter().any(|batch| batch.bytes.len() >= options.reference_bytes_min) && self.shared.wal.allows_references() {
-            // More will come.
-            step.segment.reserve(files.data.as_ref(), position, options.segment_space_bytes, step.length_max);
         }
         Ok(entries)
     }
@@ -177,9 +182,9 @@ impl PartitionLog {
             state.first_timestamp = step.batches.first().map(|first| first.max_timestamp);
         }
         state.index = Some(step.index);
-        self.note_places(&step.batches, step.segment.base, step.active.length);
         step.segment.note_written(step.active.length, active.length, now_ms);
-        if state.active.is_some_and(|active| state.segments_bytes == 0 || active.length == state.segments_bytes + bytes) {
+        if state.active.is_some_and(|active| state.segments_bytes == 0 || active.length == state.segments_bytes + bytes)
+        {
             let newest = state.active.expect("checked").max_timestamp;
             state.oldest_max_timestamp = if newest < 0 { now_ms } else { newest };
         }
@@ -225,13 +230,8 @@ impl PartitionLog {
         let segment = Arc::new(Segment::create(&directory, first_base, &self.shared.open_files, disk)?);
         // Not before there is another: a log without an active segment has no records, by what a checkpoint says of it.
         self.seal_active(state)?;
-        state.active = Some(ActiveRow {
-            base: first_base,
-            length: 0,
-            index_length: 0,
-            max_timestamp: -1,
-            first_append_ms,
-        });
+        state.active =
+            Some(ActiveRow { base: first_base, length: 0, index_length: 0, max_timestamp: -1, first_append_ms });
         state.first_timestamp = None;
         state.segments_end = first_base;
         state.roll_next = false;
@@ -248,11 +248,17 @@ impl PartitionLog {
         let disk = self.shared.disk.as_ref();
         let opened = state.opened.as_mut().expect("opened before");
         let segment = Arc::clone(opened.active.as_ref().expect("an active segment has files"));
-        let seal = IndexEntry { offset: bounds.end, position: bounds.length, max_timestamp_before: bounds.max_timestamp, seal: true };
+        let seal = IndexEntry {
+            offset: bounds.end,
+            position: bounds.length,
+            max_timestamp_before: bounds.max_timestamp,
+            seal: true,
+        };
         // A failed write or a crash may have left more than what counts.
         let files = segment.write(disk)?;
-        let has_space = segment.gives_up_space() || self.shared.wal.allows_references();
+        let has_space = segment.space_end() > 0 || self.shared.wal.allows_references();
         if has_space || files.data.length()? != bounds.length {
+            segment.set_space_end(0);
             files.data.set_length(bounds.length)?;
         }
         let entry = seal.encode(segment.base);
@@ -272,6 +278,10 @@ impl PartitionLog {
 }
 
 impl State {
+    pub(super) fn segment_bytes_max(&self) -> u64 {
+        self.config.segment_bytes.min(POSITION_MAX)
+    }
+
     /// True when the first batch of the tail does not belong into the active segment.
     fn must_roll(&self) -> bool {
         let Some(active) = &self.active else { return true };
@@ -281,16 +291,21 @@ impl State {
         }
         let grown = active.length + first.bytes.len() as u64;
         self.roll_next
-            || grown > self.config.segment_bytes.min(POSITION_MAX)
+            || grown > self.segment_bytes_max()
             || first.is_late(self.first_timestamp.unwrap_or(-1), active.first_append_ms, self.config.segment_ms)
             || first.last_offset - active.base > i64::from(i32::MAX)
     }
 }
 
 impl TailBatch {
-    /// Whether it comes too late for a segment that began then: by the records' time, or by the node's if its first batch has none.
     fn is_late(&self, first_timestamp: TimestampMs, first_append_ms: TimestampMs, segment_ms: i64) -> bool {
-        let (newest, first) = if first_timestamp < 0 { (self.appended_ms, first_append_ms) } else { (self.max_timestamp, first_timestamp) };
-        newest.saturating_sub(first) > segment_ms
+        is_late((self.max_timestamp, self.appended_ms), (first_timestamp, first_append_ms), segment_ms)
     }
+}
+
+/// Whether a batch comes too late for the segment that began with `first`. Each is given by its newest timestamp and the time of
+/// its append; the latter counts if the first batch has no timestamp.
+pub(super) fn is_late(batch: (TimestampMs, TimestampMs), first: (TimestampMs, TimestampMs), segment_ms: i64) -> bool {
+    let (newest, first) = if first.0 < 0 { (batch.1, first.1) } else { (batch.0, first.0) };
+    newest.saturating_sub(first) > segment_ms
 }

@@ -9,6 +9,7 @@ use chronik_state::ids::{OFFSET_MAX, Offset, TimestampMs};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::producers::Producers;
 
+use super::adopt::ReplayedEnd;
 use super::append::producer_batch;
 use super::index::IndexBuilder;
 use super::segment::Segment;
@@ -55,13 +56,13 @@ impl PartitionLog {
             return Ok(());
         }
         self.mark_dirty(&mut state);
-        let end_lsn = entry.header.lsn + entry.header.total_bytes() as u64;
+        let end_lsn = entry.header.end_lsn();
         match entry.header.kind {
             EntryKind::Batch => self.replay_batch(&mut state, entry, end_lsn)?,
             EntryKind::LogStart => self.replay_log_start(&mut state, &entry, end_lsn)?,
             EntryKind::Truncate => self.replay_truncate(&mut state, &entry, end_lsn)?,
             EntryKind::Reference => self.replay_reference(&mut state, &entry, end_lsn)?,
-            EntryKind::Delete => unreachable!("entries of a log before its deletion are not replayed, nor is that"),
+            EntryKind::Delete | EntryKind::Discard => unreachable!("these entries decide which others are replayed"),
         }
         Ok(())
     }
@@ -82,9 +83,9 @@ impl PartitionLog {
         let bounded = self.high_watermark().min(self.log_end_offset()).max(self.log_start_offset());
         self.high_watermark.store(bounded, Ordering::Release);
         let mut state = self.state.lock();
-        match state.replayed_end.take() {
-            Some(end) if end.is_batch => self.adopt_segments(&mut state, end)?,
-            Some(end) => self.repeat_cut(&mut state, end.cut)?,
+        match state.replayed_end.take().map(|end| *end) {
+            Some(ReplayedEnd::Reference(end)) => self.adopt_segments(&mut state, end)?,
+            Some(ReplayedEnd::Cut(cut)) => self.repeat_cut(&mut state, cut)?,
             None => {}
         }
         if state.active.is_none() && self.log_start_offset() < state.segments_end {
@@ -94,23 +95,23 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Moves the rest of the tail to segments, and says what the log looks like then, and what has to be synced before
-    /// that is true.
+    /// Says what the log looks like now, moves its tail to segments that far, and says what has to be synced before the row is
+    /// true. Appends go on meanwhile, and belong to the next row.
     pub(crate) fn capture(&self, now_ms: TimestampMs) -> Result<Captured, UpkeepError> {
         let _writer = self.segments_writer.lock();
-        self.materialise_as_writer(now_ms)?;
+        let row = {
+            let mut state = self.state.lock();
+            state.dirty = false;
+            self.row(&state)
+        };
+        let moved = self.move_tail(row.log_end, u64::MAX, now_ms, false);
         let mut state = self.state.lock();
-        self.materialise_locked(&mut state, now_ms)?;
-        state.dirty = false;
+        moved.inspect_err(|_| self.mark_dirty(&mut state))?;
         if state.deleted {
             return Ok(Captured::default());
         }
-        Ok(Captured {
-            row: Some(self.row(&state)),
-            cut: std::mem::take(&mut state.cut),
-            is_referred: std::mem::take(&mut state.is_referred),
-            ..self.unsynced(&state)
-        })
+        let row = Row { bytes: state.segments_bytes, oldest_max_timestamp: state.oldest_max_timestamp, active: state.active, ..row };
+        Ok(Captured { row: Some(row), cut: std::mem::take(&mut state.cut), ..self.unsynced(&state) })
     }
 
     /// The files to be synced before the segments survive a power cut as they are.
@@ -131,7 +132,6 @@ impl PartitionLog {
     pub(crate) fn give_back(&self, captured: Captured) {
         let mut state = self.state.lock();
         state.cut |= captured.cut;
-        state.is_referred |= captured.is_referred;
         state.dirty = false;
         self.mark_dirty(&mut state);
     }
@@ -309,7 +309,6 @@ fn replayed(state: &State, entry: &ReplayedEntry, batch: &BatchView<'_>, end_lsn
         end_lsn,
         bytes: entry.payload.clone(),
         position: state.next_position(),
-        is_referred: false,
     }
 }
 
@@ -360,7 +359,6 @@ pub(crate) struct Captured {
     segments: Vec<Arc<Segment>>,
     directory: Option<PathBuf>,
     cut: bool,
-    is_referred: bool,
 }
 
 /// With more segments than this to be synced there is no time for pauses.

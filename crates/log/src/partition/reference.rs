@@ -1,256 +1,288 @@
-//! Batches that are written to the disk once: the write-ahead log gets a reference, the segment the batch.
+//! Batches that are written to the disk once: the write-ahead log gets a reference, the segment the batch (ADR 0026).
 //!
 //! ```text
-//!  append      offset, memory, a place for the reference in the write-ahead log
-//!  fill        tail → segment, sync, reference → memory of the write-ahead log        (by `Shared::fill_references`)
-//!  commit      one write and one sync for all entries, as ever: the batch counts
-//!  recovery    the last reference says where the segments end; what was cut later was cut in numbers, too
+//!  append     offset, memory, and a reference that says where in the active segment the batch will end
+//!  round      tail → segment, sync, commit of the write-ahead log                    (`storage/references.rs`)
+//!  recovery   verifies references that no block vouches for; a torn one ends its log (`partition/adopt.rs`)
 //! ```
 //!
-//! That pays for large batches: one write instead of two, for one more sync. Nothing may keep a reference from being filled, or the
-//! write-ahead log would stand still. So a batch gets one only where its segment has space of its own for it.
+//! - An append counts when its entry and the batches of all earlier references of its log are durable. Other logs do not wait.
+//! - A reference fixes the place of its batch and of the tail before it: the segment does not roll before they are written.
+//! - A segment takes references only into reserved space, and only when its name and all earlier segments are durable.
+//! - Bytes that a reference points to are cut or removed only when a durable block vouches for that reference.
 
-use chronik_state::ids::{Offset, TimestampMs};
+use std::sync::Arc;
 
-use super::cut::Cut;
-use super::recover::Captured;
-use super::{PartitionLog, State, TailBatch};
-use crate::batch::{BatchView, HEADER_BYTES, ValidBatch};
-use crate::chunk::ChunkRange;
-use crate::disk::BLOCK_BYTES;
-use crate::errors::{StorageError, UpkeepError};
-use crate::storage::Pending;
-use crate::wal::entry::EntryKind;
-use crate::wal::recover::ReplayedEntry;
+use chronik_state::ids::{LogId, Offset, TimestampMs};
+
+use super::append::Append;
+use super::materialise::is_late;
+use super::{PartitionLog, Segment, State, sync_captured};
+use crate::batch::ValidBatch;
+use crate::errors::{Fatal, UpkeepError};
+use crate::storage::{Mutation, Referred};
+use crate::wal::entry::{EntryKind, offset_payload};
 use crate::wal::reference::{Place, REFERENCE_BYTES, Reference};
 use crate::wal::{Lsn, NewEntry, ReserveError, SyncClass, Written};
 
-use super::append::Append;
+/// Without a sync of its own, a batch of this part of `reference_bytes_min` is worth a reference.
+const UNSYNCED_SHARE: u64 = 4;
+/// Batches below this part of `reference_bytes_min` never get a reference, however many of them arrive.
+const SMALLEST_SHARE: u64 = 64;
+/// Space is reserved for so many times the bytes that wait to be written.
+const AHEAD_FACTOR: u64 = 4;
+/// One reservation takes at most this part of the free space beyond `disk_reserve_bytes`.
+const FREE_SHARE: u64 = 16;
+/// A log that got no space does not ask again for so long.
+const REFUSED_FOR_MS: i64 = 1_000;
+/// The most that a round gives the disk at once, a single batch apart: a sync of small records waits for it.
+const WRITE_BYTES: u64 = 1 << 20;
 
-/// The last replayed entry that says where the segments of a log end.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ReplayedEnd {
-    pub(super) cut: Cut,
-    /// When the batch was appended that ends there; 0 where the log was cut.
-    pub(super) appended_ms: TimestampMs,
-    /// It is the end of a batch, not a cut.
-    pub(super) is_batch: bool,
+/// The part of a log's state that concerns references.
+#[derive(Default)]
+pub(super) struct Referring {
+    /// End of the log's last reference.
+    pub(super) last_lsn: Lsn,
+    /// The log does not ask for space before this time.
+    asks_from_ms: TimestampMs,
+    /// The last round wrote much of this log: its smaller batches go the same way.
+    is_streaming: bool,
+    /// Cuts and deletions under way: no batch gets a reference meanwhile.
+    suspensions: u8,
 }
 
-impl ReplayedEnd {
-    pub(super) fn of_cut(cut: Cut) -> Self {
-        ReplayedEnd { cut, appended_ms: 0, is_batch: false }
-    }
+/// A batch that is about to be appended.
+pub(super) struct Incoming {
+    pub(super) bytes: u64,
+    pub(super) last_offset: Offset,
+    pub(super) max_timestamp: TimestampMs,
 }
 
-/// While it lives, the entries of a log hold their batches whole, and none of its references waits to be filled.
-pub(crate) struct Whole<'a>(&'a PartitionLog);
+/// While it lives, the log takes no new references, and the batches of its earlier ones are durable.
+pub(crate) struct Suspension<'a>(&'a PartitionLog);
 
-impl Drop for Whole<'_> {
+impl Drop for Suspension<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().whole_batches -= 1;
+        self.0.state.lock().referring.suspensions -= 1;
     }
 }
 
 impl PartitionLog {
-    /// For who is about to cut or delete the log, before any lock is taken.
-    pub(crate) fn without_references(&self) -> Result<Whole<'_>, UpkeepError> {
-        self.state.lock().whole_batches += 1;
-        let whole = Whole(self);
-        self.shared.fill_references()?;
-        Ok(whole)
+    /// To be called before the log is cut or deleted, and before any of its locks is taken.
+    pub(crate) fn suspend_references(&self) -> Result<Suspension<'_>, UpkeepError> {
+        self.state.lock().referring.suspensions += 1;
+        let suspension = Suspension(self);
+        let waits = self.needs_segments(&self.state.lock(), SyncClass::Commit);
+        if waits && !self.shared.options.lacks(Mutation::CutBeforeSegments) {
+            self.shared.sync_all()?;
+        }
+        Ok(suspension)
     }
 
-    /// Memory for a batch of so many bytes that gets a reference. None if its entry holds it whole.
-    pub(super) fn memory_for_reference(&self, state: &State, bytes: usize, append: &Append) -> Option<ChunkRange> {
-        let is_small = bytes < self.shared.options.reference_bytes_min;
-        // A new segment would have no space of its own.
-        let is_exempt = append.privileged || state.whole_batches > 0 || state.roll_next;
-        if is_small || append.sync != SyncClass::Commit || is_exempt {
-            return None;
-        }
-        let segment = state.opened.as_ref()?.active.as_ref()?;
-        let position = state.active?.length + state.tail_bytes;
-        if !segment.has_space(position + bytes as u64) {
-            return None;
-        }
-        self.shared.wal.batch_memory(bytes, (position % BLOCK_BYTES as u64) as u16)
+    /// Whether the log's last append has to wait for segments, beside its entry.
+    pub(super) fn needs_segments(&self, state: &State, class: SyncClass) -> bool {
+        let marks = &self.shared.wal.segment_marks;
+        state.referring.last_lsn
+            > match class {
+                SyncClass::Commit => marks.synced_lsn(),
+                SyncClass::Interval => marks.written_lsn(),
+            }
     }
 
-    /// Puts the batch into `memory`, and gives its reference a place in the write-ahead log.
+    /// The segment that a batch is to be written to directly. None if its entry is to hold it whole.
+    pub(super) fn segment_for(&self, state: &mut State, batch: &Incoming, append: &Append) -> Option<Arc<Segment>> {
+        if !self.is_worth_reference(state, batch.bytes, append.sync) {
+            return None;
+        }
+        let segment = state.segment_with_space(batch, append.now_ms);
+        // Smaller segments would roll, and be synced, for every few batches.
+        let lasts =
+            state.config.segment_bytes / AHEAD_FACTOR >= batch.bytes.max(self.shared.options.reference_bytes_min);
+        if segment.is_none() && lasts && append.now_ms >= state.referring.asks_from_ms {
+            state.referring.asks_from_ms = TimestampMs::MAX;
+            self.shared.references.ask_for_space(self.id);
+        }
+        segment
+    }
+
+    /// Copies the batch to memory of its own, and appends its reference to the write-ahead log.
     pub(super) fn append_reference(
         &self,
-        mut memory: ChunkRange,
+        state: &mut State,
+        segment: Arc<Segment>,
         batch: &ValidBatch<'_>,
+        incoming: &Incoming,
         patch: impl FnOnce(&mut [u8]),
         append: &Append,
     ) -> Result<Written, ReserveError> {
-        memory.fill(batch.bytes());
+        let (wal, bytes) = (&self.shared.wal, batch.bytes());
+        let mut memory = wal.batch_memory(bytes.len(), self.lies_at(state, bytes.len()));
+        memory.fill(bytes);
         patch(memory.bytes_mut());
-        let header: [u8; HEADER_BYTES] = *memory.bytes_mut().first_chunk().expect("a batch has a header");
+        let end = u32::try_from(state.tail_end() + incoming.bytes).expect("it fits into the segment");
+        let header = *memory.bytes_mut().first_chunk().expect("a batch has a header");
+        let reference = Reference { header, place: Place { base: segment.base, end } };
         let entry = NewEntry {
             kind: EntryKind::Reference,
             log: self.id,
             now_ms: append.now_ms,
             payload_bytes: REFERENCE_BYTES,
             class: append.sync,
-            privileged: false,
+            privileged: append.privileged,
             lies_at: None,
         };
-        let reserved = self.shared.wal.reserve(&entry)?;
-        let end_lsn = reserved.end_lsn();
         let log = self.this.upgrade().expect("its owner calls this");
-        self.shared.references.add(Pending { log, entry, reserved, header, place: None });
+        let referred = Referred { log, segment, end_offset: incoming.last_offset + 1, bytes: incoming.bytes };
+        let reserved = self.shared.reserve_reference(&entry, referred)?;
+        let end_lsn = wal.write(reserved, &entry, &reference.encode(), |_| {}).end_lsn;
+        state.referring.last_lsn = end_lsn;
         Ok(Written { payload: memory.freeze(), end_lsn })
     }
 
-    /// Tells the references among `batches` where these lie, the first of them at byte `start` of the segment.
-    pub(super) fn note_places(&self, batches: &[TailBatch], base: Offset, start: u64) {
-        let mut end = start;
-        for batch in batches {
-            end += batch.bytes.len() as u64;
-            if batch.is_referred {
-                let place = Place { base, end: u32::try_from(end).expect("segments are shorter") };
-                self.shared.references.note_place(self.id, batch.base_offset, place);
+    /// Moves the tail to the segment up to `until`, and keeps space reserved for the batches that follow.
+    pub(crate) fn write_referred(
+        &self,
+        until: Offset,
+        class: SyncClass,
+        now_ms: TimestampMs,
+    ) -> Result<(), UpkeepError> {
+        let _writer = self.segments_writer.lock();
+        let mut bytes = 0;
+        loop {
+            let progress = self.move_tail(until, WRITE_BYTES, now_ms, false)?;
+            bytes += progress.bytes;
+            if progress.is_done {
+                break;
             }
         }
-    }
-
-    /// Moves the tail to segments up to `until`, and says what has to be synced before that lasts.
-    pub(crate) fn write_until(&self, until: Offset, now_ms: TimestampMs) -> Result<Captured, UpkeepError> {
-        let _writer = self.segments_writer.lock();
-        self.move_tail(until, u64::MAX, now_ms, false)?;
-        Ok(self.unsynced(&self.state.lock()))
-    }
-
-    /// Gives back the space behind the end of the segment that is written.
-    pub(super) fn give_up_space(&self, state: &State) {
-        let segment = state.opened.as_ref().and_then(|opened| opened.active.as_ref());
-        if let (Some(segment), Some(active)) = (segment, state.active)
-            && segment.gives_up_space()
+        let mut state = self.state.lock();
+        state.referring.is_streaming = bytes >= self.reference_bytes_min(class);
+        let segment = state.active_segment().filter(|segment| segment.space_end() > 0).cloned();
+        drop(state);
+        if let Some(segment) = segment
+            && let Some(end) = self.allocate_ahead(&segment, bytes)
         {
-            // Where it fails, the segment's end gives it back.
-            let disk = self.shared.disk.as_ref();
-            let _ = segment.data(disk).and_then(|file| file.set_length(active.length));
+            segment.set_space_end(end);
         }
-    }
-
-    /// Takes in the batch that a reference speaks of: it and all before it lie in segments.
-    pub(super) fn replay_reference(
-        &self,
-        state: &mut State,
-        entry: &ReplayedEntry,
-        end_lsn: Lsn,
-    ) -> Result<(), StorageError> {
-        let Some(Reference { header, place }) = Reference::decode(&entry.payload) else {
-            return Err(self.contradiction(entry, "expected a batch and its place".to_owned()));
-        };
-        let batch = BatchView::of_header(&header).expect("the reference was decoded");
-        self.check_replayed(state, entry, &batch)?;
-        let offset = batch.last_offset() + 1;
-        self.note_replayed(state, entry, &batch, end_lsn);
-        state.tail.clear();
-        self.shared.note_moved(std::mem::take(&mut state.tail_bytes));
-        state.segments_end = offset;
-        let cut = Cut { offset, base: place.base, position: place.end };
-        state.replayed_end = Some(ReplayedEnd { cut, appended_ms: entry.header.appended_ms, is_batch: true });
         Ok(())
     }
 
-    /// Finds the segments up to the last batch that a reference spoke of. They may be gone, if the log begins behind them.
-    pub(super) fn adopt_segments(&self, state: &mut State, end: ReplayedEnd) -> Result<(), StorageError> {
-        let first_append_ms =
-            state.active.filter(|active| active.base == end.cut.base).map(|active| active.first_append_ms);
-        let later = self.open_for_cut(state, end.cut.base).map_err(|error| self.unreadable(error))?;
-        let opened = state.opened.as_mut().expect("just opened");
-        let is_there = opened.sealed.iter().any(|segment| segment.base == end.cut.base);
-        if !is_there && self.log_start_offset() < end.cut.offset {
-            // Nothing is removed: what is there may be all that is left.
-            let what = format!(
-                "the write-ahead log refers to a segment that begins at offset {}, and it is missing",
-                end.cut.base
-            );
-            return Err(StorageError::Damaged { path: self.directory(), position: 0, what });
+    /// Makes the active segment ready for references. Without space or descriptors, batches go on being written twice.
+    pub(crate) fn reserve_space(&self, now_ms: TimestampMs) -> Result<(), Fatal> {
+        let _writer = self.segments_writer.lock();
+        let reserved = self.try_reserve_space(now_ms);
+        self.state.lock().referring.asks_from_ms = if reserved == Ok(true) { 0 } else { now_ms + REFUSED_FOR_MS };
+        match reserved {
+            Err(UpkeepError::Fatal(fatal)) => Err(fatal),
+            Ok(_) | Err(UpkeepError::Full | UpkeepError::NoDescriptor) => Ok(()),
         }
-        let mut removed = if is_there {
-            self.cut_segments(state, end.cut, end.appended_ms).map_err(|error| self.unreadable(error))?
-        } else {
-            let gone = opened.stale.drain(..).chain(opened.sealed.drain(..)).collect();
-            state.forget_segments();
-            gone
-        };
-        if let (Some(active), Some(first_append_ms)) = (&mut state.active, first_append_ms) {
-            active.first_append_ms = first_append_ms;
+    }
+
+    /// Gives back the space behind the end of the active segment. False if the log has had a reference since `idle_lsn`.
+    pub(crate) fn release_space(&self, idle_lsn: Lsn) -> bool {
+        let _writer = self.segments_writer.lock();
+        let state = self.state.lock();
+        if state.referring.last_lsn > idle_lsn || self.needs_segments(&state, SyncClass::Commit) {
+            return false;
         }
-        removed.extend(later);
-        for segment in removed {
-            segment.remove(self.shared.disk.as_ref()).map_err(StorageError::io("removing", segment.path()))?;
+        let Some((segment, active)) = state.active_segment().cloned().zip(state.active) else { return true };
+        segment.set_space_end(0);
+        drop(state);
+        // If this fails, the space comes back when the segment is sealed.
+        let _ = segment.data(self.shared.disk.as_ref()).and_then(|file| file.set_length(active.length));
+        true
+    }
+
+    /// Whether recovery would still look for batches before the log's start, and end the log if they were gone.
+    pub(super) fn verifies_before_start(&self, state: &State) -> bool {
+        state.referring.last_lsn.min(state.log_start_lsn) > self.shared.wal.segment_marks.recorded_lsn()
+            && !self.shared.options.lacks(Mutation::PruneBeforeMark)
+    }
+
+    /// Writes a block that vouches for those batches. Its entry repeats the log's start, and so changes nothing.
+    pub(super) fn vouch_before_start(&self) -> Result<(), UpkeepError> {
+        let mut state = self.state.lock();
+        if !state.deleted && self.verifies_before_start(&state) {
+            self.log_decision(&mut state, EntryKind::LogStart, &offset_payload(self.log_start_offset()))?;
+            drop(state);
+            self.shared.wal.sync_all()?;
         }
         Ok(())
+    }
+
+    /// Whether one commit holds so much of this log that a second write would cost more than a sync of its segment.
+    fn is_worth_reference(&self, state: &State, bytes: u64, class: SyncClass) -> bool {
+        let wal = &self.shared.wal;
+        if bytes < self.shared.options.reference_bytes_min / SMALLEST_SHARE
+            || !wal.allows_references()
+            || state.referring.suspensions > 0
+            || self.id == LogId::METADATA
+        {
+            return false;
+        }
+        let bytes_min = self.reference_bytes_min(class);
+        if bytes >= bytes_min || state.referring.is_streaming {
+            return true;
+        }
+        // Twice as much to begin as to go on, so that a load near the limit keeps to one way.
+        let written_lsn = wal.written_lsn();
+        let first = state.tail.get(state.tail.partition_point(|batch| batch.end_lsn <= written_lsn));
+        first.is_some_and(|first| (state.next_position() - first.position + bytes) / 2 >= bytes_min)
+    }
+
+    fn reference_bytes_min(&self, class: SyncClass) -> u64 {
+        self.shared.options.reference_bytes_min / if class == SyncClass::Interval { UNSYNCED_SHARE } else { 1 }
+    }
+
+    fn try_reserve_space(&self, now_ms: TimestampMs) -> Result<bool, UpkeepError> {
+        let moved = self.move_tail(self.log_end_offset(), u64::MAX, now_ms, false)?;
+        let state = self.state.lock();
+        let Some(segment) = state.active_segment().filter(|_| !state.deleted).cloned() else { return Ok(false) };
+        let unsynced = self.unsynced(&state);
+        drop(state);
+        let Some(end) = self.allocate_ahead(&segment, moved.bytes) else { return Ok(false) };
+        if segment.space_end() == 0 && !self.shared.options.lacks(Mutation::ReferenceToNewSegment) {
+            sync_captured(std::iter::once(&unsynced), &self.shared, false)?;
+            self.settle(&unsynced);
+        }
+        segment.set_space_end(end);
+        Ok(true)
+    }
+
+    /// Reserves space behind the tail if little is left there, and returns where it ends. None if the disk gives none.
+    fn allocate_ahead(&self, segment: &Segment, written_bytes: u64) -> Option<u64> {
+        let (options, disk) = (&self.shared.options, self.shared.disk.as_ref());
+        let state = self.state.lock();
+        let (tail_end, length_max) = (state.tail_end(), state.segment_bytes_max());
+        let ahead = (AHEAD_FACTOR * (written_bytes + state.tail_bytes)).max(tail_end).min(options.segment_space_bytes);
+        drop(state);
+        if segment.space_end() >= (tail_end + ahead / 2).min(length_max) {
+            return Some(segment.space_end());
+        }
+        let free = disk.space(&options.data_directory).ok()?.usable_bytes.saturating_sub(options.disk_reserve_bytes);
+        if ahead > free / FREE_SHARE {
+            return None;
+        }
+        let end = (tail_end + ahead).min(length_max);
+        self.shared.references.note_space(self.id);
+        segment.data(disk).and_then(|file| file.reserve(end)).ok().map(|()| end)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::path::Path;
-    use std::sync::Arc;
-
-    use chronik_state::ids::{LogId, TopicId};
-
-    use super::*;
-    use crate::disk::RealDisk;
-    use crate::records::BatchBuilder;
-    use crate::{Commit, LogConfig, ReadRequest, Storage, StorageOptions};
-
-    const BATCH_BYTES: usize = 300 << 10;
-
-    fn open(directory: &Path) -> (Arc<Storage>, Arc<PartitionLog>) {
-        let options = StorageOptions { wal_file_bytes: 1 << 20, ..StorageOptions::new(directory) };
-        let (storage, _) = Storage::open(Arc::new(RealDisk), options, 0).unwrap();
-        storage.allow_references(true);
-        let log = storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, LogConfig::default()).unwrap();
-        (storage, log)
+impl State {
+    /// The active segment, if the tail and then `batch` belong there and fit into its reserved space.
+    fn segment_with_space(&self, batch: &Incoming, now_ms: TimestampMs) -> Option<Arc<Segment>> {
+        let (segment, active, first_timestamp) = (self.active_segment()?, self.active?, self.first_timestamp?);
+        let fits = self.tail_end() + batch.bytes <= segment.space_end().min(self.segment_bytes_max())
+            && batch.last_offset - active.base <= i64::from(i32::MAX);
+        let unplaced = self.tail.iter().rev().take_while(|earlier| earlier.end_lsn > self.referring.last_lsn);
+        let mut times =
+            unplaced.map(|earlier| (earlier.max_timestamp, earlier.appended_ms)).chain([(batch.max_timestamp, now_ms)]);
+        let rolls = |times| is_late(times, (first_timestamp, active.first_append_ms), self.config.segment_ms);
+        (fits && !self.roll_next && !times.any(rolls)).then(|| Arc::clone(segment))
     }
 
-    /// Appends a batch; returns by how much the write-ahead log has grown.
-    fn append(storage: &Storage, log: &Arc<PartitionLog>, bytes: usize) -> u64 {
-        let before = storage.appended_lsn();
-        let mut builder = BatchBuilder::new();
-        builder.record(1, None, Some(&vec![bytes as u8; bytes]), &[]);
-        let append = Append { leader_epoch: 1, now_ms: 1, sync: SyncClass::Commit, privileged: false };
-        log.append(builder.build().as_valid(), append).unwrap();
-        storage.appended_lsn() - before
-    }
-
-    fn all(log: &PartitionLog) -> Vec<u8> {
-        let request =
-            ReadRequest { offset: 0, max_bytes: usize::MAX, end_offset: i64::MAX, at_least_one: true, now_ms: 9 };
-        log.read(request).unwrap().to_vec().unwrap()
-    }
-
-    #[test]
-    fn large_batches_are_written_once_and_found_again() {
-        let directory = tempfile::tempdir().unwrap();
-        let (storage, log) = open(directory.path());
-        // The file that the node starts with is readable by earlier versions, and the segment has no space of its own yet.
-        (0..8).for_each(|_| assert!(append(&storage, &log, BATCH_BYTES) > BATCH_BYTES as u64));
-        storage.upkeep(2, true).unwrap();
-        let mut small = 0;
-        for _ in 0..8 {
-            small += append(&storage, &log, 100);
-            small += append(&storage, &log, BATCH_BYTES);
-        }
-        assert!(small < 10_000, "the write-ahead log has grown by {small} bytes");
-        // Entries before the first reference do not wait for it.
-        let appended = storage.appended_lsn();
-        assert!(matches!(storage.commit(), Ok(Commit::Done { durable_lsn }) if durable_lsn < appended));
-        assert!(storage.has_references());
-        storage.fill_references().unwrap();
-        assert!(matches!(storage.commit(), Ok(Commit::Done { durable_lsn }) if durable_lsn == appended));
-        let written = all(&log);
-        drop((storage, log));
-        let (storage, log) = open(directory.path());
-        assert_eq!((log.log_end_offset(), storage.appended_lsn()), (24, appended));
-        assert!(all(&log) == written);
+    fn active_segment(&self) -> Option<&Arc<Segment>> {
+        self.opened.as_ref()?.active.as_ref()
     }
 }

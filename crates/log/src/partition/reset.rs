@@ -22,7 +22,7 @@ impl PartitionLog {
     /// For slow paths: it waits for the disk.
     pub fn reset_to(&self, offset: Offset) -> Result<(), CutError> {
         assert!((0..OFFSET_MAX).contains(&offset), "a log cannot begin at offset {offset}");
-        let _whole = self.without_references()?;
+        let _suspension = self.suspend_references()?;
         let mut checkpointer = self.shared.checkpointer.lock();
         let now_ms = {
             let _writer = self.segments_writer.lock();
@@ -48,7 +48,7 @@ impl PartitionLog {
         let removed = self.apply_reset(&mut state, offset, lsn);
         drop(state);
         // Before anything is written where something was.
-        self.shared.sync_decision()?;
+        self.shared.wal.sync_all()?;
         let disk = self.shared.disk.as_ref();
         for segment in &removed {
             segment.remove(disk).map_err(|error| self.stop("removing", segment, &error))?;

@@ -76,7 +76,6 @@ impl PartitionLog {
         }
         let last_is_known = state.active.is_some() || state.segments_bytes == 0;
         if last_is_known {
-            self.give_up_space(&state);
             state.opened = None;
         }
         state.opened.is_none()

@@ -18,7 +18,7 @@ use super::index::{Index, IndexBuilder, IndexError};
 use super::read::FileRange;
 use crate::batch::{BatchView, HEADER_BYTES, total_bytes};
 use crate::chunk::{ChunkPool, ChunkSlice};
-use crate::disk::{Disk, DiskFile, FileHandle, is_full};
+use crate::disk::{Disk, FileHandle, is_full};
 use crate::errors::ReadError;
 
 /// Bytes are verified in stretches of this size.
@@ -45,7 +45,7 @@ pub(crate) struct Segment {
     has_synced_index: AtomicBool,
     /// Its name would survive a power cut.
     is_named: AtomicBool,
-    /// Up to this length the file has space of its own.
+    /// Up to this length the file has reserved space for the batches of references; 0 while it takes none.
     space_end: AtomicU64,
 }
 
@@ -124,7 +124,6 @@ impl Segment {
     pub(crate) fn anew(&self) -> Self {
         let anew = Self::of(self.base, Arc::clone(&self.files));
         anew.is_named.store(self.is_named(), Ordering::Relaxed);
-        anew.space_end.store(self.space_end.load(Ordering::Relaxed), Ordering::Relaxed);
         anew
     }
 
@@ -143,27 +142,12 @@ impl Segment {
         lacks_index || self.files.is_unsynced()
     }
 
-    /// Whether it has space up to byte `end`.
-    pub(crate) fn has_space(&self, end: u64) -> bool {
-        end <= self.space_end.load(Ordering::Relaxed)
+    pub(crate) fn space_end(&self) -> u64 {
+        self.space_end.load(Ordering::Acquire)
     }
 
-    /// Sets space aside for `ahead_bytes` behind the `length` that is written, but for no more than `length_max`.
-    pub(crate) fn reserve(&self, file: &dyn DiskFile, length: u64, ahead_bytes: u64, length_max: u64) {
-        let left = self.space_end.load(Ordering::Relaxed).saturating_sub(length);
-        if left > ahead_bytes / 2 {
-            return;
-        }
-        let end = (length + ahead_bytes).min(length_max);
-        // Where there is none, batches go through the write-ahead log.
-        if end > length && file.reserve(end).is_ok() {
-            self.space_end.store(end, Ordering::Relaxed);
-        }
-    }
-
-    /// Whether it has had space behind its end, which it is to give back now.
-    pub(crate) fn gives_up_space(&self) -> bool {
-        self.space_end.swap(0, Ordering::Relaxed) > 0
+    pub(crate) fn set_space_end(&self, end: u64) {
+        self.space_end.store(end, Ordering::Release);
     }
 
     /// Makes the files. What a crash left under their names is removed and not just cut: index entries in it would look
@@ -218,6 +202,11 @@ impl Segment {
         self.files.sync(disk, is_sealed)?;
         self.has_synced_index.store(is_sealed, Ordering::Relaxed);
         Ok(())
+    }
+
+    /// Makes the records durable. It opens no file, so the segment may be removed meanwhile.
+    pub(crate) fn sync_records(&self, disk: &dyn Disk) -> io::Result<()> {
+        self.files.sync(disk, false)
     }
 
     pub(crate) fn sync_index(&self, disk: &dyn Disk) -> io::Result<()> {

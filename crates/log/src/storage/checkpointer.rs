@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, TimestampMs};
 
-use super::{Shared, Storage};
+use super::{Mutation, Shared, Storage};
 use crate::checkpoint::{CheckpointFile, GroupInfo, RowChange};
 use crate::errors::UpkeepError;
 use crate::partition::{Captured, PartitionLog, sync_captured};
-use crate::wal::Lsn;
+use crate::wal::{Lsn, ReserveError};
 
 /// The checkpoint file, and where replay would start.
 pub(crate) struct Checkpointer {
@@ -32,7 +32,12 @@ impl Checkpointer {
     }
 
     /// Gives one log a new row, for someone who has just changed what replay could not repeat.
-    pub(crate) fn write_one(&mut self, shared: &Shared, log: &PartitionLog, now_ms: TimestampMs) -> Result<(), UpkeepError> {
+    pub(crate) fn write_one(
+        &mut self,
+        shared: &Shared,
+        log: &PartitionLog,
+        now_ms: TimestampMs,
+    ) -> Result<(), UpkeepError> {
         let mut captured = log.capture(now_ms)?;
         let written = self.write_row(shared, &mut captured);
         if written.is_ok() {
@@ -45,7 +50,7 @@ impl Checkpointer {
 
     fn write_row(&mut self, shared: &Shared, captured: &mut Captured) -> Result<(), UpkeepError> {
         sync_captured(std::iter::once(&*captured), shared, false)?;
-        shared.sync_all()?;
+        shared.wal.sync_all()?;
         self.ensure_file().map_err(|error| self.error(shared, error))?;
         let rows: Vec<_> = captured.row.take().into_iter().map(|row| RowChange::Set(Box::new(row))).collect();
         let info = GroupInfo { replay_lsn: self.replay_lsn, clean: false };
@@ -71,6 +76,10 @@ impl Storage {
         shared.end_pass();
         let mut checkpointer = shared.checkpointer.lock();
         checkpointer.ensure_file().map_err(|error| checkpointer.error(shared, error))?;
+        // On a full disk a later checkpoint does it: this one makes room.
+        if let Err(ReserveError::Fatal(fatal)) = shared.wal.downgrade() {
+            return Err(fatal.into());
+        }
         // In this order: whoever gets a place before this is on the list already.
         let placed = shared.wal.placed_bytes();
         let appended = shared.wal.appended_lsn();
@@ -100,7 +109,10 @@ impl Storage {
         Ok(shared.wal.recycle(replay_lsn)?)
     }
 
-    #[expect(clippy::too_many_arguments, reason = "one step of `checkpoint`, in a function of its own to be undone as a whole")]
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "one step of `checkpoint`, in a function of its own to be undone as a whole"
+    )]
     fn write_rows(
         &self,
         checkpointer: &mut Checkpointer,
@@ -119,20 +131,10 @@ impl Storage {
         }
         self.shared.sync_removed(removed)?;
         // A row may speak of entries after `replay_lsn`: they too must not be lost any more.
-        self.shared.sync_all()?;
-        if !self.lacks_segment_sync() {
+        self.shared.wal.sync_all()?;
+        if !self.shared.options.lacks(Mutation::CheckpointBeforeSegments) {
             sync_captured(captured.iter(), &self.shared, !info.clean && !self.shared.is_fast())?;
         }
         checkpointer.write(&self.shared, info, &rows, all)
-    }
-
-    #[cfg(feature = "mutations")]
-    fn lacks_segment_sync(&self) -> bool {
-        self.shared.options.lacks(super::Mutation::CheckpointBeforeSegments)
-    }
-
-    #[cfg(not(feature = "mutations"))]
-    fn lacks_segment_sync(&self) -> bool {
-        false
     }
 }

@@ -1,35 +1,37 @@
 //! Opening: the checkpoint, then what the write-ahead log adds to it.
 
 use std::any::Any;
-use std::cmp::Ordering;
-use std::io;
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
 
 use chronik_state::ids::{LogId, TimestampMs, TopicId};
 use parking_lot::{Condvar, Mutex, RwLock};
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashSet;
 
 use super::checkpointer::Checkpointer;
-use super::{Recovered, Shared, Storage, StorageOptions};
+use super::replay::{Logs, replay};
+use super::{Mutation, Recovered, Shared, Storage, StorageOptions};
 use crate::checkpoint::{CheckpointFile, Loaded};
 use crate::chunk::ChunkPool;
 use crate::damage::Damages;
 use crate::disk::frugal::FrugalDisk;
 use crate::disk::{self, Disk};
 use crate::errors::StorageError;
-use crate::partition::{LogConfig, OpenFiles, PartitionLog};
-use crate::wal::{Lsn, WalOptions};
+use crate::partition::{OpenFiles, PartitionLog};
+use crate::wal::WalOptions;
 use crate::wal::entry::EntryKind;
-use crate::wal::recover::{Opening, ReplayedEntry};
-
-type Logs = FxHashMap<LogId, Arc<PartitionLog>>;
+use crate::wal::recover::Opening;
 
 impl Storage {
     /// Opens the data directory, creating what is missing, and replays what the last checkpoint does not hold.
-    pub fn open(disk: Arc<dyn Disk>, options: StorageOptions, now_ms: TimestampMs) -> Result<(Arc<Self>, Recovered), StorageError> {
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        options: StorageOptions,
+        now_ms: TimestampMs,
+    ) -> Result<(Arc<Self>, Recovered), StorageError> {
         let root = options.data_directory.clone();
         let open_files = open_files(&options);
         let disk: Arc<dyn Disk> = Arc::new(FrugalDisk { disk, open_files: Arc::clone(&open_files) });
@@ -47,7 +49,7 @@ impl Storage {
             options: wal_options(&options, now_ms),
             replay_lsn: loaded.as_ref().map(|loaded| loaded.replay_lsn),
             durable_lsn: durable_lsn(loaded.as_ref()),
-            trust_entries: trust_entries(&options),
+            trust_entries: options.lacks(Mutation::EntriesUnchecked),
         };
         let (wal, replayed) = opening.open(&mut |entry| {
             entries.push(entry);
@@ -82,13 +84,17 @@ impl Storage {
             wal,
             pool,
         });
-        let logs = restore(&shared, &loaded).map_err(|what| damaged_row(&root, what))?;
-        let logs = replay(&shared, logs, entries)?;
+        let mut logs = restore(&shared, &loaded).map_err(|what| damaged_row(&root, what))?;
+        let last = entries.iter().rfind(|entry| entry.header.kind != EntryKind::Discard);
+        let end_lsn = last.map_or(loaded.replay_lsn, |entry| entry.header.end_lsn());
+        let torn_logs = replay(&shared, &mut logs, entries, replayed.segments_lsn)?;
         check_directories(&shared, &logs)?;
         let recovered = Recovered {
             entries: replayed.entries,
             bytes: replayed.bytes,
             torn_tail: replayed.torn_tail,
+            torn_logs,
+            end_lsn,
             clean: (loaded.clean || is_new) && replayed.entries == 0,
         };
         let storage = Storage { shared, logs: RwLock::new(logs), _lock: lock };
@@ -140,18 +146,8 @@ fn wal_options(options: &StorageOptions, now_ms: TimestampMs) -> WalOptions {
         // Written in whole blocks.
         file_bytes: options.wal_file_bytes.next_multiple_of(disk::BLOCK_BYTES as u64),
         reserve_bytes: options.wal_reserve_bytes,
-        seed: has_salts(options).then_some(options.seed ^ (now_ms as u64).rotate_left(32)),
+        seed: (!options.lacks(Mutation::OneSalt)).then_some(options.seed ^ (now_ms as u64).rotate_left(32)),
     }
-}
-
-#[cfg(feature = "mutations")]
-fn has_salts(options: &StorageOptions) -> bool {
-    !options.lacks(super::Mutation::OneSalt)
-}
-
-#[cfg(not(feature = "mutations"))]
-fn has_salts(_: &StorageOptions) -> bool {
-    true
 }
 
 /// What the checkpoint's rows say was in the write-ahead log, durably: less than that is damage.
@@ -162,7 +158,7 @@ fn durable_lsn(loaded: Option<&Loaded>) -> u64 {
 
 #[cfg(feature = "mutations")]
 fn open_files(options: &StorageOptions) -> Arc<OpenFiles> {
-    match options.lacks(super::Mutation::ClosedBeforeSync) {
+    match options.lacks(Mutation::ClosedBeforeSync) {
         true => OpenFiles::closing_unsynced(options.open_files_max),
         false => OpenFiles::new(options.open_files_max),
     }
@@ -173,59 +169,9 @@ fn open_files(options: &StorageOptions) -> Arc<OpenFiles> {
     OpenFiles::new(options.open_files_max)
 }
 
-#[cfg(feature = "mutations")]
-fn trust_entries(options: &StorageOptions) -> bool {
-    options.lacks(super::Mutation::EntriesUnchecked)
-}
-
-#[cfg(not(feature = "mutations"))]
-fn trust_entries(_: &StorageOptions) -> bool {
-    false
-}
-
 fn restore(shared: &Arc<Shared>, loaded: &Loaded) -> Result<Logs, String> {
     let rows = loaded.rows.values();
     rows.map(|row| Ok((row.log, PartitionLog::from_row(row, Arc::clone(shared))?))).collect()
-}
-
-fn replay(shared: &Arc<Shared>, mut logs: Logs, entries: Vec<ReplayedEntry>) -> Result<Logs, StorageError> {
-    let deleted = deletions(&logs, &entries);
-    let is_later = |entry: &&ReplayedEntry| deleted.get(&entry.header.log).is_some_and(|deleted_at| entry.header.lsn > *deleted_at);
-    let begun_anew: FxHashSet<LogId> = entries.iter().filter(is_later).map(|entry| entry.header.log).collect();
-    // The directory is the new log's by then, durably.
-    let refers = |entry: &&ReplayedEntry| entry.header.kind == EntryKind::Reference && is_later(entry);
-    let has_files: FxHashSet<LogId> = entries.iter().filter(refers).map(|entry| entry.header.log).collect();
-    let mut touched = Vec::new();
-    for entry in entries {
-        let (id, lsn) = (entry.header.log, entry.header.lsn);
-        match deleted.get(&id).map(|deleted_at| lsn.cmp(deleted_at)) {
-            // What its files would be needed for is of no interest any more, and they may be gone.
-            Some(Ordering::Less) => {}
-            Some(Ordering::Equal) => {
-                // A log of the same name that came after it is all in entries that follow.
-                logs.remove(&id);
-                shared.note_deletion(id, lsn);
-                if begun_anew.contains(&id) {
-                    if !has_files.contains(&id) {
-                        shared.remove_directory_of(id).map_err(|error| StorageError::Stopped(error.to_string()))?;
-                    }
-                    shared.note_removed(id);
-                } else {
-                    // There may be very many of them, and clients wait for this start.
-                    shared.note_deleted(id, None, lsn);
-                }
-            }
-            _ => {
-                let log = logs.entry(id).or_insert_with(|| PartitionLog::new(id, LogConfig::untold(), Arc::clone(shared)));
-                log.replay(entry)?;
-                touched.push(id);
-            }
-        }
-    }
-    touched.sort_unstable();
-    touched.dedup();
-    touched.iter().filter_map(|id| logs.get(id)).try_for_each(|log| log.finish_replay())?;
-    Ok(logs)
 }
 
 /// The topics whose segments the checkpoint knows have their directories: without them a node would take its part as the replica
@@ -239,9 +185,14 @@ fn check_directories(shared: &Shared, logs: &Logs) -> Result<(), StorageError> {
     let topics = shared.options.data_directory.join("topics");
     let found = shared.disk.list(&topics).map_err(StorageError::io("listing", &topics))?;
     let found: FxHashSet<_> = found.iter().map(String::as_str).collect();
-    let is_there = |path: &Path| path.file_name().and_then(|name| name.to_str()).is_some_and(|name| found.contains(name));
+    let is_there =
+        |path: &Path| path.file_name().and_then(|name| name.to_str()).is_some_and(|name| found.contains(name));
     match expected.into_values().map(|id| topic_directory(shared, id)).find(|path| !is_there(path)) {
-        Some(path) => Err(StorageError::Damaged { path, position: 0, what: "the directory is missing, and held segments".to_owned() }),
+        Some(path) => Err(StorageError::Damaged {
+            path,
+            position: 0,
+            what: "the directory is missing, and held segments".to_owned(),
+        }),
         None => Ok(()),
     }
 }
@@ -250,13 +201,6 @@ fn topic_directory(shared: &Shared, id: LogId) -> PathBuf {
     let mut path = shared.directory_of(id);
     path.pop();
     path
-}
-
-/// Where each log's last deletion lies that its row does not know.
-fn deletions(logs: &Logs, entries: &[ReplayedEntry]) -> FxHashMap<LogId, Lsn> {
-    let headers = entries.iter().map(|entry| &entry.header).filter(|header| header.kind == EntryKind::Delete);
-    let unknown = headers.filter(|header| logs.get(&header.log).is_none_or(|log| !log.knows(header.lsn)));
-    unknown.map(|header| (header.log, header.lsn)).collect()
 }
 
 fn damaged_row(root: &Path, what: String) -> StorageError {

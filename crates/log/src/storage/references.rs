@@ -1,170 +1,252 @@
-//! References that wait to be filled: see `partition/reference.rs`.
+//! References whose batches are not durable in their segments yet, and the rounds that write and sync them.
+//!
+//! The rules are in `partition/reference.rs`. Locks are taken in this order: `writing`, a log's segments, its state, `queue`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use chronik_state::ids::{LogId, Offset, TimestampMs};
 use parking_lot::Mutex;
+use rustc_hash::FxHashSet;
 
-use super::{Shared, Storage};
-use crate::batch::{BatchView, HEADER_BYTES};
+use super::{Mutation, Shared, Storage};
+use crate::disk::DiskCalls;
 use crate::errors::{Fatal, UpkeepError};
-use crate::partition::{PartitionLog, sync_captured};
-use crate::wal::reference::{Place, Reference};
-use crate::wal::{Lsn, NewEntry, Reserved};
+use crate::partition::{PartitionLog, Segment};
+use crate::wal::commit::Commit;
+use crate::wal::{Lsn, NewEntry, ReserveError, Reserved, SyncClass};
 
-/// A reference without the place of its batch.
-pub(crate) struct Pending {
+/// A batch that the write-ahead log only refers to.
+pub(crate) struct Referred {
     pub(crate) log: Arc<PartitionLog>,
-    pub(crate) entry: NewEntry,
-    pub(crate) reserved: Reserved,
-    pub(crate) header: [u8; HEADER_BYTES],
-    pub(crate) place: Option<Place>,
+    pub(crate) segment: Arc<Segment>,
+    pub(crate) end_offset: Offset,
+    pub(crate) bytes: u64,
 }
 
-impl Pending {
-    fn batch(&self) -> BatchView<'_> {
-        BatchView::of_header(&self.header).expect("it was copied from a batch")
-    }
-}
-
-/// Those of all logs.
+/// The references of all logs.
 #[derive(Default)]
 pub(crate) struct References {
-    /// In the order of their entries.
-    pending: Mutex<VecDeque<Pending>>,
-    count: AtomicUsize,
-    /// Held by whoever fills them.
-    filling: Mutex<()>,
+    queue: Mutex<Queue>,
+    unwritten_bytes: AtomicU64,
+    wants_space: AtomicBool,
+    /// Held while batches are written, and while they are synced: both may happen at the same time.
+    writing: Mutex<()>,
+    syncing: Mutex<()>,
+    pub(super) write_calls: DiskCalls,
+    pub(super) sync_calls: DiskCalls,
 }
 
-/// The part of a log that has to be in segments.
+#[derive(Default)]
+struct Queue {
+    /// Both in the order of their entries; the unsynced ones are older.
+    unwritten: VecDeque<Pending>,
+    unsynced: VecDeque<Pending>,
+    /// Logs that wrote a large batch twice, because their segment had no reserved space.
+    wanting_space: VecDeque<LogId>,
+    /// Logs whose active segment may have reserved space.
+    having_space: FxHashSet<LogId>,
+}
+
+struct Pending {
+    batch: Referred,
+    lsn: Lsn,
+    class: SyncClass,
+    appended_ms: TimestampMs,
+}
+
+/// The part of a log that one round writes.
 struct Due {
     log: Arc<PartitionLog>,
     until: Offset,
+    class: SyncClass,
     now_ms: TimestampMs,
 }
 
-impl References {
-    pub(crate) fn add(&self, reference: Pending) {
-        let mut pending = self.pending.lock();
-        pending.push_back(reference);
-        self.count.store(pending.len(), Ordering::Release);
+impl Storage {
+    /// Whether large batches may be written once. Versions before 0.4 cannot read the write-ahead log then; they can
+    /// again after the first checkpoint without this permission.
+    pub fn allow_references(&self, are_allowed: bool) {
+        self.shared.wal.allow_references(are_allowed);
     }
 
-    /// Notes where the batch of a log lies that begins at `base_offset`.
-    pub(crate) fn note_place(&self, log: LogId, base_offset: Offset, place: Place) {
-        let mut pending = self.pending.lock();
-        let is_its = |reference: &&mut Pending| {
-            reference.entry.log == log && reference.place.is_none() && reference.batch().base_offset() == base_offset
-        };
-        pending.iter_mut().find(is_its).expect("a batch is moved once").place = Some(place);
+    /// Whether [`Storage::commit_segments`] has something to write or to prepare. Takes no lock.
+    pub fn has_segment_work(&self) -> bool {
+        let references = &self.shared.references;
+        references.unwritten_bytes() > 0 || references.wants_space.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn are_any(&self) -> bool {
-        self.count.load(Ordering::Acquire) > 0
+    /// One round: writes the oldest large batches to their segments, syncs them if one of them or `sync` asks for it, and
+    /// commits the write-ahead log. Then it reserves space for one log that wants some.
+    ///
+    /// # Errors
+    /// `NoDescriptor` passes: call again in a while.
+    pub fn commit_segments(&self, sync: bool, now_ms: TimestampMs) -> Result<Commit, UpkeepError> {
+        let shared = &self.shared;
+        shared.write_referred(shared.options.round_bytes)?;
+        if sync || shared.is_sync_due() {
+            shared.sync_referred()?;
+        }
+        let commit = shared.wal.commit_in_turn(sync)?;
+        if let Some(log) = shared.references.next_wanting_space().and_then(|id| self.log(id)) {
+            let _writing = shared.references.writing.lock();
+            shared.references.write_calls.during(|| log.reserve_space(now_ms))?;
+        }
+        self.limit_memory(now_ms);
+        Ok(commit)
     }
 
-    /// The first `count`, which have their places.
-    fn take(&self, count: usize) -> Vec<Pending> {
-        let mut pending = self.pending.lock();
-        let taken = pending.drain(..count).collect();
-        self.count.store(pending.len(), Ordering::Release);
-        taken
-    }
-
-    /// The logs of those that wait now, and how many these are.
-    fn due(&self) -> (Vec<Due>, usize) {
-        let pending = self.pending.lock();
-        let mut logs: Vec<Due> = Vec::new();
-        for reference in pending.iter() {
-            let (until, now_ms) = (reference.batch().last_offset() + 1, reference.entry.now_ms);
-            match logs.iter_mut().find(|due| Arc::ptr_eq(&due.log, &reference.log)) {
-                Some(due) => (due.until, due.now_ms) = (until, now_ms),
-                None => logs.push(Due { log: Arc::clone(&reference.log), until, now_ms }),
+    /// Gives back the reserved space of logs that have had no reference since `idle_lsn`.
+    pub(super) fn release_space(&self, idle_lsn: Lsn) {
+        let references = &self.shared.references;
+        let mut ids: Vec<_> = references.queue.lock().having_space.drain().collect();
+        ids.sort_unstable();
+        for log in self.log_list(ids) {
+            if !log.release_space(idle_lsn) {
+                references.note_space(log.id());
             }
         }
-        (logs, pending.len())
     }
 }
 
-impl Storage {
-    /// Whether entries are held up by references that [`Storage::fill_references`] has to fill.
-    pub fn has_references(&self) -> bool {
-        self.shared.references.are_any()
+impl References {
+    /// Bytes of batches that are in memory only.
+    pub(crate) fn unwritten_bytes(&self) -> u64 {
+        self.unwritten_bytes.load(Ordering::SeqCst)
     }
 
-    /// Writes the large batches that wait, each to its segment, and syncs them. A commit is needed before they count.
-    ///
-    /// # Errors
-    /// As those of [`Storage::upkeep`]. Nothing is lost where the disk is full: to be tried again.
-    pub fn fill_references(&self) -> Result<(), UpkeepError> {
-        self.shared.fill_references()
+    pub(crate) fn ask_for_space(&self, log: LogId) {
+        let mut queue = self.queue.lock();
+        queue.wanting_space.push_back(log);
+        self.wants_space.store(true, Ordering::Relaxed);
     }
 
-    /// Whether large batches may be written once, from the next file of the write-ahead log on. Version 0.2 and earlier cannot read such a file.
-    pub fn allow_references(&self, are_allowed: bool) {
-        self.shared.wal.allow_references(are_allowed);
+    pub(crate) fn note_space(&self, log: LogId) {
+        self.queue.lock().having_space.insert(log);
+    }
+
+    pub(super) fn clear(&self) {
+        *self.queue.lock() = Queue::default();
+    }
+
+    fn next_wanting_space(&self) -> Option<LogId> {
+        let mut queue = self.queue.lock();
+        let log = queue.wanting_space.pop_front();
+        self.wants_space.store(!queue.wanting_space.is_empty(), Ordering::Relaxed);
+        log
+    }
+
+    /// The logs of the oldest unwritten batches, about `bytes_max` of them, and the number of these batches.
+    fn due(&self, bytes_max: u64) -> (Vec<Due>, usize) {
+        let queue = self.queue.lock();
+        let (mut logs, mut count, mut bytes) = (Vec::<Due>::new(), 0, 0);
+        for Pending { batch, class, appended_ms, .. } in &queue.unwritten {
+            match logs.iter_mut().rfind(|due| Arc::ptr_eq(&due.log, &batch.log)) {
+                Some(due) => due.until = batch.end_offset,
+                None => logs.push(Due {
+                    log: Arc::clone(&batch.log),
+                    until: batch.end_offset,
+                    class: *class,
+                    now_ms: *appended_ms,
+                }),
+            }
+            count += 1;
+            bytes += batch.bytes;
+            if bytes >= bytes_max {
+                break;
+            }
+        }
+        (logs, count)
     }
 }
 
 impl Shared {
-    /// See [`Storage::fill_references`]. Not for who holds the lock of a log with references, or of its segments.
-    pub(crate) fn fill_references(&self) -> Result<(), UpkeepError> {
-        if !self.references.are_any() {
-            return Ok(());
-        }
-        let _filling = self.references.filling.lock();
-        if let Some(fatal) = self.wal.fatal() {
-            return Err(fatal.clone().into());
-        }
-        let (logs, count) = self.references.due();
-        let mut written = Vec::with_capacity(logs.len());
-        for due in &logs {
-            written.push(due.log.write_until(due.until, due.now_ms)?);
-        }
-        if !self.fills_early() {
-            sync_captured(written.iter(), self, false)?;
-        }
-        logs.iter().zip(&written).for_each(|(due, captured)| due.log.settle(captured));
-        let filled = self.references.take(count);
-        for Pending { entry, reserved, header, place, .. } in filled {
-            let place = place.expect("the batch is in a segment");
-            self.wal.fill(reserved, &entry, &Reference { header, place });
-        }
+    /// Everything before this survives a power cut, the batches of references included.
+    pub(crate) fn durable_lsn(&self) -> Lsn {
+        // In this order: a reference lowers the marks before it can be written.
+        let entries_lsn = self.wal.durable_lsn();
+        entries_lsn.min(self.wal.segment_marks.synced_lsn())
+    }
+
+    /// Everything before this survives the end of the process, the batches of references included.
+    pub(crate) fn written_lsn(&self) -> Lsn {
+        let entries_lsn = self.wal.written_lsn();
+        entries_lsn.min(self.wal.segment_marks.written_lsn())
+    }
+
+    /// Gives a reference its place in the write-ahead log, and its batch one in the queue.
+    pub(crate) fn reserve_reference(&self, entry: &NewEntry, batch: Referred) -> Result<Reserved, ReserveError> {
+        let mut queue = self.references.queue.lock();
+        let reserved = self.wal.reserve(entry)?;
+        self.references.unwritten_bytes.fetch_add(batch.bytes, Ordering::SeqCst);
+        let (lsn, class, appended_ms) = (reserved.lsn(), entry.class, entry.now_ms);
+        queue.unwritten.push_back(Pending { batch, lsn, class, appended_ms });
+        Ok(reserved)
+    }
+
+    /// Makes everything appended so far durable. The caller holds no lock of a log.
+    pub(crate) fn sync_all(&self) -> Result<(), UpkeepError> {
+        self.write_referred(u64::MAX)?;
+        self.sync_referred()?;
+        self.wal.sync_all()?;
         Ok(())
     }
 
-    #[cfg(feature = "mutations")]
-    fn fills_early(&self) -> bool {
-        self.options.lacks(super::Mutation::ReferenceBeforeSegments)
-    }
-
-    #[cfg(not(feature = "mutations"))]
-    fn fills_early(&self) -> bool {
-        false
-    }
-
-    /// Makes everything appended so far durable, and returns what is.
-    pub(crate) fn sync_all(&self) -> Result<Lsn, UpkeepError> {
-        let appended = self.wal.appended_lsn();
-        loop {
-            self.fill_references()?;
-            let durable = self.wal.sync_all()?;
-            if durable >= appended {
-                return Ok(durable);
-            }
-            // Another thread is about to add a reference that has its place already.
-            std::thread::yield_now();
+    /// Syncs the batches of references that are written.
+    pub(super) fn sync_referred(&self) -> Result<(), Fatal> {
+        let _syncing = self.references.syncing.lock();
+        self.wal.check()?;
+        let queue = self.references.queue.lock();
+        let mut seen = FxHashSet::default();
+        let segments = queue.unsynced.iter().map(|pending| &pending.batch.segment);
+        let segments: Vec<_> = segments.filter(|segment| seen.insert(Arc::as_ptr(segment))).cloned().collect();
+        let count = queue.unsynced.len();
+        drop(queue);
+        if !self.options.lacks(Mutation::ReferenceBeforeSegments) {
+            let sync = |index: usize| segments[index].sync_records(self.disk.as_ref());
+            let synced = self.references.sync_calls.during(|| self.disk.for_each(segments.len(), &sync));
+            synced.map_err(|(index, error)| self.wal.stop(Fatal::io("syncing", segments[index].path(), &error)))?;
         }
+        let mut queue = self.references.queue.lock();
+        queue.unsynced.drain(..count);
+        self.advance_marks(&queue);
+        Ok(())
     }
 
-    /// The same for a decision that is carried out already: what keeps it from being durable ends the storage.
-    pub(crate) fn sync_decision(&self) -> Result<Lsn, Fatal> {
-        self.sync_all().map_err(|error| match error {
-            UpkeepError::Fatal(fatal) => fatal,
-            other => self.wal.stop(Fatal::undecided(&other)),
-        })
+    fn write_referred(&self, bytes_max: u64) -> Result<(), UpkeepError> {
+        let references = &self.references;
+        let _writing = references.writing.lock();
+        self.wal.check()?;
+        let (logs, count) = references.due(bytes_max);
+        for Due { log, until, class, now_ms } in logs {
+            match references.write_calls.during(|| log.write_referred(until, class, now_ms)) {
+                // Retention would wait for these batches, so nothing could make room for them.
+                Err(UpkeepError::Full) => {
+                    return Err(self.wal.stop(Fatal::space_lost(&self.directory_of(log.id()))).into());
+                }
+                written => written?,
+            }
+        }
+        let mut queue = references.queue.lock();
+        let Queue { unwritten, unsynced, .. } = &mut *queue;
+        let bytes = unwritten.iter().take(count).map(|pending| pending.batch.bytes).sum();
+        unsynced.extend(unwritten.drain(..count));
+        self.advance_marks(&queue);
+        references.unwritten_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        Ok(())
+    }
+
+    /// Whether a written batch waits for its sync, or recovery would have to verify more than it replays at other times.
+    fn is_sync_due(&self) -> bool {
+        let queue = self.references.queue.lock();
+        let bytes: u64 = queue.unsynced.iter().map(|pending| pending.batch.bytes).sum();
+        bytes >= self.options.checkpoint_distance_bytes / 2
+            || queue.unsynced.iter().any(|pending| pending.class == SyncClass::Commit)
+    }
+
+    fn advance_marks(&self, queue: &Queue) {
+        let first = |pending: &VecDeque<Pending>| pending.front().map(|first| first.lsn);
+        self.wal.segment_marks.advance(first(&queue.unwritten), first(&queue.unsynced));
     }
 }

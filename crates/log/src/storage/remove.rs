@@ -101,7 +101,7 @@ impl Storage {
 impl Shared {
     /// True if the files of a deleted log can be removed. Takes no lock.
     pub(super) fn has_removable(&self) -> bool {
-        self.deleted_lsn.load(Ordering::Relaxed) <= self.wal.durable_lsn()
+        self.deleted_lsn.load(Ordering::Relaxed) <= self.durable_lsn()
     }
 
     /// Removes a log's directory, and its topic's when it was the last. That is durable after [`Shared::sync_removed`].

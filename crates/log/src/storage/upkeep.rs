@@ -6,7 +6,7 @@ use chronik_state::ids::{LogId, TimestampMs};
 
 use super::{Shared, Storage};
 use crate::errors::UpkeepError;
-use crate::wal::ReserveError;
+use crate::wal::{Lsn, ReserveError};
 
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
 const URGENT_TAIL: u64 = 3;
@@ -29,13 +29,19 @@ impl Storage {
     /// Whether `bytes` more may be appended: false while memory and write-ahead log are taken by what upkeep has not
     /// moved yet. Nobody is to wait for a full disk: true then, and the append is refused. Takes no lock.
     pub fn has_room(&self, bytes: usize) -> bool {
-        let shared = &self.shared;
-        if shared.is_full() {
-            return true;
-        }
-        let fits = |used: u64, max: u64| used == 0 || used + bytes as u64 <= max;
+        let options = &self.shared.options;
+        // Large batches leave room for small ones.
+        let bytes_max = options.tail_bytes_max / if bytes as u64 >= options.reference_bytes_min { 4 } else { 2 };
+        fits(self.shared.references.unwritten_bytes(), bytes, bytes_max) && !self.needs_upkeep_for(bytes)
+    }
+
+    /// Whether [`Storage::upkeep`] has to make room for `bytes`. If room is lacking otherwise, [`Storage::commit_segments`] makes it.
+    pub fn needs_upkeep_for(&self, bytes: usize) -> bool {
+        let (shared, options) = (&self.shared, &self.shared.options);
         let (tail, _) = shared.since_start();
-        fits(tail, shared.options.tail_bytes_max) && fits(shared.checkpoint_distance(), shared.options.wal_bytes_max)
+        let has_room = fits(tail, bytes, options.tail_bytes_max)
+            && fits(shared.checkpoint_distance(), bytes, options.wal_bytes_max);
+        !has_room && !shared.is_full()
     }
 
     /// How much there is to do. Takes no lock.
@@ -114,7 +120,9 @@ impl Storage {
     pub fn close(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         self.shared.sync_all()?;
         self.sweep(now_ms)?;
-        if self.shared.lists.lock().dirty.len() > self.shared.options.logs_at_stop_max {
+        self.release_space(Lsn::MAX);
+        let changed = self.shared.lists.lock().dirty.len();
+        if changed > self.shared.options.logs_at_stop_max && !self.shared.wal.needs_downgrade() {
             return Ok(());
         }
         self.checkpoint(now_ms, true)
@@ -153,6 +161,10 @@ impl Storage {
         }
         if force {
             shared.sync_all()?;
+        }
+        if force || shared.is_full() {
+            shared.wal.check()?;
+            self.release_space(if shared.is_full() { Lsn::MAX } else { shared.forced_lsn.load(Ordering::Relaxed) });
         }
         self.sweep(now_ms)?;
         if shared.checkpoint_distance() >= shared.options.checkpoint_distance_bytes || (force && self.is_unsettled()) {
@@ -217,6 +229,7 @@ impl Storage {
     fn rest(&self, forced_ms: TimestampMs) {
         let shared = &self.shared;
         self.forget_recent(0);
+        shared.wal.free_batch_memory();
         shared.pool.trim();
         // Before the list is taken: a log that is opened meanwhile says otherwise afterwards, and must not be overruled.
         shared.rested.store(true, Ordering::Relaxed);
@@ -227,6 +240,11 @@ impl Storage {
             shared.note_opened(log.id());
         }
     }
+}
+
+/// Whether `bytes` more stay within a limit; a single request may exceed it.
+fn fits(used: u64, bytes: usize, max: u64) -> bool {
+    used == 0 || used + bytes as u64 <= max
 }
 
 impl Shared {

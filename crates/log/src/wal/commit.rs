@@ -4,9 +4,9 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::entry::{BlockHeader, Lsn};
+use super::entry::{BlockHeader, EntryKind, Lsn};
 use super::files::WalFile;
-use super::{PlacedBlock, SyncClass, Wal};
+use super::{PlacedBlock, ReserveError, SyncClass, Wal};
 use crate::chunk::ChunkSlice;
 use crate::errors::Fatal;
 
@@ -41,6 +41,7 @@ struct Outgoing {
     file: Arc<WalFile>,
     position: u64,
     end_lsn: Lsn,
+    segments_lsn: Lsn,
     class: SyncClass,
 }
 
@@ -58,12 +59,41 @@ impl Wal {
 
     /// Makes everything appended so far durable, waiting for whoever is committing, and returns what is.
     pub(crate) fn sync_all(&self) -> Result<Lsn, Fatal> {
+        self.commit_in_turn(true)?;
+        Ok(self.durable_lsn())
+    }
+
+    /// Commits after the thread that commits now. With `sync` also entries that do not ask for it become durable.
+    pub(crate) fn commit_in_turn(&self, sync: bool) -> Result<Commit, Fatal> {
+        let done = self.commit_as(&mut self.writer.lock(), sync);
+        self.wake_committers();
+        done
+    }
+
+    /// Goes on in a file that earlier versions can read, if references are not allowed any more. The next checkpoint takes back
+    /// the files before it.
+    pub(crate) fn downgrade(&self) -> Result<(), ReserveError> {
+        if self.allows_references() || !self.placing.lock().file.has_references {
+            return Ok(());
+        }
+        self.check()?;
+        let spare = self.new_spare(self.options.file_bytes)?;
         let mut writer = self.writer.lock();
-        let done = self.commit_as(&mut writer, true);
+        let (blocks, file) = {
+            let mut placing = self.placing.lock();
+            placing.spares.push(spare);
+            placing.seal_open();
+            placing.begin_file(EntryKind::Batch, 0, 0, self);
+            (std::mem::take(&mut placing.sealed), Arc::clone(&placing.file))
+        };
+        // The new file may stay without a block, so no commit would enter it.
+        let done = self
+            .check()
+            .and_then(|()| self.write_blocks(&mut writer, blocks, true))
+            .and_then(|_| self.enter(&mut writer, &file));
         drop(writer);
         self.wake_committers();
-        done?;
-        Ok(self.durable_lsn())
+        Ok(done?)
     }
 
     /// Makes everything written so far durable: the timer of those who do not wait for a sync.
@@ -89,7 +119,10 @@ impl Wal {
 
     fn commit_as(&self, writer: &mut Writer, sync: bool) -> Result<Commit, Fatal> {
         self.check()?;
-        let mut blocks = self.take_blocks();
+        self.write_blocks(writer, self.take_blocks(), sync)
+    }
+
+    fn write_blocks(&self, writer: &mut Writer, mut blocks: Vec<PlacedBlock>, sync: bool) -> Result<Commit, Fatal> {
         if blocks.is_empty() && !(sync && writer.unsynced) {
             return Ok(Commit::Idle);
         }
@@ -109,48 +142,60 @@ impl Wal {
         Ok(Commit::Done { durable_lsn: self.durable_lsn() })
     }
 
-    fn check(&self) -> Result<(), Fatal> {
+    /// Fails if the log has stopped for good.
+    pub(crate) fn check(&self) -> Result<(), Fatal> {
         self.fatal().map_or(Ok(()), |fatal| Err(fatal.clone()))
     }
 
-    /// All blocks, or those before the first that has references to be filled.
     fn take_blocks(&self) -> Vec<PlacedBlock> {
         let mut placing = self.placing.lock();
-        // Also one with such references: while it takes more of them, it would never be ready.
         placing.seal_open();
-        let ready = placing.sealed.iter().take_while(|block| !block.unfilled.are_any()).count();
-        let later = placing.sealed.split_off(ready);
-        std::mem::replace(&mut placing.sealed, later)
+        std::mem::take(&mut placing.sealed)
+    }
+
+    /// Lets the writer go over to `file`, unless it has done so.
+    fn enter(&self, writer: &mut Writer, file: &Arc<WalFile>) -> Result<(), Fatal> {
+        if writer.file.sequence < file.sequence {
+            self.disk_calls
+                .during(|| writer.enter(self, file))
+                .map_err(|error| self.stop(Fatal::io("opening", &file.path, &error)))?;
+            self.durable.store(self.written_lsn(), Ordering::Release);
+        }
+        Ok(())
     }
 
     /// Writes the headers and waits until every entry has been copied to its place.
     fn finish(&self, blocks: Vec<PlacedBlock>) -> Vec<Outgoing> {
-        let synced_lsn = self.durable_lsn();
-        blocks.into_iter().map(|block| block.finish(synced_lsn)).collect()
+        let (synced_lsn, segments_lsn) = (self.durable_lsn(), self.segment_marks.for_block());
+        blocks.into_iter().map(|block| block.finish(synced_lsn, segments_lsn)).collect()
     }
 
     /// One write for blocks that lie one after another in one file.
     fn write_group(&self, writer: &mut Writer, group: &[Outgoing], sync: bool) -> Result<(), Fatal> {
         let file = &group[0].file;
-        if !Arc::ptr_eq(file, &writer.file) {
-            self.disk_calls.during(|| writer.enter(self, file)).map_err(|error| self.stop(Fatal::io("opening", &file.path, &error)))?;
-            self.durable.store(self.written_lsn(), Ordering::Release);
-        }
+        self.enter(writer, file)?;
         let durable = sync || group.iter().any(|block| block.class == SyncClass::Commit);
         let joined = join(group);
         let buffers: Vec<IoSlice<'_>> = joined.iter().map(|bytes| IoSlice::new(bytes)).collect();
         let result = self.disk_calls.during(|| self.write_buffers(writer, &buffers, group[0].position, durable));
         result.map_err(|error| self.stop(Fatal::io("writing", &file.path, &error)))?;
-        let end_lsn = group[group.len() - 1].end_lsn;
+        let Outgoing { end_lsn, segments_lsn, .. } = group[group.len() - 1];
         self.written.store(end_lsn, Ordering::Release);
         if durable {
+            self.segment_marks.record(segments_lsn.min(end_lsn));
             self.durable.store(end_lsn, Ordering::Release);
         }
         Ok(())
     }
 
     /// A durable write vouches for its own bytes only: if earlier ones wait for a sync, all get one.
-    fn write_buffers(&self, writer: &mut Writer, buffers: &[IoSlice<'_>], position: u64, durable: bool) -> io::Result<()> {
+    fn write_buffers(
+        &self,
+        writer: &mut Writer,
+        buffers: &[IoSlice<'_>],
+        position: u64,
+        durable: bool,
+    ) -> io::Result<()> {
         if durable && !writer.unsynced {
             return writer.file.handle.write_durable(buffers, position);
         }
@@ -166,7 +211,9 @@ impl Wal {
     fn sync_writer(&self, writer: &mut Writer) -> Result<(), Fatal> {
         if writer.unsynced {
             let written = self.written_lsn();
-            self.disk_calls.during(|| writer.file.handle.sync()).map_err(|error| self.stop(Fatal::io("syncing", &writer.file.path, &error)))?;
+            self.disk_calls
+                .during(|| writer.file.handle.sync())
+                .map_err(|error| self.stop(Fatal::io("syncing", &writer.file.path, &error)))?;
             writer.unsynced = false;
             self.durable.store(written, Ordering::Release);
         }
@@ -180,7 +227,7 @@ impl Wal {
 }
 
 impl PlacedBlock {
-    fn finish(self, synced_lsn: Lsn) -> Outgoing {
+    fn finish(self, synced_lsn: Lsn, segments_lsn: Lsn) -> Outgoing {
         let mut header = self.header;
         header.fill_zero();
         BlockHeader {
@@ -189,6 +236,7 @@ impl PlacedBlock {
             payload_bytes: self.payload_bytes,
             entries: self.entries,
             synced_lsn,
+            segments_lsn,
         }
         .write(header.bytes_mut());
         drop(header);
@@ -197,6 +245,7 @@ impl PlacedBlock {
             file: self.file,
             position: self.position,
             end_lsn: self.lsn + u64::from(self.payload_bytes),
+            segments_lsn,
             class: self.class,
         }
     }

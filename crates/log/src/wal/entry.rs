@@ -20,8 +20,8 @@ pub(crate) const COUNT_MAX: u64 = u64::MAX / 2;
 const FILE_MAGIC: [u8; 8] = *b"CHRONWAL";
 /// Version 2 knows entries with a gap before their payload; in files of version 1 all gaps are 0.
 const FILE_VERSION: u32 = 2;
-/// Version 3 knows references to segments as well.
-const FILE_VERSION_WITH_REFERENCES: u32 = 3;
+/// Version 4 knows references to segments as well. Version 3 is not used: program 0.3 would trust all references in such a file.
+const FILE_VERSION_WITH_REFERENCES: u32 = 4;
 const FILE_VERSION_MIN: u32 = 1;
 const BLOCK_MAGIC: [u8; 4] = *b"CHWB";
 const BLOCK_VERSION: u16 = 1;
@@ -74,7 +74,7 @@ impl FileHeader {
         match version {
             // No log gets there, and what follows could not be counted.
             _ if header.sequence.max(header.start_lsn) > COUNT_MAX => Err(HeaderError::Damaged),
-            FILE_VERSION_MIN..=FILE_VERSION_WITH_REFERENCES => Ok(header),
+            FILE_VERSION_MIN..=FILE_VERSION | FILE_VERSION_WITH_REFERENCES => Ok(header),
             version => Err(HeaderError::Version(version)),
         }
     }
@@ -89,6 +89,8 @@ pub(crate) struct BlockHeader {
     pub(crate) entries: u32,
     /// Everything before this was durable when this block was written: damage there is no torn tail.
     pub(crate) synced_lsn: Lsn,
+    /// The batches of all references before this were durable in their segments when this block was written.
+    pub(crate) segments_lsn: Lsn,
 }
 
 impl BlockHeader {
@@ -101,6 +103,7 @@ impl BlockHeader {
         header[24..28].copy_from_slice(&self.payload_bytes.to_le_bytes());
         header[28..32].copy_from_slice(&self.entries.to_le_bytes());
         header[32..40].copy_from_slice(&self.synced_lsn.to_le_bytes());
+        header[40..48].copy_from_slice(&self.segments_lsn.to_le_bytes());
         let crc = crc32c::crc32c(&header[..60]);
         header[60..64].copy_from_slice(&crc.to_le_bytes());
     }
@@ -118,6 +121,7 @@ impl BlockHeader {
             payload_bytes: u32_at(header, 24),
             entries: u32_at(header, 28),
             synced_lsn: u64_at(header, 32),
+            segments_lsn: u64_at(header, 40),
         })
     }
 }
@@ -133,11 +137,18 @@ pub(crate) enum EntryKind {
     LogStart,
     /// The log is gone. No payload.
     Delete,
-    /// A record batch was appended to the log, and is in its segment: its payload is a [`Reference`](super::reference::Reference).
+    /// A record batch was appended to the log, and goes to its segment only: its payload is a [`Reference`](super::reference::Reference).
     Reference,
+    /// The entries of the log from a torn reference up to here do not count: its payload is the LSN of that reference.
+    Discard,
 }
 
 impl EntryKind {
+    /// Whether only files of the format with references may hold it.
+    pub(super) fn needs_references(self) -> bool {
+        matches!(self, EntryKind::Reference | EntryKind::Discard)
+    }
+
     fn to_byte(self) -> u8 {
         match self {
             EntryKind::Batch => 1,
@@ -145,6 +156,7 @@ impl EntryKind {
             EntryKind::LogStart => 3,
             EntryKind::Delete => 4,
             EntryKind::Reference => 5,
+            EntryKind::Discard => 6,
         }
     }
 
@@ -155,6 +167,7 @@ impl EntryKind {
             3 => Some(EntryKind::LogStart),
             4 => Some(EntryKind::Delete),
             5 => Some(EntryKind::Reference),
+            6 => Some(EntryKind::Discard),
             _ => None,
         }
     }
@@ -209,6 +222,11 @@ impl EntryHeader {
     /// True if the checksum in `header` is right for it and for `payload`.
     pub(crate) fn verify(header: &[u8], salt: u64, payload: &[u8]) -> bool {
         u32_at(header, 0) == checksum(header, salt, payload)
+    }
+
+    /// Where the next entry begins.
+    pub(crate) fn end_lsn(&self) -> Lsn {
+        self.lsn + self.total_bytes() as u64
     }
 
     /// Bytes of the whole entry.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::commit::Writer;
-use super::entry::{FILE_HEADER_BYTES, FileHeader, Lsn};
+use super::entry::{EntryKind, FILE_HEADER_BYTES, FileHeader, Lsn};
 use super::{NewEntry, ReserveError, Wal, WalOptions};
 use crate::chunk::ChunkPool;
 use crate::disk::{BLOCK_BYTES, Disk, FileHandle, OpenMode, is_full, lacks_descriptors};
@@ -67,6 +67,11 @@ impl WalFile {
             length: spare.length,
             has_references: false,
         }
+    }
+
+    /// Whether its format has entries of this kind.
+    pub(super) fn takes(&self, kind: EntryKind) -> bool {
+        self.has_references || !kind.needs_references()
     }
 
     /// Makes it part of the log: header, name, directory, each durable before the next.
@@ -175,7 +180,7 @@ impl Wal {
         self.options.directory.join(format!("{:010}.spare", files.next_spare))
     }
 
-    fn new_spare(&self, length: u64) -> Result<Spare, ReserveError> {
+    pub(super) fn new_spare(&self, length: u64) -> Result<Spare, ReserveError> {
         let path = self.spare_path();
         make_spare(self.disk.as_ref(), &path, length).map_err(|error| self.lost_spare(&path, &error))
     }

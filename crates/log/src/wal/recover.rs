@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use super::commit::Writer;
 use super::entry::{BLOCK_HEADER_BYTES, COUNT_MAX, BlockHeader, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES, FileHeader};
 use super::files::{Files, Spare, WalFile, file_name, make_spare};
+use super::reference::SegmentMarks;
 use super::{Lsn, Placing, Wal, WalOptions};
 use crate::batch::BatchView;
 use crate::chunk::{ChunkPool, ChunkSlice};
@@ -33,6 +34,8 @@ pub(crate) struct Replayed {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
     pub(crate) torn_tail: bool,
+    /// The batches of all references before this are known to have been durable.
+    pub(crate) segments_lsn: Lsn,
 }
 
 /// An entry as it is replayed.
@@ -177,7 +180,6 @@ impl Opening<'_> {
                 placed: replayed.bytes,
                 spares,
                 chunk: None,
-                batches: None,
                 open: None,
                 sealed: Vec::new(),
             }),
@@ -189,6 +191,8 @@ impl Opening<'_> {
             placed: AtomicU64::new(replayed.bytes),
             preparing: Mutex::default(),
             allows_references: AtomicBool::new(false),
+            segment_marks: SegmentMarks::new(),
+            batch_memory: Mutex::default(),
             wants_spare: AtomicBool::new(false),
             fatal: OnceLock::new(),
             disk_calls: DiskCalls::default(),
@@ -345,7 +349,7 @@ impl Walk {
         if block_end > self.replay_lsn {
             let block = scanner.bytes(self.position, total).map_err(WalkError::Disk)?;
             let payload = block.slice(BLOCK_HEADER_BYTES..BLOCK_HEADER_BYTES + header.payload_bytes as usize);
-            if !self.entries(&payload, header.salt, replay, replayed)? {
+            if !self.entries(&payload, &header, replay, replayed)? {
                 return Ok(Step::Broken);
             }
         }
@@ -355,10 +359,10 @@ impl Walk {
     }
 
     /// Replays the entries of a block; false at the first that is not whole.
-    fn entries(&mut self, payload: &ChunkSlice, salt: u64, replay: &mut Replay<'_>, replayed: &mut Replayed) -> Result<bool, WalkError> {
+    fn entries(&mut self, payload: &ChunkSlice, block: &BlockHeader, replay: &mut Replay<'_>, replayed: &mut Replayed) -> Result<bool, WalkError> {
         let mut at = 0;
         while at < payload.len() && !self.is_at_end() {
-            let Some((header, bytes)) = self.entry(payload, at, salt) else { return Ok(false) };
+            let Some((header, bytes)) = self.entry(payload, at, block.salt) else { return Ok(false) };
             at += header.total_bytes();
             if self.lsn >= self.replay_lsn {
                 replayed.entries += 1;
@@ -366,6 +370,8 @@ impl Walk {
                 replay(ReplayedEntry { header, payload: bytes }).map_err(WalkError::Replay)?;
             }
             self.lsn += header.total_bytes() as u64;
+            // No further than the entries that count: after a torn block, the later positions are used again.
+            replayed.segments_lsn = replayed.segments_lsn.max(block.segments_lsn.min(self.lsn));
         }
         Ok(true)
     }

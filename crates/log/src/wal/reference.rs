@@ -1,15 +1,13 @@
 //! References: entries for batches that are written to the disk once, in their segment.
 //!
-//! A reference gets its place in the write-ahead log when its batch is appended, so that the order of all entries is that of the
-//! decisions. It is filled later, once the segment holds the batch and everything of the log before it, durably. Until then a commit
-//! writes what lies before the reference, and nothing behind it.
+//! The write-ahead log does not wait for these segments, so a reference may reach the disk before its batch does. Every
+//! block therefore records up to which LSN the batches of references were synced; recovery verifies later ones.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use chronik_state::ids::{OFFSET_MAX, Offset};
 
-use super::{NewEntry, Reserved, Wal};
+use super::{Lsn, Wal};
 use crate::batch::{BatchView, HEADER_BYTES};
 use crate::chunk::ChunkRange;
 use crate::disk::BLOCK_BYTES;
@@ -54,64 +52,97 @@ impl Reference {
     }
 }
 
-/// The references of one block of the write-ahead log that are not filled yet.
-#[derive(Clone, Default)]
-pub(crate) struct Unfilled(Option<Arc<AtomicU32>>);
+/// How far the batches of references have come, as positions in the write-ahead log.
+pub(crate) struct SegmentMarks {
+    /// Start of the first reference whose batch is not written; `Lsn::MAX` if there is none.
+    written: AtomicU64,
+    /// Start of the first reference whose batch is not synced; `Lsn::MAX` if there is none.
+    synced: AtomicU64,
+    /// End of the last reference; 0 if there is none.
+    end: AtomicU64,
+    /// The highest mark in a durable block: recovery trusts the references before it.
+    recorded: AtomicU64,
+}
 
-impl Unfilled {
-    /// Counts one more.
-    pub(super) fn add(&mut self) -> Self {
-        self.0.get_or_insert_default().fetch_add(1, Ordering::Relaxed);
-        self.clone()
+impl SegmentMarks {
+    /// Marks that claim nothing, until [`Self::start_at`] is called.
+    pub(super) fn new() -> Self {
+        SegmentMarks { written: Lsn::MAX.into(), synced: Lsn::MAX.into(), end: 0.into(), recorded: 0.into() }
     }
 
-    /// Whether the block has had any.
-    pub(super) fn has_had_any(&self) -> bool {
-        self.0.is_some()
+    /// Notes that recovery has synced or discarded all references, the last of which ends at `end_lsn`.
+    pub(crate) fn start_at(&self, end_lsn: Lsn) {
+        self.end.store(end_lsn, Ordering::SeqCst);
     }
 
-    pub(super) fn are_any(&self) -> bool {
-        self.0.as_ref().is_some_and(|count| count.load(Ordering::Acquire) > 0)
+    /// Notes a new reference, before any commit can take it.
+    pub(super) fn add(&self, lsn: Lsn, end_lsn: Lsn) {
+        self.synced.fetch_min(lsn, Ordering::SeqCst);
+        self.written.fetch_min(lsn, Ordering::SeqCst);
+        self.end.store(end_lsn, Ordering::SeqCst);
     }
 
-    fn remove(&self) {
-        if let Some(count) = &self.0 {
-            count.fetch_sub(1, Ordering::Release);
-        }
+    /// Moves the marks to the first references that still wait. No reference may be added meanwhile.
+    pub(crate) fn advance(&self, unwritten: Option<Lsn>, unsynced: Option<Lsn>) {
+        self.written.store(unwritten.unwrap_or(Lsn::MAX), Ordering::SeqCst);
+        self.synced.store(unsynced.or(unwritten).unwrap_or(Lsn::MAX), Ordering::SeqCst);
+    }
+
+    pub(crate) fn written_lsn(&self) -> Lsn {
+        self.written.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn synced_lsn(&self) -> Lsn {
+        self.synced.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn recorded_lsn(&self) -> Lsn {
+        self.recorded.load(Ordering::SeqCst)
+    }
+
+    /// The mark for the header of a block that is written now.
+    pub(super) fn for_block(&self) -> Lsn {
+        // In this order: a reference before this end has lowered the other mark already.
+        let end_lsn = self.end.load(Ordering::SeqCst);
+        end_lsn.min(self.synced_lsn())
+    }
+
+    /// Notes that a block with this mark is durable.
+    pub(super) fn record(&self, lsn: Lsn) {
+        self.recorded.fetch_max(lsn, Ordering::SeqCst);
     }
 }
 
 impl Wal {
-    /// Memory for a batch that gets a reference; none where the current file may hold none. `lies_at` as in [`NewEntry`].
-    pub(crate) fn batch_memory(&self, bytes: usize, lies_at: u16) -> Option<ChunkRange> {
-        let mut placing = self.placing.lock();
-        if !placing.file.has_references {
-            return None;
-        }
+    /// Memory for a batch that gets a reference. `lies_at` as in [`NewEntry`](super::NewEntry).
+    pub(crate) fn batch_memory(&self, bytes: usize, lies_at: Option<u16>) -> ChunkRange {
+        let mut rest = self.batch_memory.lock();
         let needed = bytes + BLOCK_BYTES;
-        let memory = placing.batches.take().filter(|memory| memory.remaining() >= needed);
+        let memory = rest.take().filter(|memory| memory.remaining() >= needed);
         let mut memory = memory.unwrap_or_else(|| self.pool.take(needed));
-        let gap = (usize::from(lies_at) + BLOCK_BYTES - memory.position() % BLOCK_BYTES) % BLOCK_BYTES;
-        drop(memory.take(gap));
+        if let Some(lies_at) = lies_at {
+            drop(memory.take((usize::from(lies_at) + BLOCK_BYTES - memory.position() % BLOCK_BYTES) % BLOCK_BYTES));
+        }
         let range = memory.take(bytes);
-        placing.batches = (memory.remaining() > 0).then_some(memory);
-        placing.placed += (gap + bytes) as u64;
-        Some(range)
+        *rest = Some(memory);
+        range
     }
 
-    /// Fills the reference for which `reserved` was kept.
-    pub(crate) fn fill(&self, reserved: Reserved, entry: &NewEntry, reference: &Reference) {
-        let unfilled = reserved.unfilled.clone();
-        drop(self.write(reserved, entry, &reference.encode(), |_| {}));
-        unfilled.remove();
+    /// Frees the memory that waits for the next such batch.
+    pub(crate) fn free_batch_memory(&self) {
+        self.batch_memory.lock().take();
     }
 
     pub(crate) fn allows_references(&self) -> bool {
         self.allows_references.load(Ordering::Relaxed)
     }
 
-    /// Whether files that are begun from now on may hold references.
     pub(crate) fn allow_references(&self, are_allowed: bool) {
         self.allows_references.store(are_allowed, Ordering::Relaxed);
+    }
+
+    /// Whether a file has the format with references, although that is not allowed any more.
+    pub(crate) fn needs_downgrade(&self) -> bool {
+        !self.allows_references() && self.files.lock().live.iter().any(|file| file.has_references)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use chronik_log::{Lsn, PartitionLog};
+use chronik_log::{Appended, Lsn, PartitionLog, Storage, SyncClass};
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::producers::Producers;
@@ -28,6 +28,17 @@ pub(super) struct Decision {
     pub(super) lsn_min: Lsn,
     /// `None` where the log is gone.
     pub(super) after: Option<LogView>,
+    /// An append that needs its segment as well: a crash may end the log before it.
+    may_tear: bool,
+    /// An append that is acknowledged by its entry alone, and in which class.
+    entry_suffices: Option<SyncClass>,
+}
+
+/// How far the storage has said it is: for all appends, and for those that need only their entry.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Reached {
+    pub(super) all: Lsn,
+    pub(super) entries: Lsn,
 }
 
 /// Every log's decisions, oldest first.
@@ -39,7 +50,15 @@ pub(super) struct Model {
 impl Model {
     /// Notes a decision that ends at `lsn`.
     pub(super) fn decide(&mut self, log: LogId, lsn_min: Lsn, lsn: Lsn, after: Option<LogView>) {
-        self.logs.entry(log).or_default().push(Decision { lsn, lsn_min, after });
+        self.logs.entry(log).or_default().push(Decision { lsn, lsn_min, after, may_tear: false, entry_suffices: None });
+    }
+
+    /// Notes an append.
+    pub(super) fn append(&mut self, log: LogId, appended: &Appended, class: SyncClass, after: LogView) {
+        let (lsn, may_tear) = (appended.lsn, appended.needs_segments);
+        let decision =
+            Decision { lsn, lsn_min: lsn, after: Some(after), may_tear, entry_suffices: (!may_tear).then_some(class) };
+        self.logs.entry(log).or_default().push(decision);
     }
 
     /// How the log looks now; `None` if there is none.
@@ -52,8 +71,9 @@ impl Model {
         self.logs.keys().copied()
     }
 
-    /// How the log may look when the write-ahead log ends at `lsn`: usually in one way.
-    pub(super) fn at(&self, log: LogId, lsn: Lsn) -> Vec<Option<LogView>> {
+    /// How the log may look when the write-ahead log ends at `lsn`: usually in one way. Appends that were acknowledged as `durable`
+    /// are there, and so are those acknowledged as `written`, which counts only while the power has not failed.
+    pub(super) fn at(&self, log: LogId, lsn: Lsn, durable: Reached, written: Reached) -> Vec<Option<LogView>> {
         let decisions = self.logs.get(&log).map_or(&[][..], Vec::as_slice);
         let certain = decisions.iter().rposition(|decision| decision.lsn <= lsn);
         let mut views = vec![certain.and_then(|index| decisions[index].after.clone())];
@@ -62,15 +82,32 @@ impl Model {
                 views.push(decision.after.clone());
             }
         }
+        let is_promised = |decision: &Decision| {
+            decision.lsn <= durable.all.max(written.all)
+                || (decision.entry_suffices == Some(SyncClass::Commit) && decision.lsn <= durable.entries)
+                || (decision.entry_suffices.is_some() && decision.lsn <= written.entries)
+        };
+        let first_open = decisions.iter().rposition(is_promised).map_or(0, |index| index + 1);
+        for (index, decision) in decisions.iter().enumerate().skip(first_open) {
+            if decision.may_tear && decision.lsn <= lsn {
+                views.push(index.checked_sub(1).and_then(|before| decisions[before].after.clone()));
+            }
+        }
         views
     }
 
     /// The node went on from `views`: what came after is forgotten, and never comes back.
-    pub(super) fn restart(&mut self, lsn: Lsn, views: BTreeMap<LogId, LogView>) {
-        self.logs = views
-            .into_iter()
-            .map(|(log, view)| (log, vec![Decision { lsn, lsn_min: lsn, after: Some(view) }]))
-            .collect();
+    pub(super) fn restart(&mut self, views: BTreeMap<LogId, LogView>) {
+        self.logs.clear();
+        views.into_iter().for_each(|(log, view)| self.decide(log, 0, 0, Some(view)));
+    }
+}
+
+impl Reached {
+    /// Takes in how far `storage` is durable, or else written.
+    pub(super) fn note(&mut self, storage: &Storage, durable: bool) {
+        self.all = self.all.max(if durable { storage.durable_lsn() } else { storage.written_lsn() });
+        self.entries = self.entries.max(storage.entries_lsn(durable));
     }
 }
 

@@ -8,7 +8,7 @@ use chronik_log::disk::Disk;
 use chronik_log::{Lsn, Storage, StorageError, StorageOptions};
 use chronik_state::ids::LogId;
 
-use super::model::{LogView, Model};
+use super::model::{LogView, Model, Reached};
 use super::workload::{Stopped, Workload, read_all};
 use crate::disk::{Faults, Lies, SimDisk, Stop};
 use crate::random::Random;
@@ -51,6 +51,10 @@ pub struct Statistics {
     pub interrupted_recoveries: u64,
     /// Starts that found a torn tail.
     pub torn_tails: u64,
+    /// Logs that a start ended at a torn reference.
+    pub torn_logs: u64,
+    /// Batches that were written to their segment only, or waited for such a batch.
+    pub referred: u64,
     /// Batches appended.
     pub appended: u64,
     /// Disk operations of the first life, up to its end.
@@ -80,7 +84,11 @@ struct Run<'a> {
     model: Model,
     now_ms: i64,
     /// What has been called durable, and must never be lost.
-    durable: Lsn,
+    durable: Reached,
+    /// The same for what has been called written, until the power fails.
+    written: Reached,
+    /// Where an interrupted start found the write-ahead log to end.
+    recovered_lsn: Lsn,
     statistics: Statistics,
     traced: bool,
     trace: Vec<String>,
@@ -100,7 +108,9 @@ impl<'a> Run<'a> {
             options,
             model: Model::default(),
             now_ms: 1_000_000,
-            durable: 0,
+            durable: Reached::default(),
+            written: Reached::default(),
+            recovered_lsn: 0,
             statistics: Statistics::default(),
             traced,
             trace: Vec::new(),
@@ -127,14 +137,22 @@ impl<'a> Run<'a> {
         workload.may_be_full = faults.capacity.is_some();
         workload.trace = self.traced.then_some(&mut self.trace);
         let ended = workload.run(steps);
-        self.durable = self.durable.max(workload.durable).max(storage.durable_lsn());
+        self.durable = workload.durable;
+        self.statistics.referred += workload.referred;
         self.statistics.appended += workload.appended;
         self.statistics.operations = self.disk.operations() - before;
         match ended {
             Err(Stopped::Wrong(what)) => return Err(format!("life {life}: {what}")),
+            Err(Stopped::Fatal) if faults.cut_at.or(faults.fail_sync_at).or(faults.lose_write_at).is_none() => {
+                return Err(format!("life {life}: the storage stopped on a working disk: {:?}", storage.commit()));
+            }
             Err(Stopped::Fatal) => self.check_stays_stopped(&storage)?,
             Ok(()) if faults.capacity.is_some() => self.check_full_passes(&storage)?,
             Ok(()) => {}
+        }
+        self.written = Reached::default();
+        if faults.lose_write_at.is_none() {
+            self.written.note(&storage, false);
         }
         self.stop(&storage);
         Ok(())
@@ -159,13 +177,21 @@ impl<'a> Run<'a> {
     fn stop(&mut self, storage: &Storage) {
         self.now_ms += 1_000;
         if self.disk.is_powered() && self.random.chance(20) && storage.close(self.now_ms).is_ok() {
-            self.durable = self.durable.max(storage.durable_lsn());
+            self.durable.note(storage, true);
         }
-        let stop = if self.random.chance(80) { Stop::PowerCut } else { Stop::Kill };
+        let stop = self.choose_stop();
         let trace = self.disk.take_trace();
         self.trace.extend(trace);
-        self.trace.push(format!("--- {stop:?}, durable to {}", self.durable));
+        self.trace.push(format!("--- {stop:?}, durable to {:?}", self.durable));
         self.disk = self.disk.restart(stop);
+    }
+
+    fn choose_stop(&mut self) -> Stop {
+        let stop = if self.random.chance(70) { Stop::PowerCut } else { Stop::Kill };
+        if stop == Stop::PowerCut || !self.disk.is_powered() {
+            self.written = Reached::default();
+        }
+        stop
     }
 
     /// After a failure of the disk, nothing is written any more.
@@ -192,7 +218,7 @@ impl<'a> Run<'a> {
         let mut random = self.random.fork();
         let mut workload = Workload::new(Arc::clone(storage), &mut self.model, &mut random, &mut self.now_ms);
         let ended = workload.run(30);
-        self.durable = self.durable.max(workload.durable);
+        self.durable = workload.durable;
         match ended {
             Ok(()) => Ok(()),
             Err(stopped) => Err(format!("with space again: {stopped:?}")),
@@ -211,21 +237,22 @@ impl<'a> Run<'a> {
         let (storage, recovered) = self.open(&self.disk).map_err(|error| format!("opening: {error}"))?;
         self.statistics.recoveries += 1;
         self.statistics.torn_tails += u64::from(recovered.torn_tail);
-        let end = storage.appended_lsn();
+        self.statistics.torn_logs += recovered.torn_logs as u64;
+        let end = recovered.end_lsn;
         self.trace.push(format!("--- recovered to {end}: {recovered:?}"));
         let views = self.check(&storage, end)?;
-        let (second, _) = self.open(&twin).map_err(|error| format!("opening a second time: {error}"))?;
-        let again = self.check(&second, second.appended_lsn())?;
-        if second.appended_lsn() != end || again != views {
+        let (second, recovered) = self.open(&twin).map_err(|error| format!("opening a second time: {error}"))?;
+        let again = self.check(&second, recovered.end_lsn)?;
+        if recovered.end_lsn != end || again != views {
             return Err("opening a second time found something else".into());
         }
-        self.durable = end;
-        self.model.restart(end, views);
+        self.durable.note(&storage, true);
+        self.model.restart(views);
         Ok(storage)
     }
 
     fn interrupt_recovery(&mut self) -> Result<(), String> {
-        let cut_at = self.disk.operations() + 1 + self.random.below(12);
+        let cut_at = self.disk.operations() + 1 + self.random.below(24);
         self.disk.set_faults(Faults { cut_at: Some(cut_at), ..Faults::default() });
         if self.traced {
             self.disk.start_trace();
@@ -234,20 +261,21 @@ impl<'a> Run<'a> {
         self.trace.extend(self.disk.take_trace());
         self.statistics.interrupted_recoveries += 1;
         match opened {
-            Ok((storage, _)) => {
+            Ok((storage, recovered)) => {
                 // It was open before the power failed: what it found counts as durable from then on.
-                let views = self.check(&storage, storage.appended_lsn());
+                let views = self.check(&storage, recovered.end_lsn);
                 if self.disk.is_powered() || views.is_ok() {
-                    self.model.restart(storage.appended_lsn(), views?);
+                    self.model.restart(views?);
                 }
-                self.durable = self.durable.max(storage.durable_lsn());
+                // If the check was cut off, the model does not know which logs ended at a torn reference.
+                self.recovered_lsn = storage.durable_lsn();
             }
             Err(StorageError::Damaged { .. }) if self.disk.is_powered() => {
                 return Err(format!("opening: {}", opened.err().expect("just matched")));
             }
             Err(_) => {}
         }
-        let stop = if self.random.chance(80) { Stop::PowerCut } else { Stop::Kill };
+        let stop = self.choose_stop();
         self.trace.push(format!("--- {stop:?} while starting"));
         self.disk = self.disk.restart(stop);
         Ok(())
@@ -260,8 +288,9 @@ impl<'a> Run<'a> {
 
     /// Compares every log with what it must look like when the write-ahead log ends at `end`.
     fn check(&self, storage: &Storage, end: Lsn) -> Result<BTreeMap<LogId, LogView>, String> {
-        if end < self.durable {
-            return Err(format!("the log ends at {end}, but {} had been called durable", self.durable));
+        let promised = self.durable.entries.max(self.written.entries).max(self.recovered_lsn);
+        if storage.appended_lsn() < promised {
+            return Err(format!("the log ends at {end}, but {promised} had been acknowledged"));
         }
         let mut views = BTreeMap::new();
         for id in storage.log_ids() {
@@ -272,7 +301,7 @@ impl<'a> Run<'a> {
             views.insert(id, view);
         }
         for id in self.model.ids().filter(|id| !views.contains_key(id)) {
-            let expected = self.model.at(id, end);
+            let expected = self.model.at(id, end, self.durable, self.written);
             if !expected.iter().any(|view| view.as_ref().is_none_or(|view| *view == LogView::empty())) {
                 return Err(format!("{id} is missing"));
             }
@@ -281,7 +310,7 @@ impl<'a> Run<'a> {
     }
 
     fn check_log(&self, id: LogId, found: &LogView, end: Lsn) -> Result<(), String> {
-        let expected = self.model.at(id, end);
+        let expected = self.model.at(id, end, self.durable, self.written);
         let empty = LogView::empty();
         if expected.iter().any(|view| view.as_ref().unwrap_or(&empty) == found) {
             return Ok(());
@@ -302,7 +331,9 @@ fn difference(expected: &LogView, found: &LogView) -> String {
         None if expected.batches.len() != found.batches.len() => {
             format!("it has {} batches instead of {}", found.batches.len(), expected.batches.len())
         }
-        None if expected.epochs != found.epochs => format!("epochs are {:?} instead of {:?}", found.epochs, expected.epochs),
+        None if expected.epochs != found.epochs => {
+            format!("epochs are {:?} instead of {:?}", found.epochs, expected.epochs)
+        }
         None => "what is known of its producers differs".into(),
     }
 }
@@ -316,7 +347,9 @@ fn tiny(random: &mut Random, plan: &Plan) -> StorageOptions {
     options.materialise_bytes = 1_000 + random.below(8_000);
     options.step_bytes_min = 300 + random.below(2_000);
     options.disk_reserve_bytes = 20_000;
-    options.reference_bytes_min = *random.pick(&[0, 200, 300, 9_000, usize::MAX]);
+    options.reference_bytes_min = *random.pick(&[0, 200, 300, 1_000, 9_000, u64::MAX]);
+    options.round_bytes = *random.pick(&[1, 1_000, u64::MAX]);
+    options.direct_write_bytes = *random.pick(&[0, 4_096, usize::MAX]);
     options.segment_space_bytes = 500 + random.below(20_000);
     options.index_interval_bytes = 100 + random.below(600);
     options.chunk_bytes = 4096 * *random.pick(&[1, 2, 4]) as usize;

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use chronik_log::batch::batches;
 use chronik_log::records::{BatchBuilder, OwnedBatch};
-use chronik_log::{Append, AppendError, Commit, CutError, LogConfig, Lsn, PartitionLog, ReadRequest, Storage, SyncClass, UpkeepError};
+use chronik_log::{
+    Append, AppendError, Commit, CutError, LogConfig, Lsn, PartitionLog, ReadRequest, Storage, SyncClass, UpkeepError,
+};
 use chronik_state::ids::{LogId, TopicId};
 
-use super::model::{LogView, Model, last_offset};
+use super::model::{LogView, Model, Reached, last_offset};
 use crate::random::Random;
 
 /// Bytes of a log-start or truncation entry at least: its header.
@@ -32,23 +34,45 @@ pub(super) struct Workload<'a> {
     pub(super) random: &'a mut Random,
     pub(super) now_ms: &'a mut i64,
     /// The largest position that the storage has called durable.
-    pub(super) durable: Lsn,
+    pub(super) durable: Reached,
     pub(super) appended: u64,
+    /// Appends that needed their segment.
+    pub(super) referred: u64,
     /// The disk may be full.
     pub(super) may_be_full: bool,
     pub(super) trace: Option<&'a mut Vec<String>>,
     sequences: [(i16, i32); 3],
+    style: Style,
+}
+
+/// The habits of one life.
+struct Style {
+    logs: u64,
+    /// All batches have one size, so that a new one lies exactly where a cut one lay.
+    is_uniform: bool,
+    segment_factor: u64,
 }
 
 impl<'a> Workload<'a> {
-    pub(super) fn new(storage: Arc<Storage>, model: &'a mut Model, random: &'a mut Random, now_ms: &'a mut i64) -> Self {
-        let durable = storage.durable_lsn();
+    pub(super) fn new(
+        storage: Arc<Storage>,
+        model: &'a mut Model,
+        random: &'a mut Random,
+        now_ms: &'a mut i64,
+    ) -> Self {
+        let style = Style {
+            logs: *random.pick(&[1, LOGS, LOGS]),
+            is_uniform: random.chance(30),
+            segment_factor: *random.pick(&[1, 4, 40]),
+        };
         Workload {
             storage,
             model,
             random,
             now_ms,
-            durable,
+            durable: Reached::default(),
+            referred: 0,
+            style,
             appended: 0,
             may_be_full: false,
             trace: None,
@@ -64,7 +88,7 @@ impl<'a> Workload<'a> {
         for _ in 0..steps {
             *self.now_ms += 1 + self.random.below(40) as i64;
             let step = self.step();
-            self.durable = self.durable.max(self.storage.durable_lsn());
+            self.durable.note(&self.storage, true);
             step?;
         }
         Ok(())
@@ -94,10 +118,12 @@ impl<'a> Workload<'a> {
     }
 
     fn log(&mut self) -> Result<Arc<PartitionLog>, Stopped> {
-        let id = LogId { topic: TopicId([9; 16]), partition: self.random.below(LOGS) as i32 };
+        let id = LogId { topic: TopicId([9; 16]), partition: self.random.below(self.style.logs) as i32 };
+        // Now and then the configuration changes under batches that have their place already.
+        let segment_factor = if self.random.chance(3) { 1 } else { self.style.segment_factor };
         let config = LogConfig {
-            segment_bytes: 600 + 700 * id.partition as u64,
-            segment_ms: 20_000,
+            segment_bytes: (600 + 700 * id.partition as u64) * segment_factor,
+            segment_ms: if id.partition == 1 { 1_500 } else { 20_000 },
             retention_ms: if id.partition % 2 == 0 { -1 } else { 4_000 },
             retention_bytes: if id.partition == 2 { 2_500 } else { -1 },
             log_append_time: id.partition == 3,
@@ -111,7 +137,12 @@ impl<'a> Workload<'a> {
         let producer = self.random.below(6) as usize;
         let batch = self.batch(producer);
         let sync = if self.random.chance(70) { SyncClass::Commit } else { SyncClass::Interval };
-        let append = Append { leader_epoch: (*self.now_ms / 500) as i32, now_ms: *self.now_ms, sync, privileged: self.random.chance(5) };
+        let append = Append {
+            leader_epoch: (*self.now_ms / 500) as i32,
+            now_ms: *self.now_ms,
+            sync,
+            privileged: self.random.chance(5),
+        };
         let before = self.view(&log)?;
         match log.append(batch.as_valid(), append) {
             Ok(appended) => {
@@ -123,9 +154,14 @@ impl<'a> Workload<'a> {
                 let expected = assigned(&batch, &log, append, appended.base_offset);
                 let mut after = LogView::describe(&log, before.batches);
                 after.batches.push(expected.into());
-                self.note(|| format!("append {} at {} → lsn {}", log.id(), appended.base_offset, appended.lsn));
-                self.model.decide(log.id(), appended.lsn, appended.lsn, Some(after));
-                if self.random.chance(5) { self.append_again(&log, &batch, append, appended.base_offset) } else { Ok(()) }
+                self.note(|| format!("append {} {sync:?} → {appended:?}", log.id()));
+                self.referred += u64::from(appended.needs_segments);
+                self.model.append(log.id(), &appended, sync, after);
+                if self.random.chance(5) {
+                    self.append_again(&log, &batch, append, appended.base_offset)
+                } else {
+                    Ok(())
+                }
             }
             Err(AppendError::Full) if self.may_be_full => Ok(()),
             Err(AppendError::Fatal(_)) => Err(Stopped::Fatal),
@@ -152,8 +188,9 @@ impl<'a> Workload<'a> {
             builder = builder.producer(100 + producer as i64, *epoch, *sequence);
         }
         let large = if self.random.chance(3) { 9_000 } else { 0 };
-        for _ in 0..1 + self.random.below(3) {
-            let length = self.random.below(180) + large;
+        let records = if self.style.is_uniform { 1 } else { 1 + self.random.below(3) };
+        for _ in 0..records {
+            let length = if self.style.is_uniform { 250 } else { self.random.below(180) + large };
             let value: Vec<u8> = (0..length).map(|_| self.random.number() as u8).collect();
             builder.record(*self.now_ms - self.random.below(500) as i64, Some(b"key"), Some(&value), &[]);
         }
@@ -169,10 +206,13 @@ impl<'a> Workload<'a> {
     }
 
     fn commit(&mut self) -> Step {
-        if self.random.chance(60) {
-            self.note(|| "fill references".to_owned());
-            let filled = self.storage.fill_references();
-            self.allow_full(filled)?;
+        if self.random.chance(2) {
+            self.storage.allow_references(self.random.chance(70));
+        }
+        if self.random.chance(50) {
+            let done = self.storage.commit_segments(self.random.chance(20), *self.now_ms);
+            self.note(|| format!("commit segments → {done:?}"));
+            return self.allow_full(done.map(drop));
         }
         match self.storage.commit() {
             Ok(Commit::Busy) => Err(Stopped::Wrong("commit is busy with one thread".into())),
@@ -338,7 +378,12 @@ impl<'a> Workload<'a> {
         };
         let expected = expected_read(&view, &request);
         if bytes != expected {
-            return Err(Stopped::Wrong(format!("read {request:?} of {} gave {} bytes, not {}", log.id(), bytes.len(), expected.len())));
+            return Err(Stopped::Wrong(format!(
+                "read {request:?} of {} gave {} bytes, not {}",
+                log.id(),
+                bytes.len(),
+                expected.len()
+            )));
         }
         Ok(())
     }
@@ -353,7 +398,11 @@ impl<'a> Workload<'a> {
         let view = self.model.now(log.id()).cloned().unwrap_or_else(LogView::empty);
         if (log.log_start_offset(), log.log_end_offset()) != (view.log_start, view.log_end) {
             let found = (log.log_start_offset(), log.log_end_offset());
-            return Err(Stopped::Wrong(format!("{} spans {found:?}, not {:?}", log.id(), (view.log_start, view.log_end))));
+            return Err(Stopped::Wrong(format!(
+                "{} spans {found:?}, not {:?}",
+                log.id(),
+                (view.log_start, view.log_end)
+            )));
         }
         Ok(view)
     }
@@ -361,10 +410,18 @@ impl<'a> Workload<'a> {
 
 /// All batches of a log, read whole.
 pub(super) fn read_all(log: &PartitionLog, now_ms: i64) -> Result<Vec<Arc<[u8]>>, String> {
-    let request = ReadRequest { offset: log.log_start_offset(), max_bytes: usize::MAX, end_offset: i64::MAX, at_least_one: true, now_ms };
+    let request = ReadRequest {
+        offset: log.log_start_offset(),
+        max_bytes: usize::MAX,
+        end_offset: i64::MAX,
+        at_least_one: true,
+        now_ms,
+    };
     let outcome = log.read(request).map_err(|error| error.to_string())?;
     let bytes = outcome.to_vec().map_err(|error| error.to_string())?;
-    batches(&bytes).map(|batch| batch.map(|batch| Arc::from(batch.bytes())).map_err(|error| error.to_string())).collect()
+    batches(&bytes)
+        .map(|batch| batch.map(|batch| Arc::from(batch.bytes())).map_err(|error| error.to_string()))
+        .collect()
 }
 
 fn expected_read(view: &LogView, request: &ReadRequest) -> Vec<u8> {

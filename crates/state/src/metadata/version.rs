@@ -3,7 +3,8 @@
 //!
 //! ```text
 //!   level 0 (absent)   what the released version reads: records, frames and files alike
-//!   level 1            what this version adds
+//!   level 1            room for later fields and frames
+//!   level 2            references in the write-ahead log
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -29,7 +30,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 1 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 2 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -41,6 +42,11 @@ impl Image {
     /// The finalized level of `chronik.version`: nothing that needs a higher one may be written or sent.
     pub fn chronik_version(&self) -> i16 {
         self.features().get(CHRONIK_VERSION).copied().unwrap_or_default()
+    }
+
+    /// May large batches be written to their segment only, with a reference in the write-ahead log?
+    pub fn allows_references(&self) -> bool {
+        self.chronik_version() >= 2
     }
 
     /// May these records, decided upon this image, be written? A node of an earlier version would stop at one that is not of its level.

@@ -189,7 +189,7 @@ fn a_retry_is_answered_though_nobody_syncs_what_it_repeats() {
         assert!(!first.durable && reaches(reactor, first).await);
         partition.configure(Arc::new(other.settings().as_ref().clone()));
         let again = append(&partition, 0);
-        assert_eq!(again, Position { lsn: first.lsn, durable: true });
+        assert_eq!(again, Position { durable: true, ..first });
         assert!(reaches(reactor, again).await);
         assert!(reaches(reactor, append(&other, 0)).await);
     });
@@ -211,7 +211,7 @@ fn a_retry_is_answered_though_large_groups_keep_coming() {
     assert!(reactor.reached(first));
     partition.configure(Arc::new(durable.settings().as_ref().clone()));
     let again = append(&partition, 0);
-    assert_eq!(again, Position { lsn: first.lsn, durable: true });
+    assert_eq!(again, Position { durable: true, ..first });
     reactor.wake_at(again, &Rc::default());
     append_large(&large, 700_000);
     reactor.commit().unwrap();

@@ -51,7 +51,7 @@ impl Replica {
         for batch in batches {
             let replicate = AppendReplica { now_ms, sync: class(self.rules), privileged: true };
             match self.log.append_replica(*batch, replicate) {
-                Ok(lsn) => self.syncing.push_back((lsn, batch.last_offset() + 1)),
+                Ok(appended) => self.syncing.push_back((appended.lsn, batch.last_offset() + 1)),
                 Err(AppendError::Full) => return Ok(false),
                 Err(_) => return Err(DiskFailed),
             }

@@ -1,0 +1,52 @@
+//! Rules that the crash simulator takes out one by one, to see that it notices their absence. A node has all of them.
+
+use super::StorageOptions;
+
+/// A rule that can be taken out.
+#[cfg_attr(not(feature = "mutations"), allow(unreachable_pub, dead_code))]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mutation {
+    /// Recovery believes entries without looking at their checksums.
+    EntriesUnchecked,
+    /// All files of the write-ahead log have the same salt, so that blocks of an earlier life look like those of this one.
+    OneSalt,
+    /// A checkpoint is written before the segments it speaks of are synced.
+    CheckpointBeforeSegments,
+    /// References count as durable although their segments were not synced.
+    ReferenceBeforeSegments,
+    /// Files of segments are closed although something written to them was not synced.
+    ClosedBeforeSync,
+    /// Recovery takes the batch of a reference without verifying its checksum.
+    ReferencesUnchecked,
+    /// Recovery does not verify the smaller batches that share the first block of a large one, or lie before it.
+    TailUnchecked,
+    /// Recovery takes any whole batch at the place of a reference, also one from before a cut.
+    ReusedSpaceUnchecked,
+    /// Recovery does not sync the batches that it has verified.
+    VerifiedUnsynced,
+    /// Recovery does not write down that it has ended a log at a torn reference.
+    TornUnrecorded,
+    /// A small batch is acknowledged before an earlier large one of its log is durable.
+    SmallBeforeLarge,
+    /// A segment takes references before its name and the segments before it are durable.
+    ReferenceToNewSegment,
+    /// A segment rolls although a reference has placed a batch in it.
+    RollBeforeReference,
+    /// A log is cut or deleted while its references wait for their segment.
+    CutBeforeSegments,
+    /// Old segments are removed while recovery would still verify batches in them.
+    PruneBeforeMark,
+}
+
+impl StorageOptions {
+    #[cfg(feature = "mutations")]
+    pub(crate) fn lacks(&self, mutation: Mutation) -> bool {
+        self.mutation == Some(mutation)
+    }
+
+    #[cfg(not(feature = "mutations"))]
+    #[inline]
+    pub(crate) fn lacks(&self, _: Mutation) -> bool {
+        false
+    }
+}
