@@ -227,9 +227,16 @@ impl PartitionLog {
         let (first_base, first_append_ms) = (first.base_offset, first.appended_ms);
         let directory = self.directory();
         disk.create_directory(&directory)?;
-        let segment = Arc::new(Segment::create(&directory, first_base, &self.shared.open_files, disk)?);
+        let created = Segment::create(&directory, first_base, &self.shared.open_files, disk);
         // Not before there is another: a log without an active segment has no records, by what a checkpoint says of it.
-        self.seal_active(state)?;
+        let segment = match created.and_then(|segment| self.seal_active(state).map(|()| segment)) {
+            Ok(segment) => Arc::new(segment),
+            Err(error) => {
+                // The next attempt may roll at another offset, and this file would then lie within a segment's range.
+                Segment::new(&directory, first_base, &self.shared.open_files).remove(disk)?;
+                return Err(error);
+            }
+        };
         state.active =
             Some(ActiveRow { base: first_base, length: 0, index_length: 0, max_timestamp: -1, first_append_ms });
         state.first_timestamp = None;
