@@ -76,6 +76,10 @@ pub(crate) fn examine<'a>(
         key_required: settings.compact,
         unpacked_bytes_max: short.map_or(settings.max_unpacked_bytes, Cell::get),
     };
+    // A check that runs out of its budget starts over on another thread, and would decompress the first part twice.
+    if short.is_some() && rules.is_likely_too_large(&view) {
+        return Ok(None);
+    }
     let examined = match codec {
         None => records::check(&view, &rules).map(|checked| (checked, None)),
         Some(codec) => {

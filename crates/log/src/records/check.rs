@@ -28,6 +28,14 @@ pub struct Rules {
     pub unpacked_bytes_max: usize,
 }
 
+impl Rules {
+    /// Returns true if the framing of a compressed batch suggests more than `unpacked_bytes_max`. Nothing is decompressed, and the
+    /// estimate can be wrong in both directions: only [`check`] enforces the limit.
+    pub fn is_likely_too_large(&self, batch: &BatchView<'_>) -> bool {
+        unpack::size::estimate(batch).is_some_and(|bytes| bytes > self.unpacked_bytes_max as u64)
+    }
+}
+
 /// What was learned about records that are laid out as they have to be.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checked {

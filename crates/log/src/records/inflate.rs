@@ -2,7 +2,9 @@
 //!
 //! It accepts what zlib accepts, which Java's clients read with, and nothing else. Libraries that are as fast accept streams
 //! with symbols that have no meaning; those that refuse them take twice as long. The speed comes from three things: one look into
-//! a table gives up to two literals, the next look does not wait for the copy of a match, and positions need no check.
+//! a table gives up to two symbols, the next look does not wait for the copy of a match, and positions need no check.
+//!
+//! The loop over symbols copies arrays, not slices: without link-time optimisation `copy_from_slice` can remain a call.
 
 use std::ops::ControlFlow;
 
@@ -21,7 +23,10 @@ const WINDOW_BYTES: usize = 32 << 10;
 /// Where decompressed bytes lie: those that matches may refer to, then those that are not handed on yet.
 const ROOM_BYTES: usize = 128 << 10;
 /// Matches are copied in steps of this size, the last of which may write beyond the match.
-const STEP_BYTES: usize = 16;
+const STEP_BYTES: usize = 32;
+/// Entries that one refill has the bits for, with the five extra bits of a length and the first look for its distance.
+const LOOKS: usize = 5;
+const _: () = assert!(LOOKS * LITERAL_BITS + 5 <= 56 && LOOKS * LITERAL_BITS + 5 + DISTANCE_BITS <= 64);
 /// A position is masked before it is used, and needs no check then. Turns begin within the first half, and what they write beyond it
 /// is little: the rest of the second half never takes memory.
 const MASK: usize = 2 * ROOM_BYTES - 1;
@@ -48,7 +53,7 @@ impl Inflater {
         input: &'a [u8],
         each: impl FnMut(&[u8]) -> Step,
     ) -> Result<Option<&'a [u8]>, RecordError> {
-        let mut bits = Bits { rest: input, buffer: 0, count: 0, padding: 0 };
+        let mut bits = Bits::new(input);
         let mut out = Output { room: &mut self.room, written: 0, given: 0, each };
         loop {
             bits.refill();
@@ -60,14 +65,14 @@ impl Inflater {
                 _ => return Err(RecordError::Decompression),
             };
             let step = match codes {
-                None => out.stored(input, &mut bits)?,
+                None => out.stored(&mut bits)?,
                 Some(codes) => out.compressed(codes, &mut bits)?,
             };
             if step.is_break() {
                 return Ok(None);
             }
             if is_last {
-                let rest = bits.rest_of(input).ok_or(RecordError::Decompression)?;
+                let rest = bits.rest().ok_or(RecordError::Decompression)?;
                 return Ok(if out.hand_on()?.is_break() { None } else { Some(rest) });
             }
         }
@@ -77,26 +82,36 @@ impl Inflater {
 /// The bits of a stream, the first one lowest.
 #[derive(Clone, Copy)]
 struct Bits<'a> {
-    /// The bytes that are not in `buffer` yet.
-    rest: &'a [u8],
+    input: &'a [u8],
+    /// The last eight bytes of the input, the last one highest. Zeros are read behind them.
+    tail: u64,
+    /// The position of the byte behind the bits that are ready.
+    at: usize,
     buffer: u64,
     /// How many bits of `buffer` are ready, in the lowest byte; the others mean nothing.
     count: u32,
-    /// Bytes of zeros that were added behind the end of the input.
-    padding: u32,
 }
 
 impl<'a> Bits<'a> {
-    /// Has at least 56 bits ready.
+    fn new(input: &'a [u8]) -> Self {
+        let tail =
+            input[input.len().saturating_sub(8)..].iter().fold(0, |tail, byte| tail >> 8 | u64::from(*byte) << 56);
+        Bits { input, tail, at: 0, buffer: 0, count: 0 }
+    }
+
+    /// Has at least 56 bits ready to be dropped, and all 64 to be looked at.
     #[inline(always)]
     fn refill(&mut self) {
-        if let Some(bytes) = self.rest.first_chunk::<8>() {
-            self.buffer |= u64::from_le_bytes(*bytes) << (self.count & 63);
-            self.rest = &self.rest[(7 - (self.count >> 3 & 7)) as usize..];
-            self.count |= 56;
+        let word = if let Some(bytes) = self.input.get(self.at..self.at + 8).and_then(<[u8]>::first_chunk) {
+            u64::from_le_bytes(*bytes)
         } else {
-            *self = refill_at_end(*self);
-        }
+            std::hint::cold_path();
+            let missing = self.at + 8 - self.input.len();
+            if missing < 8 { self.tail >> (8 * missing) } else { 0 }
+        };
+        self.buffer |= word << (self.count & 63);
+        self.at += (!self.count >> 3 & 7) as usize;
+        self.count |= 56;
     }
 
     #[inline(always)]
@@ -119,41 +134,16 @@ impl<'a> Bits<'a> {
         taken
     }
 
-    /// The number that an entry stands for with the extra bits that follow its code.
+    /// The bytes behind the last one that bits were used of; none if more bits were used than there are.
     #[inline(always)]
-    fn take_number(&mut self, entry: Entry) -> usize {
-        let both = self.buffer & !(u64::MAX << (entry.0 & 63));
-        self.skip(entry.0);
-        entry.value() + (both >> entry.code_bits()) as usize
+    fn rest(&self) -> Option<&'a [u8]> {
+        self.input.get(self.at - (self.count >> 3 & 7) as usize..)
     }
 
-    /// The bytes behind the one that holds the next bit; none if more bits were used than there are.
-    fn rest_of(&self, input: &'a [u8]) -> Option<&'a [u8]> {
-        let ready = ((self.count & 0xff) / 8) as usize;
-        input.get(input.len() - self.rest.len() + self.padding as usize - ready..)
-    }
-
+    #[inline(always)]
     fn is_overdrawn(&self) -> bool {
-        self.padding > (self.count & 0xff) / 8
+        self.rest().is_none()
     }
-}
-
-/// By value, so that the decoder keeps its own bits in registers.
-#[cold]
-#[inline(never)]
-fn refill_at_end(mut bits: Bits<'_>) -> Bits<'_> {
-    bits.count &= 0xff;
-    while bits.count < 56 {
-        match bits.rest.split_first() {
-            Some((byte, rest)) => {
-                bits.buffer |= u64::from(*byte) << bits.count;
-                bits.rest = rest;
-            }
-            None => bits.padding += 1,
-        }
-        bits.count += 8;
-    }
-    bits
 }
 
 /// Where the bytes go.
@@ -184,9 +174,9 @@ impl<F: FnMut(&[u8]) -> Step> Output<'_, F> {
     }
 
     /// A block that is not compressed.
-    fn stored<'a>(&mut self, input: &'a [u8], bits: &mut Bits<'a>) -> Step {
-        let (stored, rest) = bits.rest_of(input).and_then(split_stored).ok_or(RecordError::Decompression)?;
-        *bits = Bits { rest, buffer: 0, count: 0, padding: 0 };
+    fn stored(&mut self, bits: &mut Bits<'_>) -> Step {
+        let (stored, rest) = bits.rest().and_then(split_stored).ok_or(RecordError::Decompression)?;
+        *bits = Bits::new(rest);
         let mut left = stored;
         while !left.is_empty() {
             if self.make_room()?.is_break() {
@@ -234,94 +224,96 @@ fn decode_block(codes: &Codes, shared_bits: &mut Bits<'_>, room: &mut Room, writ
     let next = |bits: &Bits<'_>| codes.literals.entries[bits.peek(LITERAL_BITS)];
     bits.refill();
     let mut entry = next(&bits);
-    let is_block_done = loop {
+    let is_block_done = 'block: loop {
         if at >= ROOM_BYTES {
             break false;
         }
-        // Three looks and one more for a match fit into what one refill gives.
-        if entry.has_literals() {
-            at = put(room, at, entry, &mut bits);
-            entry = next(&bits);
-            if entry.has_literals() {
+        bits.refill();
+        let mut entry_bits;
+        'literals: {
+            for _ in 0..LOOKS {
+                entry_bits = bits.buffer;
                 at = put(room, at, entry, &mut bits);
-                entry = next(&bits);
-                if entry.has_literals() {
-                    at = put(room, at, entry, &mut bits);
-                    entry = next(&bits);
-                    bits.refill();
-                    continue;
+                if !entry.is_only_literals() {
+                    break 'literals;
                 }
+                entry = next(&bits);
             }
-            bits.refill();
+            continue 'block;
         }
         if !entry.is_number() {
+            std::hint::cold_path();
             if entry.is_longer() {
-                entry = codes.literals.longer(entry, bits.buffer, LITERAL_BITS);
-            }
-            if entry.has_literals() {
-                at = put(room, at, entry, &mut bits);
                 bits.refill();
+                entry_bits = bits.buffer;
+                entry = codes.literals.longer(entry, entry_bits, LITERAL_BITS);
+                at = put(room, at, entry, &mut bits);
+            }
+            if entry.is_only_literals() {
                 entry = next(&bits);
                 continue;
             }
             if entry.is_end() {
-                bits.skip(entry.0);
                 break true;
             }
             if !entry.is_number() {
                 return None;
             }
         }
-        let length = bits.take_number(entry);
+        let length = entry.length() + entry.extra(entry_bits);
         let mut far = codes.distances.entries[bits.peek(DISTANCE_BITS)];
-        if far.is_longer() {
-            far = codes.distances.longer(far, bits.buffer, DISTANCE_BITS);
-        }
-        if !far.is_number() {
-            return None;
-        }
-        let distance = bits.take_number(far);
         bits.refill();
-        entry = next(&bits);
-        if distance > at {
-            return None;
+        if !far.is_number() {
+            std::hint::cold_path();
+            if far.is_longer() {
+                far = codes.distances.longer(far, bits.buffer, DISTANCE_BITS);
+            }
+            if !far.is_number() {
+                return None;
+            }
         }
-        copy_match(room, at, distance, length);
+        let distance = far.value() + far.extra(bits.buffer);
+        bits.skip(far.0);
+        entry = next(&bits);
+        copy_match(room, at.checked_sub(distance)?, at, length);
         at += length;
     };
     *shared_bits = bits;
     (!bits.is_overdrawn()).then_some(End { written: at, is_block_done })
 }
 
-/// Writes the literals of an entry; where it has one, a second byte is written over later.
+/// Writes the literals of an entry and drops its bits. Two bytes are written in any case: later symbols overwrite the excess.
 #[inline(always)]
 fn put(room: &mut Room, at: usize, entry: Entry, bits: &mut Bits<'_>) -> usize {
-    let place = at & MASK;
-    *room[place..].first_chunk_mut().expect("there is room behind the mask") = (entry.value() as u16).to_le_bytes();
+    *room[at & MASK..].first_chunk_mut().expect("there is room behind the mask") = (entry.value() as u16).to_le_bytes();
     bits.skip(entry.0);
     at + entry.literals()
 }
 
-/// Repeats `length` bytes from `distance` bytes before `at`.
+/// Repeats `length` bytes of the earlier position `from` at `to`.
 #[inline(always)]
-fn copy_match(room: &mut Room, at: usize, distance: usize, length: usize) {
-    let start = at - distance;
-    if distance >= STEP_BYTES {
-        let mut done = 0;
-        loop {
-            let (from, to) = ((start + done) & MASK, (at + done) & MASK);
-            let step: [u8; STEP_BYTES] = *room[from..].first_chunk().expect("there is room behind the mask");
-            *room[to..].first_chunk_mut().expect("there is room behind the mask") = step;
-            done += STEP_BYTES;
-            if done >= length {
-                return;
-            }
+fn copy_match(room: &mut Room, mut from: usize, mut to: usize, length: usize) {
+    copy_step(room, from, to);
+    if length <= STEP_BYTES && length <= to - from {
+        return;
+    }
+    let end = to + length;
+    loop {
+        // A step yields no more valid bytes than its distance, so a short pattern is doubled until it fills a step.
+        if to - from < STEP_BYTES {
+            to += to - from;
+        } else {
+            (from, to) = (from + STEP_BYTES, to + STEP_BYTES);
         }
+        if to >= end {
+            return;
+        }
+        copy_step(room, from, to);
     }
-    if distance == 1 {
-        let byte = room[start];
-        room[at..at + length].fill(byte);
-    } else {
-        (0..length).for_each(|index| room[at + index] = room[start + index]);
-    }
+}
+
+#[inline(always)]
+fn copy_step(room: &mut Room, from: usize, to: usize) {
+    let step: [u8; STEP_BYTES] = *room[from & MASK..].first_chunk().expect("there is room behind the mask");
+    *room[to & MASK..].first_chunk_mut().expect("there is room behind the mask") = step;
 }

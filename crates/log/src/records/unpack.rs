@@ -6,13 +6,14 @@
 use std::cell::RefCell;
 use std::ops::ControlFlow;
 
-use flate2::Crc;
 use twox_hash::XxHash32;
 use zstd::zstd_safe::{DCtx, InBuffer, OutBuffer, ResetDirective};
 
 use super::inflate::Inflater;
 use super::reader::RecordError;
 use crate::batch::{BatchView, Compression};
+
+pub(super) mod size;
 
 /// Bytes that zstd writes at once.
 const PIECE_BYTES: usize = 128 << 10;
@@ -104,7 +105,7 @@ impl Unpacker {
         let mut rest = records;
         loop {
             rest = after_gzip_header(rest).ok_or(RecordError::Decompression)?;
-            let mut crc = Crc::new();
+            let (mut crc, left) = (crc32fast::Hasher::new(), sink.left);
             let inflater = self.inflater.get_or_insert_default();
             let after = inflater.inflate(rest, |piece| {
                 crc.update(piece);
@@ -112,7 +113,7 @@ impl Unpacker {
             })?;
             let Some(after) = after else { return Ok(ControlFlow::Break(())) };
             let (trailer, after) = after.split_first_chunk::<8>().ok_or(RecordError::Decompression)?;
-            let found = u64::from(crc.sum()) | u64::from(crc.amount()) << 32;
+            let found = u64::from(crc.finalize()) | u64::from((left - sink.left) as u32) << 32;
             if u64::from_le_bytes(*trailer) != found {
                 return Err(RecordError::Decompression);
             }

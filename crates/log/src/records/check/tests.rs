@@ -141,3 +141,33 @@ fn records_that_break_a_rule_are_named() {
     ];
     assert_eq!((faults.count, &faults.named[..]), (3, &expected[..]));
 }
+
+#[test]
+fn the_size_is_estimated_from_the_framing() {
+    let plain = plain();
+    let records = &plain.bytes()[HEADER_BYTES..];
+    let packed = |codec| rebuild(&plain.as_valid(), &rules(), codec, usize::MAX).unwrap().0.bytes().to_vec();
+    // Blocks of 64 KiB, as Java and librdkafka write them.
+    let info = lz4_flex::frame::FrameInfo::new().block_size(lz4_flex::frame::BlockSize::Max64KB);
+    let mut lz4 = lz4_flex::frame::FrameEncoder::with_frame_info(info, Vec::new());
+    lz4.write_all(records).unwrap();
+    let others = [
+        (Compression::Lz4, lz4.finish().unwrap()),
+        (Compression::Snappy, snap::raw::Encoder::new().compress_vec(records).unwrap()),
+        (Compression::Zstd, zstd::bulk::compress(records, 3).unwrap()),
+        (Compression::Zstd, zstd::encode_all(records, 3).unwrap()),
+    ];
+    let others = others.map(|(compression, records)| with_records(plain.bytes(), compression, &records));
+    let exceeds = |bytes: &[u8], unpacked_bytes_max| {
+        Rules { unpacked_bytes_max, ..rules() }.is_likely_too_large(&BatchView::parse(bytes).unwrap())
+    };
+    assert!(!exceeds(plain.bytes(), 0));
+    for bytes in [Codec::Gzip(6), Codec::Snappy].map(packed).iter().chain(&others) {
+        let compression = BatchView::parse(bytes).unwrap().compression().unwrap();
+        assert!(exceeds(bytes, records.len() * 3 / 4), "{compression:?}");
+        assert!(!exceeds(bytes, records.len()), "{compression:?}");
+        for kept in 0..64 {
+            assert!(!exceeds(&with_records(bytes, compression, &bytes[HEADER_BYTES..][..kept]), usize::MAX));
+        }
+    }
+}

@@ -13,6 +13,7 @@ const DISTANCES: usize = 30;
 const LENGTHS: usize = 19;
 const END_OF_BLOCK: usize = 256;
 const CODE_BITS_MAX: usize = 15;
+const MATCH_BYTES_MIN: u32 = 3;
 const MATCH_BYTES_MAX: u32 = 258;
 
 /// More than all codes of up to 15 bits need with the codes that go on in tables of their own.
@@ -22,27 +23,36 @@ const DISTANCE_ENTRIES: usize = 1024;
 /// The order in which a block's header has the lengths of the codes for lengths.
 const LENGTHS_ORDER: [usize; LENGTHS] = [16, 17, 18, 0, 8, 7, 9, 6, 10, 5, 11, 4, 12, 3, 13, 2, 14, 1, 15];
 
-/// The meaning of the next bits of a stream; 0 where they have none. From its lowest bit on: all bits that it takes (8), those of its
-/// code (4), its kind (4), and a value (16): one literal or two, or a number to which the extra bits are added.
+/// The meaning of the next bits of a stream. From its lowest bit on: all bits that it takes (8), a value (16), the bits of its
+/// codes (4), its kind (2), and the number of its literals (2). The value is a distance, or two bytes: the first literal, and the
+/// second literal or the length of a match. The entry of two symbols is the sum of an entry for each.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Entry(pub(super) u32);
 
 impl Entry {
-    const NUMBER: u32 = 1 << 12;
-    /// The code goes on in a table of its own, which begins at the value; the bits that it takes stand in place of the code's.
-    const LONGER: u32 = 1 << 13;
-    const END: u32 = 2 << 13;
-    const LITERAL: u32 = Self::HAS_LITERALS | 1 << 13;
-    const TWO_LITERALS: u32 = Self::HAS_LITERALS | 2 << 13;
-    const HAS_LITERALS: u32 = 1 << 15;
-    const KINDS: u32 = 0xf << 12;
+    /// A length or a distance, to which the extra bits are added.
+    const NUMBER: u32 = 1 << 28;
+    /// The value tells the meaning: none, the block's end, or the start of a table in which the code goes on. The bits of a look
+    /// into that table stand in place of the code's.
+    const SPECIAL: u32 = 1 << 29;
+    const LITERAL: u32 = 1 << 30;
+    const INVALID: Entry = Entry::new(Self::SPECIAL, 0, 0);
+    const END: Entry = Entry::new(Self::SPECIAL, 0, 1);
 
+    #[inline(always)]
     const fn new(kind: u32, extra_bits: u32, value: u32) -> Self {
-        Entry(value << 16 | kind | extra_bits)
+        Entry(value << 8 | kind | extra_bits)
     }
 
+    #[inline(always)]
     fn with_code(self, bits: usize) -> Self {
-        if self.0 == 0 { self } else { Entry(self.0 + (bits as u32 | (bits as u32) << 8)) }
+        Entry(self.0 + (bits as u32 | (bits as u32) << 24))
+    }
+
+    /// Moves a literal into the place of the second symbol, where a length is already.
+    #[inline(always)]
+    fn as_second(self) -> Self {
+        Entry(self.0 & !0xff00 | (self.0 & 0xff00) << 8)
     }
 
     #[inline(always)]
@@ -51,34 +61,50 @@ impl Entry {
     }
 
     #[inline(always)]
+    fn is_special(self) -> bool {
+        self.0 & Self::SPECIAL != 0
+    }
+
+    #[inline(always)]
     pub(super) fn is_longer(self) -> bool {
-        self.0 & Self::KINDS == Self::LONGER
+        self.is_special() && self.value() > Self::END.value()
     }
 
     #[inline(always)]
     pub(super) fn is_end(self) -> bool {
-        self.0 & Self::KINDS == Self::END
+        self.is_special() && self.value() == Self::END.value()
     }
 
     #[inline(always)]
-    pub(super) fn has_literals(self) -> bool {
-        self.0 & Self::HAS_LITERALS != 0
+    pub(super) fn is_only_literals(self) -> bool {
+        self.0 & (Self::NUMBER | Self::SPECIAL) == 0
     }
 
-    /// The number of its literals, where it has any.
     #[inline(always)]
     pub(super) fn literals(self) -> usize {
-        (self.0 >> 13 & 3) as usize
+        (self.0 / Self::LITERAL) as usize
     }
 
     #[inline(always)]
-    pub(super) fn code_bits(self) -> u32 {
-        self.0 >> 8 & 0xf
+    fn code_bits(self) -> u32 {
+        self.0 >> 24 & 0xf
     }
 
     #[inline(always)]
     pub(super) fn value(self) -> usize {
-        (self.0 >> 16) as usize
+        (self.0 >> 8 & 0xffff) as usize
+    }
+
+    /// The length of a match without its extra bits.
+    #[inline(always)]
+    pub(super) fn length(self) -> usize {
+        (self.value() >> 8) + MATCH_BYTES_MIN as usize
+    }
+
+    /// The extra bits of a number, out of `bits` that begin with the entry's codes.
+    #[inline(always)]
+    pub(super) fn extra(self, bits: u64) -> usize {
+        ((bits & !(u64::MAX << (self.0 & 63))) >> self.code_bits()) as usize
     }
 }
 
@@ -92,6 +118,9 @@ pub(super) struct Table<const ENTRIES: usize> {
 pub(super) struct Codes {
     pub(super) literals: Table<LITERAL_ENTRIES>,
     pub(super) distances: Table<DISTANCE_ENTRIES>,
+    /// True while the tables hold the format's own codes.
+    is_fixed: bool,
+    sorted: Sorted,
 }
 
 impl<const ENTRIES: usize> Default for Table<ENTRIES> {
@@ -105,96 +134,147 @@ impl<const ENTRIES: usize> Table<ENTRIES> {
     #[inline(always)]
     pub(super) fn longer(&self, entry: Entry, next_bits: u64, known: usize) -> Entry {
         let more = next_bits >> known & ((1 << entry.code_bits()) - 1);
-        self.entries.get(entry.value() + more as usize).copied().unwrap_or_default()
+        self.entries.get(entry.value() + more as usize).copied().unwrap_or(Entry::INVALID)
     }
 
-    /// Fills the table for codes of these lengths, of which the first look takes `known` bits. None if they are no codes: too many for
-    /// their lengths, or too few, where there is more than a single one of one bit.
-    fn fill(&mut self, lengths: &[u8], meanings: &[Entry], known: usize) -> Option<()> {
-        let mut left = [0_usize; CODE_BITS_MAX + 1];
-        lengths.iter().filter(|length| **length > 0).for_each(|length| left[usize::from(*length)] += 1);
-        let longest = left.iter().rposition(|count| *count > 0).unwrap_or(0);
-        let unused = left[1..].iter().try_fold(1_usize, |room, count| (2 * room).checked_sub(*count))?;
-        if unused > 0 {
-            if longest > 1 {
-                return None;
+    /// Fills the table for the codes, of which the first look takes `known` bits. The table grows bit by bit: a copy of its
+    /// first half repeats all shorter codes, so each code is written once.
+    #[inline]
+    fn fill(&mut self, sorted: &Sorted, known: usize, with_pairs: bool) -> Option<()> {
+        self.entries[0] = Entry::INVALID;
+        for length in 1..=known {
+            let half = 1 << (length - 1);
+            self.entries.copy_within(..half, half);
+            for symbol in sorted.of(length) {
+                self.entries[symbol.code as usize % ENTRIES] = symbol.entry;
             }
-            self.entries[..1 << known].fill(Entry::default());
+            if with_pairs {
+                self.add_pairs(sorted, length);
+            }
         }
-        let (mut codes, mut places) = ([0_usize; CODE_BITS_MAX + 1], [0_usize; CODE_BITS_MAX + 1]);
-        for bits in 1..CODE_BITS_MAX {
-            codes[bits + 1] = (codes[bits] + left[bits]) << 1;
-            places[bits + 1] = places[bits] + left[bits];
-        }
-        let total = left.iter().sum();
-        // In the order of their codes: those with the same first bits come one after another.
-        let mut symbols = [0_u16; LITERALS + 2];
-        for (symbol, length) in lengths.iter().enumerate().filter(|(_, length)| **length > 0) {
-            let place = &mut places[usize::from(*length)];
-            symbols[*place] = symbol as u16;
-            *place += 1;
-        }
-        let (mut end, mut open) = (1 << known, None);
-        for symbol in symbols[..total].iter().copied().map(usize::from) {
-            let length = usize::from(lengths[symbol]);
-            // Codes stand in the stream with their first bit lowest.
-            let code = codes[length].reverse_bits() >> (usize::BITS as usize - length);
-            let entry = meanings[symbol].with_code(length);
-            if length <= known {
-                (code..1 << known).step_by(1 << length).for_each(|at| self.entries[at] = entry);
-            } else {
-                let first = code & ((1 << known) - 1);
-                if open.is_none_or(|(of, _, _)| of != first) {
-                    let bits = longer_bits(&left, length, longest, known);
-                    self.entries[first] = Entry(Entry::new(Entry::LONGER, 0, end as u32).0 | (bits as u32) << 8);
-                    open = Some((first, end, bits));
-                    end += 1 << bits;
+        self.add_longer(sorted, known)
+    }
+
+    /// Adds the entries of a literal followed by a literal or a length, whose codes have `length` bits together.
+    #[inline]
+    fn add_pairs(&mut self, sorted: &Sorted, length: usize) {
+        for first_bits in 1..length {
+            let literals = &sorted.of(first_bits)[..sorted.literals[first_bits]];
+            if literals.is_empty() {
+                continue;
+            }
+            for second in sorted.of(length - first_bits) {
+                if second.entry.is_special() {
+                    continue;
                 }
-                let (_, start, bits) = open?;
-                for at in ((code >> known)..1 << bits).step_by(1 << (length - known)) {
-                    *self.entries.get_mut(start + at)? = entry;
+                let (code, entry) = (second.code << first_bits, second.entry.as_second());
+                for first in literals {
+                    self.entries[(first.code | code) as usize % ENTRIES] = Entry(first.entry.0 + entry.0);
                 }
             }
-            codes[length] += 1;
-            left[length] -= 1;
+        }
+    }
+
+    /// Adds the tables of codes with more than `known` bits.
+    #[inline]
+    fn add_longer(&mut self, sorted: &Sorted, known: usize) -> Option<()> {
+        let mut left = sorted.counts;
+        let (mut open, mut start, mut bits) = (None, 0, known);
+        for length in known + 1..=CODE_BITS_MAX {
+            for symbol in sorted.of(length) {
+                let first = symbol.code as usize & ((1 << known) - 1);
+                if open != Some(first) {
+                    (open, start, bits) = (Some(first), start + (1 << bits), longer_bits(&left, length, known));
+                    self.entries[first] = Entry::new(Entry::SPECIAL | (bits as u32) << 24, 0, start as u32);
+                }
+                let mut at = symbol.code as usize >> known;
+                while at < 1 << bits {
+                    *self.entries.get_mut(start + at)? = symbol.entry;
+                    at += 1 << (length - known);
+                }
+                left[length] -= 1;
+            }
         }
         Some(())
     }
 }
 
+#[derive(Clone, Copy, Default)]
+struct Symbol {
+    /// The code as it stands in the stream, with its first bit lowest.
+    code: u32,
+    entry: Entry,
+}
+
+/// Symbols in the order of their codes: by length, literals first. Codes with the same first bits come one after another.
+struct Sorted {
+    symbols: [[Symbol; LITERALS + 2]; CODE_BITS_MAX + 1],
+    /// The number of symbols of each length, and of the literals among them.
+    counts: [usize; CODE_BITS_MAX + 1],
+    literals: [usize; CODE_BITS_MAX + 1],
+}
+
+impl Default for Sorted {
+    fn default() -> Self {
+        Sorted { symbols: [[Symbol::default(); _]; _], counts: [0; _], literals: [0; _] }
+    }
+}
+
+impl Sorted {
+    #[inline(always)]
+    fn of(&self, length: usize) -> &[Symbol] {
+        &self.symbols[length][..self.counts[length]]
+    }
+
+    /// Assigns codes of these lengths. None if they are no codes: too many for their lengths, or too few, where there is more than
+    /// a single one of one bit.
+    fn assign(&mut self, lengths: &[u8], meanings: &[Entry]) -> Option<&Self> {
+        self.counts = [0; _];
+        for symbol in 0..lengths.len() {
+            let length = usize::from(lengths[symbol]);
+            if length > 0 {
+                self.symbols[length][self.counts[length]].entry = meanings[symbol].with_code(length);
+                self.counts[length] += 1;
+            }
+        }
+        let mut code = 0_u32;
+        for length in 1..=CODE_BITS_MAX {
+            let mut literals = 0;
+            for symbol in &mut self.symbols[length][..self.counts[length]] {
+                symbol.code = u32::from((code as u16).reverse_bits());
+                code += 1 << (u16::BITS as usize - length);
+                literals += symbol.entry.literals();
+            }
+            self.literals[length] = literals;
+        }
+        let is_complete = code == 1 << u16::BITS;
+        let is_single = code == 1 << (u16::BITS - 1) && self.counts[1] == 1;
+        (is_complete || is_single || code == 0).then_some(self)
+    }
+}
+
 /// How many bits the codes take behind their first `known`, from the next one of `length` on, that share these: `left` are to come.
-fn longer_bits(left: &[usize; CODE_BITS_MAX + 1], length: usize, longest: usize, known: usize) -> usize {
+fn longer_bits(left: &[usize; CODE_BITS_MAX + 1], length: usize, known: usize) -> usize {
     let mut bits = length - known;
     let mut room = 1_usize << bits;
-    while known + bits < longest && room > left[known + bits] {
+    while known + bits < CODE_BITS_MAX && room > left[known + bits] {
         room = 2 * (room - left[known + bits]);
         bits += 1;
     }
     bits
 }
 
-impl Table<LITERAL_ENTRIES> {
-    /// Adds the second literal to entries whose bits hold two.
-    fn pair(&mut self) {
-        // Backwards: the entry of what follows the first literal has one still.
-        for at in (0..1 << LITERAL_BITS).rev() {
-            let first = self.entries[at];
-            let second = self.entries[at >> (first.0 & 0xf)];
-            let bits = (first.0 & 0xf) + (second.0 & 0xf);
-            let both = (first.0 & 0xff_0000) | (second.0 & 0xff_0000) << 8 | Entry::TWO_LITERALS | bits;
-            let fits = (first.0 & second.0 & Entry::HAS_LITERALS != 0) & (bits as usize <= LITERAL_BITS);
-            self.entries[at] = std::hint::select_unpredictable(fits, Entry(both), first);
-        }
-    }
-}
-
 impl Codes {
     /// The codes that the format itself defines.
     pub(super) fn set_fixed(&mut self) -> &Self {
+        if self.is_fixed {
+            return self;
+        }
         let mut lengths = [8; LITERALS + 2];
         lengths[144..256].fill(9);
         lengths[256..280].fill(7);
         self.fill(&lengths, &[5; DISTANCES + 2]).expect("the format's own codes are complete");
+        self.is_fixed = true;
         self
     }
 
@@ -214,7 +294,7 @@ impl Codes {
             return None;
         }
         let mut table = Table::<{ 1 << LENGTH_BITS }>::default();
-        table.fill(&lengths, &LENGTH_MEANINGS, LENGTH_BITS)?;
+        table.fill(self.sorted.assign(&lengths, &LENGTH_MEANINGS)?, LENGTH_BITS, false)?;
         let mut lengths = [0; LITERALS + DISTANCES];
         let lengths = &mut lengths[..literals + distances];
         let mut at = 0;
@@ -226,7 +306,11 @@ impl Codes {
                 16 => (lengths[at.checked_sub(1)?], 3 + bits.take(2)),
                 17 => (0, 3 + bits.take(3)),
                 18 => (0, 11 + bits.take(7)),
-                length => (length as u8, 1),
+                length => {
+                    lengths[at] = length as u8;
+                    at += 1;
+                    continue;
+                }
             };
             lengths.get_mut(at..at + count)?.fill(length);
             at += count;
@@ -240,34 +324,34 @@ impl Codes {
     }
 
     fn fill(&mut self, literals: &[u8], distances: &[u8]) -> Option<()> {
-        self.literals.fill(literals, &MEANINGS, LITERAL_BITS)?;
-        self.literals.pair();
-        self.distances.fill(distances, &DISTANCE_MEANINGS, DISTANCE_BITS)
+        self.is_fixed = false;
+        self.literals.fill(self.sorted.assign(literals, &MEANINGS)?, LITERAL_BITS, true)?;
+        self.distances.fill(self.sorted.assign(distances, &DISTANCE_MEANINGS)?, DISTANCE_BITS, false)
     }
 }
 
 /// Literals, the block's end, and the lengths of matches. The last two symbols have no meaning.
 const MEANINGS: [Entry; LITERALS + 2] = {
-    let mut meanings = [Entry(0); LITERALS + 2];
+    let mut meanings = [Entry::INVALID; LITERALS + 2];
     let mut symbol = 0;
     while symbol < END_OF_BLOCK {
         meanings[symbol] = Entry::new(Entry::LITERAL, 0, symbol as u32);
         symbol += 1;
     }
-    meanings[END_OF_BLOCK] = Entry::new(Entry::END, 0, 0);
-    let (mut base, mut index) = (3, 0);
+    meanings[END_OF_BLOCK] = Entry::END;
+    let (mut base, mut index) = (0, 0);
     while index < 28 {
         let extra_bits = if index < 8 { 0 } else { index as u32 / 4 - 1 };
-        meanings[END_OF_BLOCK + 1 + index] = Entry::new(Entry::NUMBER, extra_bits, base);
+        meanings[END_OF_BLOCK + 1 + index] = Entry::new(Entry::NUMBER, extra_bits, base << 8);
         base += 1 << extra_bits;
         index += 1;
     }
-    meanings[LITERALS - 1] = Entry::new(Entry::NUMBER, 0, MATCH_BYTES_MAX);
+    meanings[LITERALS - 1] = Entry::new(Entry::NUMBER, 0, (MATCH_BYTES_MAX - MATCH_BYTES_MIN) << 8);
     meanings
 };
 
 const DISTANCE_MEANINGS: [Entry; DISTANCES + 2] = {
-    let mut meanings = [Entry(0); DISTANCES + 2];
+    let mut meanings = [Entry::INVALID; DISTANCES + 2];
     let (mut base, mut symbol) = (1, 0);
     while symbol < DISTANCES {
         let extra_bits = if symbol < 4 { 0 } else { symbol as u32 / 2 - 1 };
@@ -279,7 +363,7 @@ const DISTANCE_MEANINGS: [Entry; DISTANCES + 2] = {
 };
 
 const LENGTH_MEANINGS: [Entry; LENGTHS] = {
-    let mut meanings = [Entry(0); LENGTHS];
+    let mut meanings = [Entry::INVALID; LENGTHS];
     let mut symbol = 0;
     while symbol < LENGTHS {
         meanings[symbol] = Entry::new(Entry::NUMBER, 0, symbol as u32);

@@ -151,3 +151,75 @@ fn a_break_ends_the_work() {
     });
     assert!(rest.is_ok_and(|rest| rest.is_none()) && pieces == 1);
 }
+
+/// Returns the lengths of a complete code for some of `symbols`, `required` among them, often with codes of 15 bits.
+fn random_lengths(random: &mut Random, symbols: usize, required: usize) -> Vec<u32> {
+    let mut lengths = vec![1];
+    if random.below(10) > 0 {
+        lengths.push(1);
+        for _ in 0..random.below(symbols - 1) {
+            let at = if random.below(2) == 0 { lengths.len() - 1 } else { random.below(lengths.len()) };
+            if lengths[at] < 15 {
+                lengths[at] += 1;
+                lengths.push(lengths[at]);
+            }
+        }
+    }
+    lengths.resize(symbols, 0);
+    (1..symbols).for_each(|at| lengths.swap(at, random.below(at + 1)));
+    let used = lengths.iter().position(|length| *length > 0).unwrap();
+    lengths.swap(used, required);
+    lengths
+}
+
+/// Returns each symbol with its code and the code's length.
+fn codes_of(lengths: &[u32]) -> Vec<(u32, u32, u32)> {
+    let (mut codes, mut code) = (Vec::new(), 0);
+    for bits in 1..=15 {
+        for symbol in (0..lengths.len()).filter(|symbol| lengths[*symbol] == bits) {
+            codes.push((symbol as u32, code, bits));
+            code += 1;
+        }
+        code *= 2;
+    }
+    codes
+}
+
+/// Returns a last block with random codes, in which long codes are as frequent as short ones.
+fn random_block(random: &mut Random) -> Vec<u8> {
+    let (literals, distances) = (random_lengths(random, 286, 256), random_lengths(random, 30, 0));
+    let mut writer = Writer::default().number(0b101, 3).number(29, 5).number(29, 5).number(15, 4).number(0, 9);
+    writer = (0..16).fold(writer, |writer, _| writer.number(4, 3));
+    writer = literals.iter().chain(&distances).fold(writer, |writer, length| writer.code(*length, 4));
+    let (literals, distances) = (codes_of(&literals), codes_of(&distances));
+    loop {
+        let (symbol, code, bits) = literals[random.below(literals.len())];
+        writer = writer.code(code, bits);
+        if symbol == 256 {
+            return writer.bytes();
+        }
+        if symbol > 256 {
+            writer = writer.number(random.next() as u32, symbol.saturating_sub(261) / 4 % 6);
+            let (symbol, code, bits) = distances[random.below(distances.len())];
+            writer = writer.code(code, bits).number(random.next() as u32, (symbol / 2).saturating_sub(1));
+        }
+    }
+}
+
+#[test]
+fn random_codes_mean_the_same_as_to_zlib() {
+    let (mut random, mut inflater) = (Random(13), Inflater::default());
+    // A stored block of 32 KiB makes every distance valid.
+    let mut window = vec![0, 0x00, 0x80, 0xff, 0x7f];
+    window.extend((0..WINDOW_BYTES).map(|_| random.next() as u8));
+    for round in 0..1_000 {
+        let block = random_block(&mut random);
+        let whole = [&window[..], &block].concat();
+        assert!(by_zlib(&whole).is_some(), "round {round}");
+        let mut changed = whole.clone();
+        changed[window.len() + random.below(block.len())] ^= 1 << random.below(8);
+        for stream in [&whole, &changed, &block, &whole[..whole.len() - 1 - random.below(12)]] {
+            assert!(by_inflater(&mut inflater, stream) == by_zlib(stream), "round {round}");
+        }
+    }
+}
