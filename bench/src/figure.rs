@@ -3,7 +3,9 @@
 //! A figure plugs in here: write `fn run(lab: &mut Lab) -> Result<Outcome>` in a file of `figures/`, and add a line to
 //! [`crate::figures::ALL`]. The rest (tables, verdicts, JSON, charts) follows from the [`Outcome`].
 
-use anyhow::Result;
+use std::collections::BTreeMap;
+
+use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use crate::lab::Lab;
@@ -26,6 +28,9 @@ pub(crate) struct Outcome {
     pub(crate) claims: Vec<Claim>,
     /// What a reader must know to read it rightly; sentences.
     pub(crate) remarks: Vec<String>,
+    /// The level of `chronik.version` that Chronik ran at; absent in older results.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) chronik_version: Option<i16>,
 }
 
 /// One quantity, of several systems.
@@ -142,25 +147,72 @@ pub(crate) fn rounds<const QUANTITIES: usize>(
     lab: &mut Lab,
     peers: &[Peer],
     kept: usize,
+    one: impl FnMut(&mut Lab, Peer, usize) -> Result<[f64; QUANTITIES]>,
+) -> Result<Vec<[Samples; QUANTITIES]>> {
+    alternate(lab, peers, 1, kept, one)
+}
+
+/// Takes rounds like [`rounds`] and keeps all of them, for runs that have their own warm-up. Absent peers are left out,
+/// and `--small` takes one round.
+pub(crate) fn turns<const QUANTITIES: usize>(
+    lab: &mut Lab,
+    peers: &[Peer],
+    count: usize,
+    one: impl FnMut(&mut Lab, Peer, usize) -> Result<[f64; QUANTITIES]>,
+) -> Result<Measured<QUANTITIES>> {
+    let (peers, kept) = (lab.present(peers), lab.rounds(count));
+    Ok(Measured::new(&peers, alternate(lab, &peers, 0, kept, one)?))
+}
+
+/// Runs the rounds. NaN stands for a quantity that a peer does not have, and gives no sample.
+fn alternate<const QUANTITIES: usize>(
+    lab: &mut Lab,
+    peers: &[Peer],
+    discarded: usize,
+    kept: usize,
     mut one: impl FnMut(&mut Lab, Peer, usize) -> Result<[f64; QUANTITIES]>,
 ) -> Result<Vec<[Samples; QUANTITIES]>> {
     let mut samples: Vec<[Samples; QUANTITIES]> =
         peers.iter().map(|_| std::array::from_fn(|_| Samples::default())).collect();
-    for round in 0..=kept {
+    for round in 0..discarded + kept {
         let mut order: Vec<usize> = (0..peers.len()).collect();
         if round % 2 == 1 {
             order.reverse();
         }
         for at in order {
-            let quantities = one(lab, peers[at], round)?;
-            if round > 0 {
-                for (samples, value) in samples[at].iter_mut().zip(quantities) {
+            let quantities = one(lab, peers[at], round).context(peers[at].name())?;
+            if round >= discarded {
+                for (samples, value) in samples[at].iter_mut().zip(quantities).filter(|(_, value)| !value.is_nan()) {
                     samples.add(value);
                 }
             }
         }
     }
     Ok(samples)
+}
+
+/// Samples by peer and quantity.
+pub(crate) struct Measured<const QUANTITIES: usize>(BTreeMap<Peer, [Samples; QUANTITIES]>);
+
+impl<const QUANTITIES: usize> Measured<QUANTITIES> {
+    pub(crate) fn new(peers: &[Peer], samples: Vec<[Samples; QUANTITIES]>) -> Self {
+        Measured(peers.iter().copied().zip(samples).collect())
+    }
+
+    /// Returns the samples of a peer; none for an absent peer.
+    pub(crate) fn of(&self, peer: Peer, quantity: usize) -> Samples {
+        self.0.get(&peer).map(|quantities| quantities[quantity].clone()).unwrap_or_default()
+    }
+
+    /// Divides the samples of `peer` by those of `other`, round by round.
+    pub(crate) fn ratio(&self, quantity: usize, peer: Peer, other: Peer) -> Vec<f64> {
+        self.of(peer, quantity).over(&self.of(other, quantity))
+    }
+
+    /// Returns the columns for [`Outcome::row`].
+    pub(crate) fn row(&self, quantity: usize) -> Vec<(&'static str, Samples)> {
+        self.0.iter().map(|(peer, quantities)| (peer.name(), quantities[quantity].clone())).collect()
+    }
 }
 
 #[cfg(test)]

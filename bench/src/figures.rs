@@ -1,5 +1,6 @@
 //! All figures, in the order in which they are taken and shown.
 
+mod baseline;
 mod cluster;
 mod compressed;
 mod fetch;
@@ -13,6 +14,7 @@ mod produce;
 mod restart;
 mod shapes;
 mod start;
+mod streams;
 
 use crate::figure::Figure;
 
@@ -23,6 +25,9 @@ pub(crate) const ALL: &[Figure] = &[
     restart::FIGURE,
     produce::SYNCED,
     produce::UNSYNCED,
+    streams::LARGE,
+    streams::MEDIUM,
+    streams::SMALL_BESIDE_LARGE,
     compressed::FIGURE,
     one_record::FIGURE,
     many_producers::FIGURE,
@@ -31,6 +36,7 @@ pub(crate) const ALL: &[Figure] = &[
     latency::PRODUCE,
     latency::END_TO_END,
     shapes::FIGURE,
+    baseline::FIGURE,
 ];
 
 /// Figures that are only taken when they are named.

@@ -1,5 +1,6 @@
 //! Apache Kafka as it ships: the settings of its `config/server.properties`, the heap and collector of its start script
 //! (`-Xmx1G -Xms1G`, G1; `bin/kafka-server-start.sh`, `bin/kafka-run-class.sh` of 4.3.0). Its log of itself is quieter.
+//! It removes the files of a deleted topic after half a second instead of a minute, so that they are gone before the next run.
 
 use std::fs;
 use std::path::Path;
@@ -55,6 +56,17 @@ pub(crate) fn prepare(jars: &Path, directory: &Path, node: &Node) -> Result<Comm
     Ok(command)
 }
 
+/// Returns whether the broker in `directory` still has a partition of a topic on disk, renamed for deletion or not.
+pub(crate) fn has_files(directory: &Path, topic: &str) -> bool {
+    let prefix = format!("{topic}-");
+    let is_partition = |name: &str| {
+        let partition = name.strip_prefix(&prefix).and_then(|rest| rest.split('.').next());
+        partition.is_some_and(|partition| partition.parse::<u32>().is_ok())
+    };
+    let mut entries = fs::read_dir(directory.join("data")).into_iter().flatten().flatten();
+    entries.any(|entry| is_partition(&entry.file_name().to_string_lossy()))
+}
+
 fn java(jars: &Path, directory: &Path, heap: &[&str]) -> Command {
     let mut command = Command::new("java");
     command
@@ -99,6 +111,8 @@ transaction.state.log.min.isr={in_sync}
 log.retention.hours=168
 log.segment.bytes=1073741824
 log.retention.check.interval.ms=300000
+log.segment.delete.delay.ms=500
+log.initial.task.delay.ms=500
 ",
         voters = voters.join(","),
         data = data.display()

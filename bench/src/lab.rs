@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 
@@ -75,8 +76,26 @@ impl Lab {
 
     /// These peers, less those whose programs are not there.
     pub(crate) fn present(&self, peers: &[Peer]) -> Vec<Peer> {
-        let kafka = self.programs.kafka_jars.is_some();
-        peers.iter().copied().filter(|peer| kafka || peer.process() != Peer::Kafka).collect()
+        let is_present = |peer: &Peer| match peer.process() {
+            Peer::Kafka => self.programs.kafka_jars.is_some(),
+            Peer::Baseline => self.programs.baseline.is_some(),
+            _ => true,
+        };
+        peers.iter().copied().filter(is_present).collect()
+    }
+
+    /// Asks a new single node, started like those of the figures, for its level of `chronik.version`.
+    pub(crate) fn chronik_version(&mut self) -> Result<i16> {
+        let broker = self.fresh(Peer::Ours)?;
+        broker.wait()?;
+        // A node that has created a topic has finished its start.
+        Topic::create(&broker, Peer::Ours, "level", 1)?;
+        broker.chronik_version()
+    }
+
+    /// Returns a duration, cut to half a second at most with `--small`.
+    pub(crate) fn time(&self, full: Duration) -> Duration {
+        if self.small { (full / 10).min(Duration::from_millis(500)) } else { full }
     }
 
     /// A size, or a small part of it when nothing is to be measured.

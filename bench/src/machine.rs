@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::Instant;
 
 use anyhow::{Context, Result};
 
@@ -23,6 +24,14 @@ pub(crate) fn busy_seconds() -> Result<f64> {
     Ok(busy as f64 / 100.0)
 }
 
+/// Calls `run` and also returns the share of all cores that was busy meanwhile, in percent.
+pub(crate) fn busy_during<T>(run: impl FnOnce() -> Result<T>) -> Result<(T, f64)> {
+    let (before, started) = (busy_seconds()?, Instant::now());
+    let outcome = run()?;
+    let cores = (busy_seconds()? - before) / started.elapsed().as_secs_f64();
+    Ok((outcome, (100.0 * cores / std::thread::available_parallelism()?.get() as f64).min(100.0)))
+}
+
 /// Processor time of this process so far, in seconds: hundredths, threads that have ended included.
 pub(crate) fn own_cpu_seconds() -> Result<f64> {
     let text = fs::read_to_string("/proc/self/stat")?;
@@ -41,6 +50,11 @@ pub(crate) fn prefault(bytes: usize) {
         page[0] = 1;
     }
     std::hint::black_box(&memory);
+}
+
+/// Returns the memory that can be allocated without swapping.
+pub(crate) fn available_bytes() -> Result<usize> {
+    Ok(status_number(&fs::read_to_string("/proc/meminfo")?, "MemAvailable:")? as usize * 1024)
 }
 
 /// Writes out what earlier runs left in the page cache.

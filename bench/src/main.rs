@@ -1,5 +1,6 @@
 //! `chronik-bench`: what our server costs and how fast it is, beside Apache Kafka and the floor, in one run.
 
+mod disk;
 mod figure;
 mod figures;
 mod kafka;
@@ -38,6 +39,9 @@ struct Arguments {
     /// The floor broker.
     #[arg(long)]
     floor: PathBuf,
+    /// An earlier version of our server, for `baseline` and `small-beside-large`.
+    #[arg(long)]
+    baseline: Option<PathBuf>,
     /// The directory of Apache Kafka's jars.
     #[arg(long)]
     kafka_jars: Option<PathBuf>,
@@ -89,9 +93,11 @@ fn run(arguments: &Arguments) -> Result<()> {
         }
         return Ok(());
     }
+    let resolve = |path: &PathBuf| path.canonicalize().with_context(|| format!("--baseline {}", path.display()));
     let programs = Programs {
         server: arguments.server.clone(),
         floor: arguments.floor.clone(),
+        baseline: arguments.baseline.as_ref().map(resolve).transpose()?,
         kafka_jars: arguments.kafka_jars.clone(),
         librdkafka: arguments.librdkafka.clone(),
     };
@@ -138,10 +144,12 @@ fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<()> {
     println!("{}: {}", figure.name, figure.about);
     let date = machine::now()?;
     let started = Instant::now();
-    let outcome = (figure.run)(lab).with_context(|| figure.name)?;
+    let mut outcome = (figure.run)(lab).with_context(|| figure.name)?;
     let seconds = started.elapsed().as_secs_f64();
     text::print(&outcome);
-    println!("  {seconds:.0} s, load average {:.2}", machine::load_average()?);
+    let level = outcome.chronik_version.map_or_else(|| lab.chronik_version(), Ok)?;
+    outcome.chronik_version = Some(level);
+    println!("  {seconds:.0} s, chronik.version {level}, load average {:.2}", machine::load_average()?);
     let Some(results) = &arguments.results else { return Ok(()) };
     let record = Record {
         figure: figure.name.to_owned(),

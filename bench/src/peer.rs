@@ -7,6 +7,8 @@ pub(crate) enum Peer {
     Ours,
     /// Our server with `[storage] sync = "interval"`.
     OursUnsynced,
+    /// An earlier version of our server, as it ships.
+    Baseline,
     /// Apache Kafka as it ships: an acknowledged record is in the page cache.
     Kafka,
     /// Apache Kafka with `flush.messages=1` on the topic: it syncs each append before it acknowledges it.
@@ -15,6 +17,8 @@ pub(crate) enum Peer {
     Floor,
     /// The floor broker without any sync.
     FloorUnsynced,
+    /// A file that is written past the page cache, without a broker.
+    RawDisk,
 }
 
 impl Peer {
@@ -23,10 +27,12 @@ impl Peer {
         match self {
             Peer::Ours => "Chronik",
             Peer::OursUnsynced => "Chronik, sync = interval",
+            Peer::Baseline => "earlier program",
             Peer::Kafka => "Kafka",
             Peer::KafkaFlushed => "Kafka, flush.messages=1",
             Peer::Floor => "minimal broker",
             Peer::FloorUnsynced => "minimal broker, no sync",
+            Peer::RawDisk => "raw disk",
         }
     }
 

@@ -8,10 +8,11 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
+use chronik_load::Cluster;
 
 use crate::peer::Peer;
-use crate::{kafka, machine};
+use crate::{disk, kafka, machine};
 
 /// How long a broker may take until it accepts connections.
 const START: Duration = Duration::from_secs(120);
@@ -23,6 +24,8 @@ const FLOOR_FILE_MIB: usize = 1_300;
 pub(crate) struct Programs {
     pub(crate) server: PathBuf,
     pub(crate) floor: PathBuf,
+    /// An earlier version of the server; without it the comparisons with it are left out.
+    pub(crate) baseline: Option<PathBuf>,
     /// Directory of Apache Kafka's jars; without it nothing is compared with Kafka.
     pub(crate) kafka_jars: Option<PathBuf>,
     /// librdkafka's shared library; without it nothing is produced with it.
@@ -46,6 +49,11 @@ impl Broker {
         let command = match peer {
             Peer::Ours => server(&programs.server, &directory, port, "commit")?,
             Peer::OursUnsynced => server(&programs.server, &directory, port, "interval")?,
+            Peer::Baseline => {
+                let program = programs.baseline.as_deref().context("no earlier program was given")?;
+                server(program, &directory, port, "commit")?
+            }
+            Peer::RawDisk => bail!("the raw disk is not a broker"),
             Peer::Floor => floor(&programs.floor, &directory, port, true),
             Peer::FloorUnsynced => floor(&programs.floor, &directory, port, false),
             Peer::Kafka | Peer::KafkaFlushed => {
@@ -100,6 +108,16 @@ impl Broker {
     /// Where it keeps its files.
     pub(crate) fn directory(&self) -> &Path {
         &self.directory
+    }
+
+    /// Returns the disk space of its files, including deleted files that are still open.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        disk::allocated_bytes(&self.directory) + disk::unlinked_bytes(self.id())
+    }
+
+    /// Asks the node for the finalized level of `chronik.version`.
+    pub(crate) fn chronik_version(&self) -> Result<i16> {
+        Ok(Cluster::connect(&format!("127.0.0.1:{}", self.port))?.feature_level("chronik.version")?)
     }
 
     /// Processor time of all threads so far, in seconds: nanoseconds on a processor, as the scheduler counts them.

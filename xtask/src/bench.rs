@@ -2,9 +2,9 @@
 //! over to `chronik-bench`.
 
 use std::path::PathBuf;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::process::{cache, cargo, root, run as step};
 use crate::{callgrind, prepare};
@@ -16,7 +16,12 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     if let Some(("failover", rest)) = arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         return failover(rest);
     }
-    let (build, folder) = if is_quick(arguments) { (["build", "--release"].as_slice(), "release") } else { (["ship"].as_slice(), "dist") };
+    let kept = is_kept(arguments)?;
+    let (build, folder) = if is_quick(arguments) {
+        (["build", "--release"].as_slice(), "release")
+    } else {
+        (["ship"].as_slice(), "dist")
+    };
     let packages = ["--package", "chronik-cli", "--package", "chronik-bench"];
     step("building", cargo().args(build).args(packages))?;
     let programs = cache().with_file_name(folder);
@@ -29,19 +34,35 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     if !is_quick(arguments) {
         bench.arg("--kafka-jars").arg(prepare::kafka_jars()?);
         bench.arg("--librdkafka").arg(librdkafka()?);
-        places(&mut bench, arguments);
+        if !arguments.iter().any(|argument| argument.starts_with("--baseline"))
+            && let Some(program) = released_program()?
+        {
+            bench.arg("--baseline").arg(program);
+        }
+        places(&mut bench, kept);
     }
-    step("measuring", bench.args(arguments))
+    step("measuring", bench.args(arguments.iter().filter(|argument| *argument != "--keep")))
 }
 
-/// A whole run, the runs that stand apart and `page` write what is kept in the tree; figures that are taken alone stay out of it, for what
-/// stands side by side in the page was measured in one go.
-fn places(bench: &mut Command, arguments: &[String]) {
-    let kept = match arguments {
+/// Returns whether the results are stored in the tree: those of a whole run, of `long`, `cluster` and `page`, and of
+/// single figures with `--keep`.
+fn is_kept(arguments: &[String]) -> Result<bool> {
+    let has = |word: &str| arguments.iter().any(|argument| argument == word);
+    if has("--keep") {
+        ensure!(!has("--small") && !has("quick"), "--keep stores full measurements: leave out --small and `quick`");
+        ensure!(arguments.len() > 1, "--keep needs the names of figures; --list names them");
+        return Ok(true);
+    }
+    Ok(match arguments {
         [] => true,
-        [apart, options @ ..] if ["long", "cluster"].contains(&apart.as_str()) => options.iter().all(|option| option != "--small"),
+        [apart, options @ ..] if ["long", "cluster"].contains(&apart.as_str()) => {
+            options.iter().all(|option| option != "--small")
+        }
         only => only == ["page"],
-    };
+    })
+}
+
+fn places(bench: &mut Command, kept: bool) {
     if !kept {
         bench.arg("--results").arg(cache().join("bench-results"));
         return;
@@ -67,6 +88,18 @@ fn is_quick(arguments: &[String]) -> bool {
     arguments == ["quick"]
 }
 
+/// Unpacks the released program with the harness of the end-to-end tests. Prints the reason if it is absent.
+fn released_program() -> Result<Option<PathBuf>> {
+    let find = "import sys; sys.path.insert(0, 'tests/e2e')\n\
+                from harness import released\n\
+                try: print(released.program())\n\
+                except released.Skipped as reason: print('No earlier program:', reason, file=sys.stderr)";
+    let mut python = Command::new(prepare::python()?);
+    let output = python.current_dir(root()).args(["-c", find]).stderr(Stdio::inherit()).output()?;
+    ensure!(output.status.success(), "unpacking the released program ended with {}", output.status);
+    Ok(String::from_utf8(output.stdout)?.lines().next().map(PathBuf::from))
+}
+
 /// The library inside the pinned Python client.
 fn librdkafka() -> Result<PathBuf> {
     let python = prepare::python()?;
@@ -83,6 +116,7 @@ fn commit() -> Result<String> {
         let output = Command::new("git").current_dir(root()).args(arguments).output()?;
         Ok(String::from_utf8(output.stdout)?.trim().to_owned())
     };
-    let changed = git(&["status", "--porcelain", "--untracked-files=no", "--", ".", ":!bench/results", ":!docs/performance.md"])?;
+    let changed =
+        git(&["status", "--porcelain", "--untracked-files=no", "--", ".", ":!bench/results", ":!docs/performance.md"])?;
     Ok(git(&["rev-parse", "--short", "HEAD"])? + if changed.is_empty() { "" } else { "+" })
 }

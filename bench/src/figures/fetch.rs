@@ -1,13 +1,13 @@
 //! A gigabyte read back from memory: what it costs the broker, and how fast it comes.
 
 use anyhow::{Context, Result};
-use chronik_load::Consumed;
 
 use crate::figure::{Claim, Figure, Outcome};
 use crate::lab::Lab;
 use crate::machine;
 use crate::meter::Meter;
 use crate::peer::Peer;
+use crate::process::Broker;
 use crate::raw::Sendfile;
 use crate::sample::Samples;
 use crate::topic::{RECORD_BYTES, Topic, batches};
@@ -24,7 +24,7 @@ const RECORDS: usize = 100;
 const BATCHES: usize = 10_000;
 const PIECE: u32 = 8 << 20;
 /// What a consumer asks for unless it is told otherwise.
-const PIECE_DEFAULT: u32 = 1 << 20;
+pub(super) const PIECE_DEFAULT: u32 = 1 << 20;
 const ROUNDS: usize = 7;
 const READERS: usize = 10;
 
@@ -106,9 +106,15 @@ fn claims(sources: &[Source], raw_rate: &Samples) -> Outcome {
     outcome
 }
 
-fn write(lab: &mut Lab, peer: Peer, records: u64) -> Result<Source> {
+/// Creates a topic with so many records.
+pub(super) fn filled_topic(lab: &mut Lab, peer: Peer, records: u64) -> Result<Topic> {
     let topic = Topic::create(lab.broker(peer)?, peer, "fetched", 1)?;
     topic.produce(&batches(RECORDS, records as usize / RECORDS, 4)).context("writing")?;
+    Ok(topic)
+}
+
+fn write(lab: &mut Lab, peer: Peer, records: u64) -> Result<Source> {
+    let topic = filled_topic(lab, peer, records)?;
     let [cpu, cpu_by_machine, rate, cpu_default, cpu_ten, rate_ten] = std::array::from_fn(|_| Samples::default());
     Ok(Source { peer, topic, cpu, cpu_by_machine, rate, cpu_default, cpu_ten, rate_ten })
 }
@@ -116,24 +122,32 @@ fn write(lab: &mut Lab, peer: Peer, records: u64) -> Result<Source> {
 impl Source {
     fn read(&mut self, lab: &mut Lab, records: u64, keep: bool) -> Result<()> {
         let broker = lab.broker(self.peer)?;
-        let gigabytes = |consumed: &Consumed| consumed.wire_bytes as f64 / 1e9;
-        let meter = Meter::start(broker)?;
-        let one = self.topic.read(records, 1, PIECE)?;
-        let (cpu, cpu_by_machine) = meter.stop(broker)?;
-        let meter = Meter::start(broker)?;
-        let default = self.topic.read(records, 1, PIECE_DEFAULT)?;
-        let (cpu_default, _) = meter.stop(broker)?;
-        let meter = Meter::start(broker)?;
-        let ten = self.topic.read(records / 4, READERS, PIECE)?;
-        let (cpu_ten, _) = meter.stop(broker)?;
+        let [rate, cpu, cpu_by_machine] = metered(broker, &mut self.topic, records, 1, PIECE)?;
+        let [_, cpu_default, _] = metered(broker, &mut self.topic, records, 1, PIECE_DEFAULT)?;
+        let [rate_ten, cpu_ten, _] = metered(broker, &mut self.topic, records / 4, READERS, PIECE)?;
         if keep {
-            self.cpu.add(cpu / gigabytes(&one));
-            self.cpu_by_machine.add(cpu_by_machine / gigabytes(&one));
-            self.rate.add(gigabytes(&one) * 1e3 / one.seconds);
-            self.cpu_default.add(cpu_default / gigabytes(&default));
-            self.cpu_ten.add(cpu_ten / gigabytes(&ten));
-            self.rate_ten.add(gigabytes(&ten) * 1e3 / ten.seconds);
+            self.cpu.add(cpu);
+            self.cpu_by_machine.add(cpu_by_machine);
+            self.rate.add(rate);
+            self.cpu_default.add(cpu_default);
+            self.cpu_ten.add(cpu_ten);
+            self.rate_ten.add(rate_ten);
         }
         Ok(())
     }
+}
+
+/// Reads a topic. Returns MB/s, CPU-s/GB of the broker, and CPU-s/GB of the machine without the client.
+pub(super) fn metered(
+    broker: &Broker,
+    topic: &mut Topic,
+    records: u64,
+    readers: usize,
+    piece: u32,
+) -> Result<[f64; 3]> {
+    let meter = Meter::start(broker)?;
+    let consumed = topic.read(records, readers, piece)?;
+    let (cpu, cpu_by_machine) = meter.stop(broker)?;
+    let gigabytes = consumed.wire_bytes as f64 / 1e9;
+    Ok([gigabytes * 1e3 / consumed.seconds, cpu / gigabytes, cpu_by_machine / gigabytes])
 }

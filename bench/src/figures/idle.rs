@@ -7,6 +7,7 @@ use anyhow::Result;
 use crate::figure::{Claim, Figure, Outcome};
 use crate::lab::Lab;
 use crate::peer::Peer;
+use crate::process::Broker;
 use crate::sample::Samples;
 use crate::topic::{Topic, batches};
 
@@ -21,15 +22,21 @@ const SETTLE: Duration = Duration::from_secs(3);
 const WINDOW: Duration = Duration::from_secs(2);
 const WINDOWS: usize = 6;
 
-fn run(lab: &mut Lab) -> Result<Outcome> {
+/// Starts a broker with one record for each peer, and waits until they are idle.
+pub(super) fn brokers(lab: &mut Lab, peers: &[Peer]) -> Result<Vec<(Peer, Broker)>> {
     let mut brokers = Vec::new();
-    for peer in lab.present(&[Peer::Ours, Peer::Kafka]) {
+    for peer in lab.present(peers) {
         let broker = lab.fresh(peer)?;
         broker.wait()?;
         Topic::create(&broker, peer, "idle", 1)?.produce(&batches(1, 1, 1))?;
         brokers.push((peer, broker));
     }
     std::thread::sleep(SETTLE);
+    Ok(brokers)
+}
+
+fn run(lab: &mut Lab) -> Result<Outcome> {
+    let brokers = brokers(lab, &[Peer::Ours, Peer::Kafka])?;
     let [mut resident, mut wakeups, mut cpu]: [Vec<Samples>; 3] =
         std::array::from_fn(|_| brokers.iter().map(|_| Samples::default()).collect());
     for _ in 0..lab.rounds(WINDOWS) {

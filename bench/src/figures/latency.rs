@@ -170,14 +170,12 @@ fn open_loop(lab: &Lab, rate: f64) -> ProduceLoad {
 }
 
 /// Runs a load with the broker, too, before all other processes. And how much of the machine was busy, in percent.
-fn first_in_line<T>(lab: &mut Lab, peer: Peer, run: impl FnOnce() -> Result<T>) -> Result<(T, f64)> {
+pub(super) fn first_in_line<T>(lab: &mut Lab, peer: Peer, run: impl FnOnce() -> Result<T>) -> Result<(T, f64)> {
     let process = lab.broker(peer)?.id();
     machine::real_time(process, true);
-    let (before, started) = (machine::busy_seconds()?, std::time::Instant::now());
-    let outcome = run();
-    let busy = (machine::busy_seconds()? - before) / started.elapsed().as_secs_f64();
+    let outcome = machine::busy_during(run);
     machine::real_time(process, false);
-    Ok((outcome?, 100.0 * busy / std::thread::available_parallelism()?.get() as f64))
+    outcome
 }
 
 fn remarks(outcome: &mut Outcome, permitted: bool) {

@@ -2,12 +2,11 @@
 
 use anyhow::{Context, Result};
 
-use crate::figure::{Claim, Figure, Outcome, rounds};
+use crate::figure::{Claim, Figure, Measured, Outcome, rounds};
 use crate::lab::Lab;
 use crate::machine;
 use crate::meter::Meter;
 use crate::peer::Peer;
-use crate::sample::Samples;
 use crate::topic::{Topic, batches};
 
 pub(crate) const SYNCED: Figure = Figure {
@@ -34,25 +33,27 @@ const ROUNDS: usize = 7;
 const ROUNDS_UNSYNCED: usize = 15;
 /// What a run dirties, and a half more.
 const PREFAULT_BYTES: usize = 1_536 << 20;
+/// Position of the broker's processor time among the quantities of a run.
+const CPU: usize = 0;
 
 fn synced(lab: &mut Lab) -> Result<Outcome> {
     let peers = [Peer::Ours, Peer::Kafka, Peer::KafkaFlushed, Peer::Floor];
     let mut outcome = Outcome::default();
     let measured = measure(lab, &peers, ROUNDS, &mut outcome)?;
-    let ours = &measured.cpu(Peer::Ours);
+    let ours = &measured.of(Peer::Ours, CPU);
     outcome.claim(Claim::at_most(
         "produce-synced-floor",
         "produce, 100 × 1 KiB batches, synced: CPU time per GB relative to the minimal broker with sync",
         "×",
-        ours.over(&measured.cpu(Peer::Floor)),
-        1.6,
+        ours.over(&measured.of(Peer::Floor, CPU)),
         1.25,
+        1.1,
     ));
     outcome.claim(Claim::at_most(
         "produce-synced-kafka",
         "produce, 100 × 1 KiB batches, synced: CPU time per GB relative to Kafka, which does not sync by default",
         "×",
-        ours.over(&measured.cpu(Peer::Kafka)),
+        ours.over(&measured.of(Peer::Kafka, CPU)),
         0.5,
         0.25,
     ));
@@ -66,40 +67,27 @@ fn unsynced(lab: &mut Lab) -> Result<Outcome> {
         "produce-unsynced-floor",
         "produce, 100 × 1 KiB batches, not synced: CPU time per GB relative to the minimal broker without sync",
         "×",
-        measured.cpu(Peer::OursUnsynced).over(&measured.cpu(Peer::FloorUnsynced)),
+        measured.of(Peer::OursUnsynced, CPU).over(&measured.of(Peer::FloorUnsynced, CPU)),
         1.8,
         1.5,
     ));
     Ok(outcome)
 }
 
-/// CPU-s/GB, CPU-s/GB as the whole machine less the client saw it, MB/s, MiB resident at the end.
-struct Measured(Vec<(Peer, [Samples; 4])>);
-
-impl Measured {
-    /// Of a peer that was not there, nothing.
-    fn cpu(&self, peer: Peer) -> Samples {
-        self.0.iter().find(|(who, _)| *who == peer).map(|(_, [cpu, ..])| cpu.clone()).unwrap_or_default()
-    }
-
-    fn row(&self, quantity: usize) -> Vec<(&'static str, Samples)> {
-        self.0.iter().map(|(peer, quantities)| (peer.name(), quantities[quantity].clone())).collect()
-    }
-}
-
-fn measure(lab: &mut Lab, peers: &[Peer], kept: usize, outcome: &mut Outcome) -> Result<Measured> {
+fn measure(lab: &mut Lab, peers: &[Peer], kept: usize, outcome: &mut Outcome) -> Result<Measured<4>> {
     let peers = lab.present(peers);
     let kept = lab.rounds(kept);
     let samples = rounds(lab, &peers, kept, one)?;
-    let measured = Measured(peers.into_iter().zip(samples).collect());
-    outcome.row("produce, 100 × 1 KiB batches: broker", "CPU-s/GB", measured.row(0));
+    let measured = Measured::new(&peers, samples);
+    outcome.row("produce, 100 × 1 KiB batches: broker", "CPU-s/GB", measured.row(CPU));
     outcome.row("the same, measured as busy time of the machine without the client", "CPU-s/GB", measured.row(1));
     outcome.row("throughput", "MB/s", measured.row(2));
     outcome.row("resident memory at the end of the run", "MiB", measured.row(3));
     Ok(measured)
 }
 
-fn one(lab: &mut Lab, peer: Peer, _: usize) -> Result<[f64; 4]> {
+/// Returns CPU-s/GB of the broker, CPU-s/GB of the machine without the client, MB/s, and MiB resident at the end.
+pub(super) fn one(lab: &mut Lab, peer: Peer, _: usize) -> Result<[f64; 4]> {
     let count = match peer {
         Peer::KafkaFlushed => lab.size(BATCHES_FLUSHED, BATCHES_SMALL),
         _ => lab.size(BATCHES, BATCHES_SMALL),

@@ -41,7 +41,8 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     Ok(outcome)
 }
 
-fn one(lab: &mut Lab, peer: Peer) -> Result<f64> {
+/// Returns the milliseconds of one start.
+pub(super) fn one(lab: &mut Lab, peer: Peer) -> Result<f64> {
     let broker = lab.fresh(peer)?;
     broker.wait()?;
     let topic = Topic::create(&broker, peer, "first", 1)?;

@@ -60,6 +60,22 @@ pub(crate) const ALL: &[Chart] = &[
         unit: "MB/s",
     },
     Chart {
+        name: "streams",
+        title: "Throughput of several producers, megabytes per second (more is better)",
+        scale: Scale::Linear,
+        rows: &[("large-batches", "900 KiB"), ("medium-batches", "10 KiB")],
+        percentiles: false,
+        unit: "MB/s",
+    },
+    Chart {
+        name: "streams-latency",
+        title: "Produce latency under full load: p50 and p99, ms (less is better)",
+        scale: Scale::Logarithmic,
+        rows: &[("large-batches", "900 KiB"), ("medium-batches", "10 KiB"), ("small-beside-large", "one small")],
+        percentiles: true,
+        unit: "ms",
+    },
+    Chart {
         name: "one-record",
         title: "Producers that wait for each record: median wait, µs (less is better)",
         scale: Scale::Logarithmic,
@@ -296,6 +312,7 @@ fn colour(system: &str) -> RGBColor {
     match system {
         "Chronik" => RGBColor(11, 110, 79),
         "Chronik, sync = interval" => RGBColor(110, 181, 141),
+        "earlier program" => RGBColor(66, 133, 180),
         "Kafka" => RGBColor(209, 73, 91),
         "Kafka, flush.messages=1" => RGBColor(237, 174, 73),
         "minimal broker" | "minimal broker, no sync" => RGBColor(92, 107, 130),

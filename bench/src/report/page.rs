@@ -1,5 +1,6 @@
 //! The generated part of `docs/performance.md`: what must hold and whether it does, charts, every figure.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
@@ -51,14 +52,12 @@ pub(crate) fn replaced(page: &str, generated: &str) -> Result<String> {
 
 pub(crate) fn generated(records: &[Record], notes: &BTreeMap<String, String>) -> String {
     let mut out = String::new();
-    if records.is_empty() {
-        return out;
-    }
-    conditions(&mut out, records);
+    let Some(first) = first_of_main_run(records) else { return out };
+    conditions(&mut out, records, first);
     verdicts(&mut out, records, notes);
     pictures(&mut out, records);
     for record in records {
-        figure(&mut out, record);
+        figure(&mut out, record, first);
     }
     out
 }
@@ -68,20 +67,43 @@ fn is_apart(record: &Record) -> bool {
     crate::figures::APART.iter().any(|figure| figure.name == record.figure)
 }
 
-fn conditions(out: &mut String, records: &[Record]) {
-    let first = &records[0];
+/// Returns whether a record shares day, commit, level and machine with the run that `first` begins.
+fn is_of_run(record: &Record, first: &Record) -> bool {
+    !is_apart(record)
+        && record.date.split(' ').next() == first.date.split(' ').next()
+        && record.commit == first.commit
+        && record.machine == first.machine
+        && record.outcome.chronik_version == first.outcome.chronik_version
+}
+
+/// Returns the earliest record of the run that most figures are from.
+fn first_of_main_run(records: &[Record]) -> Option<&Record> {
+    let figures = |first: &Record| records.iter().filter(|record| is_of_run(record, first)).count();
+    records.iter().min_by_key(|first| (is_apart(first), Reverse(figures(first)), &first.date))
+}
+
+fn origin(record: &Record) -> String {
+    let level = record.outcome.chronik_version.map(|level| format!(" with `chronik.version` {level}"));
+    format!("Measured on {} UTC at commit {}{}", record.date, record.commit, level.unwrap_or_default())
+}
+
+fn conditions(out: &mut String, records: &[Record], first: &Record) {
     let minutes: f64 =
-        records.iter().filter(|record| !is_apart(record)).map(|record| record.seconds).sum::<f64>() / 60.0;
+        records.iter().filter(|record| is_of_run(record, first)).map(|record| record.seconds).sum::<f64>() / 60.0;
     let loads = records.iter().flat_map(|record| &record.outcome.rows).flat_map(|row| &row.columns);
     let (low, high) = loads
         .flat_map(|column| &column.samples.loads)
         .fold((f64::INFINITY, 0.0f64), |(low, high), load| (low.min(*load), high.max(*load)));
     let _ = writeln!(
         out,
-        "Measured on {} UTC at commit {}: {}. The run took {minutes:.0} minutes; the load average was between {low:.1} and \
+        "{}: {}. The run took {minutes:.0} minutes; the load average was between {low:.1} and \
          {high:.1}, caused by the run itself.\n",
-        first.date, first.commit, first.machine
+        origin(first),
+        first.machine
     );
+    if records.iter().any(|record| !is_apart(record) && !is_of_run(record, first)) {
+        out.push_str("Figures from other runs state their date and commit in their sections.\n\n");
+    }
 }
 
 fn verdicts(out: &mut String, records: &[Record], notes: &BTreeMap<String, String>) {
@@ -119,10 +141,12 @@ fn pictures(out: &mut String, records: &[Record]) {
     }
 }
 
-fn figure(out: &mut String, record: &Record) {
+fn figure(out: &mut String, record: &Record, first: &Record) {
     let _ = write!(out, "### {}\n\n{}.", record.figure, upper(&record.about));
-    if is_apart(record) {
-        let _ = write!(out, " Measured on {} UTC at commit {}.", record.date, record.commit);
+    if record.machine != first.machine {
+        let _ = write!(out, " {}: {}.", origin(record), record.machine);
+    } else if !is_of_run(record, first) {
+        let _ = write!(out, " {}.", origin(record));
     }
     let _ = writeln!(out, " The measurement took {} s.\n", number(record.seconds));
     let mut systems: Vec<&str> = Vec::new();
@@ -131,8 +155,10 @@ fn figure(out: &mut String, record: &Record) {
             systems.push(&column.system);
         }
     }
-    let _ = writeln!(out, "| | {} |", systems.join(" | "));
-    let _ = writeln!(out, "|---|{}", "---|".repeat(systems.len()));
+    if !systems.is_empty() {
+        let _ = writeln!(out, "| | {} |", systems.join(" | "));
+        let _ = writeln!(out, "|---|{}", "---|".repeat(systems.len()));
+    }
     for row in &record.outcome.rows {
         let unit = if row.unit.is_empty() { String::new() } else { format!(", {}", row.unit) };
         let _ = writeln!(out, "| {}{unit} | {} |", row.what, cells(row, &systems).join(" | "));
@@ -193,6 +219,19 @@ mod tests {
         assert!(text.contains("- Missed: a thing against another. Because."), "{text}");
         assert!(!generated(&[record(vec![0.5])], &notes).contains("Because."));
         assert!(generated(&[record(vec![3.0])], &BTreeMap::new()).contains("no profile yet"));
+    }
+
+    #[test]
+    fn a_figure_from_another_run_states_its_date_commit_and_level() {
+        let mut later = Record { date: "2026-02-02 10:00".to_owned(), commit: "def".to_owned(), ..record(vec![1.0]) };
+        later.outcome.chronik_version = Some(2);
+        let text = generated(&[later, record(vec![1.0]), record(vec![1.0])], &BTreeMap::new());
+        assert!(
+            text.starts_with("Measured on 2026-01-01 00:00 UTC at commit abc: a machine. The run took 2 "),
+            "{text}"
+        );
+        assert!(text.contains("Measured on 2026-02-02 10:00 UTC at commit def with `chronik.version` 2."), "{text}");
+        assert_eq!(text.matches("Measured on").count(), 2);
     }
 
     #[test]

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use chronik_client::{ClientError, Cluster as Client, ClusterError, OffsetQuery, Settings, To, Topic, Topics};
 use chronik_wire::messages::{
-    CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest, DeleteTopicsResponse, create_topics_request,
+    ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
+    DeleteTopicsResponse, create_topics_request,
 };
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 use tokio::runtime::{Builder, Runtime};
@@ -25,6 +26,8 @@ const CREATE: Versions = Versions::new(4, 7);
 const CREATE_OLD: Versions = Versions::new(2, 3);
 /// From version 6 on topics may also be named by their ids; five versions suffice for a name.
 const DELETE: Versions = Versions::new(1, 5);
+/// ApiVersions reports features from version 3 on (KIP-584).
+const FEATURES: Versions = Versions::new(3, 4);
 
 /// A Kafka-compatible broker or cluster.
 pub struct Cluster {
@@ -104,6 +107,21 @@ impl Cluster {
             Some(result) => Err(refused(ApiKey::DeleteTopics, result.error_code, result.error_message.as_deref())),
             None => Ok(()),
         }
+    }
+
+    /// Returns the finalized level of a feature, or 0 if the cluster has not finalized it.
+    pub fn feature_level(&mut self, name: &str) -> Result<i16, LoadError> {
+        let request = message!(ApiVersionsRequest {
+            client_software_name: CLIENT_ID.into(),
+            client_software_version: env!("CARGO_PKG_VERSION").into(),
+        });
+        let code = |response: &ApiVersionsResponse| response.error_code;
+        let response = self.runtime.block_on(self.client.ask(To::Any, &request, FEATURES, code))?;
+        if response.error_code != 0 {
+            return Err(refused(ApiKey::ApiVersions, response.error_code, None));
+        }
+        let feature = response.finalized_features.iter().find(|feature| feature.name.as_str() == name);
+        Ok(feature.map_or(0, |feature| feature.max_version_level))
     }
 
     /// First and last offsets of all partitions.

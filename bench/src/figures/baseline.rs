@@ -1,0 +1,173 @@
+//! Regressions: this program and an earlier one in turns, under the loads of other figures.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use super::streams::LARGE_RECORDS;
+use super::{fetch, idle, latency, produce, restart, start};
+use crate::disk::Disk;
+use crate::figure::{Better, Claim, Figure, Measured, Outcome, turns};
+use crate::lab::Lab;
+use crate::machine;
+use crate::peer::Peer;
+use crate::sample::Samples;
+use crate::topic::{Topic, batches};
+
+pub(crate) const FIGURE: Figure = Figure {
+    name: "baseline",
+    about: "this program and an earlier one in turns: the loads of `start`, `idle`, `one-record` and `produce-synced`, \
+            kill -9 after 300 to 500 MB on a new node, and 500 MB fetched from the cache with 1 MiB per fetch",
+    run,
+};
+
+pub(super) const PROGRAMS: &[Peer] = &[Peer::Ours, Peer::Baseline];
+/// The limit leaves room for the variation between two runs of the same program; the aim does not.
+const TOLERANCE: f64 = 0.1;
+/// Rounds of runs that take less than a second.
+const ROUNDS_SHORT: usize = 11;
+const ROUNDS_RECOVERY: usize = 5;
+const ROUNDS_LONG: usize = 3;
+const SINGLE_RECORDS: usize = 1_000;
+const FETCHED_RECORDS: usize = 500_000;
+const RECORDS_BEFORE_KILL: usize = 290_000;
+/// Added in each round, so that the kills fall into different phases between two checkpoints.
+const RECORDS_MORE: usize = 50_000;
+
+/// A row and its claim: the suffix of the claim's name, the text, the unit and the better direction.
+type Quantity<'a> = (&'a str, &'a str, &'a str, Better);
+
+fn run(lab: &mut Lab) -> Result<Outcome> {
+    let mut outcome = Outcome::default();
+    outcome.remark(remark(lab)?);
+    if lab.programs.baseline.is_none() {
+        return Ok(outcome);
+    }
+    lab.stop_all();
+    for part in [starts, idle_memory, recovery, one_record, produced, fetched] {
+        Disk::under(&lab.directory)?.wait_until_idle()?;
+        part(lab, &mut outcome)?;
+    }
+    Ok(outcome)
+}
+
+/// Returns a sentence that names the earlier program, or says that it is absent.
+pub(super) fn remark(lab: &Lab) -> Result<String> {
+    let Some(program) = &lab.programs.baseline else {
+        return Ok("No earlier program was given (`--baseline PATH`): the comparison with it is left out.".to_owned());
+    };
+    let output = Command::new(program).arg("--version").output().context("the earlier program does not start")?;
+    ensure!(output.status.success(), "`{} --version` ended with {}", program.display(), output.status);
+    let version = String::from_utf8_lossy(&output.stdout);
+    Ok(format!("The earlier program is `{}`.", version.lines().next().unwrap_or_default()))
+}
+
+/// Adds a row with both programs and their ratio, and a claim, for each quantity.
+fn compare<const N: usize>(outcome: &mut Outcome, measured: &Measured<N>, quantities: [Quantity<'_>; N]) {
+    for (at, (name, what, unit, better)) in quantities.into_iter().enumerate() {
+        let ratio = measured.ratio(at, Peer::Ours, Peer::Baseline);
+        let mut columns = measured.row(at);
+        columns.push(("ratio", Samples { values: ratio.clone(), ..measured.of(Peer::Ours, at) }));
+        outcome.row(what, unit, columns);
+        let (name, what) = (format!("baseline-{name}"), format!("{what}, relative to the earlier program"));
+        outcome.claim(match better {
+            Better::Less => Claim::at_most(&name, &what, "×", ratio, 1.0 + TOLERANCE, 1.0),
+            Better::More => Claim::at_least(&name, &what, "×", ratio, 1.0 - TOLERANCE, 1.0),
+        });
+    }
+}
+
+fn starts(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    // The first start reads the program into the page cache.
+    for peer in PROGRAMS {
+        start::one(lab, *peer)?;
+    }
+    let measured = turns(lab, PROGRAMS, ROUNDS_SHORT, |lab, peer, _| {
+        machine::settle();
+        Ok([start::one(lab, peer)?])
+    })?;
+    compare(outcome, &measured, [("start", "start to first acknowledged record", "ms", Better::Less)]);
+    Ok(())
+}
+
+fn idle_memory(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    let brokers = idle::brokers(lab, &PROGRAMS.repeat(lab.rounds(ROUNDS_LONG)))?;
+    let measured = turns(lab, PROGRAMS, ROUNDS_LONG, |_, peer, round| {
+        let (_, broker) = brokers.iter().filter(|(of, _)| *of == peer).nth(round).context("too few brokers")?;
+        Ok([broker.resident_mib()?])
+    })?;
+    compare(outcome, &measured, [("idle-memory", "idle: resident memory", "MiB", Better::Less)]);
+    Ok(())
+}
+
+fn recovery(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    for records in [100, LARGE_RECORDS] {
+        let measured = turns(lab, PROGRAMS, ROUNDS_RECOVERY, |lab, peer, round| {
+            Disk::under(&lab.directory)?.wait_until_idle()?;
+            let count = lab.size(RECORDS_BEFORE_KILL + round * RECORDS_MORE, 10_000) / records;
+            let mut broker = lab.fresh(peer)?;
+            broker.wait()?;
+            let topic = Topic::create(&broker, peer, "recovery", 1)?;
+            topic.produce(&batches(records, count, 4))?;
+            broker.kill()?;
+            Ok([restart::start_again(&mut broker, &topic.target)?])
+        })?;
+        let what = format!("kill -9 after {records} KiB batches: start to first acknowledged record");
+        compare(outcome, &measured, [(&format!("recovery-{records}"), &what, "ms", Better::Less)]);
+    }
+    Ok(())
+}
+
+fn one_record(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    let load = batches(1, lab.size(SINGLE_RECORDS, 50), 1);
+    let mut topics = BTreeMap::new();
+    for peer in PROGRAMS {
+        let topic = Topic::create(lab.broker(*peer)?, *peer, "single-records", 1)?;
+        topic.produce(&load).context("warming up")?;
+        topics.insert(*peer, topic);
+    }
+    Disk::under(&lab.directory)?.wait_until_idle()?;
+    machine::real_time(std::process::id(), true);
+    let measured = turns(lab, PROGRAMS, ROUNDS_SHORT, |lab, peer, _| {
+        let (produced, _) = latency::first_in_line(lab, peer, || topics[&peer].produce(&load))?;
+        Ok([50.0, 99.0].map(|percentile| produced.latency.percentile_us(percentile)))
+    });
+    machine::real_time(std::process::id(), false);
+    let p50 = ("one-record", "one record at a time: p50", "µs", Better::Less);
+    let p99 = ("one-record-p99", "one record at a time: p99", "µs", Better::Less);
+    compare(outcome, &measured?, [p50, p99]);
+    topics.into_values().try_for_each(Topic::delete)
+}
+
+fn produced(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    let measured = turns(lab, PROGRAMS, ROUNDS_LONG, |lab, peer, round| {
+        Disk::under(&lab.directory)?.wait_until_idle()?;
+        let [cpu, _, rate, _] = produce::one(lab, peer, round)?;
+        Ok([rate, cpu])
+    })?;
+    let rate = ("produce", "produce, 100 × 1 KiB batches: throughput", "MB/s", Better::More);
+    let cpu = ("produce-cpu", "produce, 100 × 1 KiB batches: processor time", "CPU-s/GB", Better::Less);
+    compare(outcome, &measured, [rate, cpu]);
+    Ok(())
+}
+
+fn fetched(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
+    let records = lab.size(FETCHED_RECORDS, 20_000) as u64;
+    let mut topics = BTreeMap::new();
+    for peer in PROGRAMS {
+        let mut topic = fetch::filled_topic(lab, *peer, records)?;
+        Disk::under(&lab.directory)?.wait_until_idle()?;
+        topic.read(records, 1, fetch::PIECE_DEFAULT).context("filling the page cache")?;
+        topics.insert(*peer, topic);
+    }
+    let measured = turns(lab, PROGRAMS, ROUNDS_SHORT, |lab, peer, _| {
+        let topic = topics.get_mut(&peer).context("no topic")?;
+        let [rate, cpu, _] = fetch::metered(lab.broker(peer)?, topic, records, 1, fetch::PIECE_DEFAULT)?;
+        Ok([rate, cpu])
+    })?;
+    let rate = ("fetch", "fetch from cache: throughput", "MB/s", Better::More);
+    let cpu = ("fetch-cpu", "fetch from cache: processor time", "CPU-s/GB", Better::Less);
+    compare(outcome, &measured, [rate, cpu]);
+    topics.into_values().try_for_each(Topic::delete)
+}
