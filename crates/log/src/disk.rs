@@ -106,6 +106,11 @@ pub trait DiskFile: Send + Sync {
     fn reserve(&self, _length: u64) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
+    /// Gives back the space that is reserved behind the end, if there is any. No write may be under way.
+    fn unreserve(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Cuts or extends the file.
     fn set_length(&self, length: u64) -> io::Result<()>;
     /// The file's length in bytes.

@@ -303,6 +303,11 @@ impl PartitionLog {
         is_durable.then(|| self.log_end_offset())
     }
 
+    /// Where the log's last entry in the write-ahead log ends.
+    pub fn last_lsn(&self) -> Lsn {
+        self.state.lock().last_lsn
+    }
+
     fn set_log_end(&self, offset: Offset) {
         self.log_end.store(offset, Ordering::Release);
     }

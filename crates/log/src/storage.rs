@@ -113,7 +113,7 @@ impl StorageOptions {
             tail_bytes_max: 64 << 20,
             disk_reserve_bytes: 64 << 20,
             reference_bytes_min: 256 << 10,
-            round_bytes: 4 << 20,
+            round_bytes: 8 << 20,
             segment_space_bytes: 64 << 20,
             direct_write_bytes: LARGE_WRITE_BYTES,
             index_interval_bytes: 4096,
@@ -170,6 +170,8 @@ pub(crate) struct Shared {
     /// How much had been placed in the write-ahead log when the tails were last moved, and at the last checkpoint.
     moved_at: AtomicU64,
     checkpoint_at: AtomicU64,
+    /// The next move of the tails is due when they hold so much memory.
+    pass_bytes: AtomicU64,
     removed: Removed,
     /// What the start found in the write-ahead log.
     replayed: u64,

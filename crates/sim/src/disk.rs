@@ -420,6 +420,11 @@ impl DiskFile for SimFile {
         platters.set_aside(self.number, length as usize)
     }
 
+    fn unreserve(&self) -> io::Result<()> {
+        let (length, taken) = (self.length()?, self.disk.lock().files[self.number].taken());
+        if taken as u64 > length { self.set_length(length) } else { Ok(()) }
+    }
+
     fn set_length(&self, length: u64) -> io::Result<()> {
         self.change("set length", Change::Length(length as usize))
     }

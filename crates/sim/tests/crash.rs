@@ -70,6 +70,7 @@ fn it_is_noticed_when_a_checkpoint_does_not_wait_for_segments() {
     assert_noticed(&Plan { mutation: Some(Mutation::CheckpointBeforeSegments), ..Plan::default() });
 }
 
+/// `PruneBeforeMark` needs a rare order of events, and has its test in `references.rs`.
 #[test]
 fn it_is_noticed_when_any_rule_of_references_is_left_out() {
     for mutation in [
@@ -83,7 +84,6 @@ fn it_is_noticed_when_any_rule_of_references_is_left_out() {
         Mutation::ReferenceToNewSegment,
         Mutation::RollBeforeReference,
         Mutation::CutBeforeSegments,
-        Mutation::PruneBeforeMark,
     ] {
         assert_noticed(&Plan { mutation: Some(mutation), ..Plan::default() });
     }
@@ -97,6 +97,7 @@ fn it_is_noticed_when_files_are_closed_before_they_are_synced() {
 fn assert_noticed(plan: &Plan) {
     let noticed = (0..SEEDS_TO_NOTICE).find_map(|seed| noticed_in(seed, plan));
     let (seed, what) = noticed.unwrap_or_else(|| panic!("a missing rule goes unnoticed: {plan:?}"));
+    assert!(run(seed, &Plan::default()).failure.is_none(), "seed {seed} fails with all rules as well");
     println!("{:?} noticed at seed {seed}: {what}", plan.mutation);
 }
 

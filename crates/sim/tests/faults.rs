@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_log::records::{BatchBuilder, OwnedBatch};
-use chronik_log::{Append, AppendError, Identity, LogConfig, Mutation, PartitionLog, ReadError, ReadRequest, Recovered, Storage, StorageError, StorageOptions, SyncClass, UpkeepError};
+use chronik_log::{Append, AppendError, Identity, LogConfig, MendError, Mutation, PartitionLog, Place, ReadError, ReadRequest, Recovered, Storage, StorageError, StorageOptions, SyncClass, UpkeepError};
 use chronik_sim::disk::{Counts, Faults, SimDisk, Stop};
 use chronik_sim::random::Random;
 use chronik_state::ids::{LogId, TopicId};
@@ -485,4 +485,48 @@ fn a_log_whose_oldest_segment_somebody_removed_goes_on() {
     drop((log, storage));
     let (storage, _) = open(&disk.restart(Stop::PowerCut)).unwrap();
     assert!(!read_from(&storage.log(log_id(0)).unwrap(), 9).unwrap().is_empty());
+}
+
+#[test]
+fn a_roll_that_fails_leaves_the_log_as_it_was() {
+    let no_space: fn(&SimDisk) -> Faults = |disk| Faults { capacity: Some(disk.used_bytes()), ..Faults::default() };
+    let no_descriptor: fn(&SimDisk) -> Faults = |_| Faults { descriptors: Some(0), ..Faults::default() };
+    for faults in [no_space, no_descriptor] {
+        let disk = new_disk();
+        let storage = filled(&disk, 1);
+        storage.upkeep(1_000, true).unwrap();
+        let log = storage.create(log_id(0), LogConfig { segment_bytes: 400, ..LogConfig::default() }).unwrap();
+        append(&log, &[1; 300]).unwrap();
+        storage.commit().unwrap();
+        disk.set_faults(faults(&disk));
+        assert!(matches!(storage.compact(1_000), Err(UpkeepError::Full | UpkeepError::NoDescriptor)));
+        disk.set_faults(Faults::default());
+        // The segment takes that batch after all, and rolls at the next.
+        log.update_config(LogConfig { segment_bytes: 800, ..LogConfig::default() });
+        storage.upkeep(1_000, true).unwrap();
+        append(&log, &[2; 300]).unwrap();
+        storage.upkeep(1_000, true).unwrap();
+        let written = read_from(&log, 0).unwrap();
+        let (storage, _) = open(&disk.restart(Stop::PowerCut)).unwrap();
+        let log = storage.log(log_id(0)).unwrap();
+        assert_eq!(log.segments(1_000).unwrap(), [0, 2]);
+        assert!(read_from(&log, 0).unwrap() == written);
+    }
+}
+
+/// The repair takes `MendError::Read` as a reason to try again, and other errors as a sign that the records are lost.
+#[test]
+fn a_repair_that_finds_the_disk_full_succeeds_later() {
+    let disk = new_disk();
+    let storage = filled(&disk, 3);
+    storage.upkeep(1_000, true).unwrap();
+    let log = storage.log(log_id(0)).unwrap();
+    let (written, segment) = (read_from(&log, 0).unwrap(), file_with_suffix(&disk, ".log"));
+    disk.open(&segment, OpenMode::Existing).unwrap().set_length(100).unwrap();
+    disk.set_faults(Faults { capacity: Some(disk.used_bytes()), ..Faults::default() });
+    let mended = log.mend(Place::start_of(0), &written, 1_000);
+    assert!(matches!(mended, Err(MendError::Read(_))), "{mended:?}");
+    disk.set_faults(Faults::default());
+    log.mend(Place::start_of(0), &written, 1_000).unwrap();
+    assert!(disk.content(&segment) == written);
 }

@@ -17,6 +17,7 @@ from harness.registry import case
 from harness.stage import with_flow
 
 FEATURE = "chronik.version"
+LEVEL = 2
 # Of the records, groups and settings in the released data.
 DIGEST = "bf0c7854adbf518d"
 
@@ -43,7 +44,7 @@ def one_node_after_the_other_is_upgraded_and_goes_back(cx):
 def the_released_program_joins_a_new_cluster_once_the_level_is_lowered(cx):
     old, new = released.program(), os.environ["E2E_SERVER"]
     cluster = cx.cluster
-    equal(level_by_tool(cx), 1, "the level of a new cluster")
+    equal(level_by_tool(cx), LEVEL, "the level of a new cluster")
 
     def faults(stage):
         last = cluster[3]
@@ -61,12 +62,12 @@ def the_released_program_joins_a_new_cluster_once_the_level_is_lowered(cx):
         for node in cluster.nodes:
             replace(stage, node, new)
             if node is cluster[1]:
-                code, said = features(cx, "upgrade", "--feature", f"{FEATURE}=1", check=False)
+                code, said = features(cx, "upgrade", "--feature", f"{FEATURE}={LEVEL}", check=False)
                 assert code != 0, said
             change_metadata(cx)
         # The last one has only just begun to say what it understands.
-        eventually(lambda: features(cx, "upgrade", "--feature", f"{FEATURE}=1", check=False)[0] == 0, "the level is raised")
-        wait_for_level(cluster[1], 1)
+        eventually(lambda: features(cx, "upgrade", "--feature", f"{FEATURE}={LEVEL}", check=False)[0] == 0, "the level is raised")
+        wait_for_level(cluster[1], LEVEL)
         change_metadata(cx)
         stage.flow.progress()
 
@@ -122,7 +123,7 @@ def a_released_node_is_read_whole_and_goes_back(cx):
         shutil.copytree(found / name, node.data_dir)
         cx.use(node.start())
         equal(digest(cx), DIGEST, f"what `{name}` holds")
-        assert "chronik.version is now 1" in node.log_path.read_text(), node.log_tail()
+        assert f"chronik.version is now {LEVEL}" in node.log_path.read_text(), node.log_tail()
         node.stop()
         new, node.binary = node.binary, released.program()
         node.launch()
@@ -155,14 +156,14 @@ def a_leader_by_hand_finalizes_once_its_follower_is_upgraded(cx):
     leader.start()
     in_sync(leader, topic, 2)
     wait_for_level(leader, 0)
-    code, said = features(cx, "upgrade", "--feature", f"{FEATURE}=1", check=False)
+    code, said = features(cx, "upgrade", "--feature", f"{FEATURE}={LEVEL}", check=False)
     assert code != 0 and "does not support" in said, said
     follower.stop()
     follower.binary = new
     follower.start()
     in_sync(leader, topic, 2)
-    eventually(lambda: features(cx, "upgrade", "--feature", f"{FEATURE}=1", check=False)[0] == 0, "the level is raised")
-    wait_for_level(leader, 1)
+    eventually(lambda: features(cx, "upgrade", "--feature", f"{FEATURE}={LEVEL}", check=False)[0] == 0, "the level is raised")
+    wait_for_level(leader, LEVEL)
     in_sync(leader, cx.topic(), 2)
 
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use chronik_log::batch::ValidBatch;
-use chronik_log::{AppendError, CutError, Fatal, Lsn, Replicate as AppendReplica, SyncClass};
+use chronik_log::{AppendError, CutError, Fatal, Replicate as AppendReplica, SyncClass};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::partition::follower::{Effects, Follower, Misfit};
@@ -84,7 +84,7 @@ impl Following {
             let _ = self.follower.on_durable(end_offset);
         }
         let written_end_offset = end_offset.min(self.follower.log_end_offset());
-        self.tell(written_end_offset)
+        self.tell(written_end_offset) || self.ask.is_some()
     }
 
     /// Has the leader told how far the log is, if that is news to it.
@@ -198,6 +198,8 @@ impl Partition {
     /// What `peer` is to hear, if it is followed.
     pub(crate) fn says_to(&self, peer: BrokerId) -> Option<Says> {
         match &mut *self.role.lock() {
+            // The leader takes the end of the log in a question as written. The confirmation of these batches lets it go.
+            Role::Follower(following) if following.ask.is_some() && self.log.has_unwritten_references() => None,
             Role::Follower(following) if following.leader == peer => following.says(),
             _ => None,
         }
@@ -213,13 +215,11 @@ impl Partition {
         });
     }
 
-    /// The leader's answer; a cut that it asks for is on the disk when this returns. `durable` tells how far the write-ahead
-    /// log is then.
+    /// The leader's answer; a cut that it asks for is on the disk when this returns.
     pub(crate) fn on_answer(
         self: &Arc<Self>,
         peer: BrokerId,
         answer: Answer,
-        durable: impl Fn() -> Lsn,
     ) -> Result<Followed, FollowError> {
         let mut role = self.role.lock();
         let Role::Follower(following) = &mut *role else { return Ok(Followed::default()) };
@@ -242,7 +242,7 @@ impl Partition {
                 }
                 done => done?,
             }
-            self.link.get().expect("a follower has one").cut_lsn.store(durable(), Ordering::Release);
+            self.link.get().expect("a follower has one").cut_lsn.store(self.log.last_lsn(), Ordering::Release);
         }
         assert_eq!(
             following.follower.log_end_offset(),

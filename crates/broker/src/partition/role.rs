@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
 
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
+use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::partition::follower::{Follower, Following as Begins};
 use chronik_state::partition::leader::{AgreedPartition, Election, Leader, Proposal, Standing};
@@ -134,6 +135,10 @@ impl Partition {
         let leader_epoch = agreed.leader_epoch;
         let high_watermark = self.log.high_watermark();
         if leader == broker_id {
+            if self.settings().confirms() == SyncPolicy::Interval {
+                // A new leader counts its whole log as written. A disk that fails here has stopped the storage.
+                let _ = self.log.write_references();
+            }
             // Before anyone is answered: an epoch without a record still ends the one before it.
             self.log.begin_epoch(leader_epoch);
             let lag_max_ms = self.link.get().map_or(LAG_MAX_MS, |link| link.shared.lag_max_ms);

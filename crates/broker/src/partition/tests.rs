@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_log::LogConfig;
+use chronik_log::{Append, LogConfig, SyncClass};
 use chronik_log::batch::batches;
 use chronik_log::records::BatchBuilder;
 use chronik_state::ids::{LogId, TopicId};
@@ -19,6 +19,8 @@ use crate::testing::on_node;
 const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
 const SELF: i32 = 1;
 const LEADER: i32 = 2;
+/// Records of a batch that is written to its segment only.
+const LARGE: usize = 40_000;
 
 fn partition(reactor: &Reactor) -> Arc<Partition> {
     let settings = TopicSettings::resolve(&ConfigMap::new(), BrokerLayers::of_node(&ConfigMap::new()));
@@ -47,10 +49,10 @@ fn asked(partition: &Partition) -> Replicate {
     }
 }
 
-fn answer(reactor: &Reactor, partition: &Arc<Partition>, verdict: impl FnOnce(&Replicate) -> Verdict) {
+fn answer(partition: &Arc<Partition>, verdict: impl FnOnce(&Replicate) -> Verdict) {
     let asked = asked(partition);
     let answer = asked.answer(verdict(&asked));
-    partition.on_answer(LEADER, answer, || reactor.node.storage.durable_lsn()).unwrap();
+    partition.on_answer(LEADER, answer).unwrap();
 }
 
 /// One batch of `count` records from `offset` on.
@@ -76,22 +78,19 @@ fn feed(partition: &Arc<Partition>, session: SessionId, offset: i64, count: usiz
 fn what_was_cut_does_not_count_as_durable_though_its_sync_comes_later() {
     on_node(&tempfile::tempdir().unwrap(), async |reactor| {
         let partition = partition(reactor);
-        assign(reactor, &partition, LEADER, 0);
-        partition.on_connected(LEADER, false);
-        let first = SessionId { leader_epoch: 0, number: 1 };
-        answer(reactor, &partition, |_| Verdict::Stream(first));
+        let first = follow(reactor, &partition);
         feed(&partition, first, 0, 2);
         let (position, end_offset) = feed(&partition, first, 2, 4).appended.expect("it fits");
         assert_eq!((partition.says_to(LEADER), end_offset), (None, 6), "nothing is on the disk yet");
         // The next leadership's log ends at 2, and goes on with other records.
         assign(reactor, &partition, LEADER, 1);
         partition.on_connected(LEADER, false);
-        answer(reactor, &partition, |asked| {
+        answer(&partition, |asked| {
             assert_eq!((asked.log_end_offset, asked.durable_end_offset), (6, 0));
             Verdict::Diverged { epoch: 0, end_offset: 2 }
         });
         let second = SessionId { leader_epoch: 1, number: 1 };
-        answer(reactor, &partition, |asked| {
+        answer(&partition, |asked| {
             assert_eq!(asked.log_end_offset, 2);
             Verdict::Stream(second)
         });
@@ -108,15 +107,64 @@ fn what_was_cut_does_not_count_as_durable_though_its_sync_comes_later() {
     });
 }
 
+/// The node as a whole is durable only up to that batch, which lies before the cut.
+#[test]
+fn a_cut_voids_earlier_confirmations_while_a_large_batch_of_another_log_waits() {
+    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
+        let (partition, storage) = (partition(reactor), &reactor.node.storage);
+        let other = storage.create(LogId { partition: 1, ..LOG }, LogConfig::default()).unwrap();
+        let mut large = BatchBuilder::new();
+        large.record(1, None, Some(&vec![0; 300 << 10]), &[]);
+        let (large, append) = (large.build(), Append { leader_epoch: 0, now_ms: 1, sync: SyncClass::Commit, privileged: false });
+        other.append(large.as_valid(), append).unwrap();
+        storage.commit_segments(false, 1).unwrap();
+        assert!(other.append(large.as_valid(), append).unwrap().needs_segments);
+
+        let first = follow(reactor, &partition);
+        let (position, end_offset) = feed(&partition, first, 0, 4).appended.expect("it fits");
+        assign(reactor, &partition, LEADER, 1);
+        partition.on_connected(LEADER, false);
+        answer(&partition, |_| Verdict::Diverged { epoch: 0, end_offset: 0 });
+        assert!(storage.durable_lsn() < position.lsn);
+        let second = SessionId { leader_epoch: 1, number: 1 };
+        answer(&partition, |_| Verdict::Stream(second));
+        feed(&partition, second, 0, 9).appended.expect("it fits");
+        partition.confirm(position.lsn, end_offset, true);
+        assert_eq!(partition.says_to(LEADER), None);
+    });
+}
+
+#[test]
+fn a_follower_names_the_end_of_its_log_only_when_its_large_batches_are_written() {
+    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
+        let (partition, storage) = (partition(reactor), &reactor.node.storage);
+        let session = follow(reactor, &partition);
+        feed(&partition, session, 0, LARGE);
+        storage.commit_segments(false, 1).unwrap();
+        let (_, end_offset) = feed(&partition, session, LARGE as i64, LARGE).appended.expect("it fits");
+        partition.on_disconnected(LEADER);
+        partition.on_connected(LEADER, false);
+        assert_eq!(partition.says_to(LEADER), None);
+        storage.commit_segments(false, 1).unwrap();
+        assert_eq!(asked(&partition).log_end_offset, end_offset);
+    });
+}
+
+/// Begins a session in the first leadership.
+fn follow(reactor: &Reactor, partition: &Arc<Partition>) -> SessionId {
+    let session = SessionId { leader_epoch: 0, number: 1 };
+    assign(reactor, partition, LEADER, 0);
+    partition.on_connected(LEADER, false);
+    answer(partition, |_| Verdict::Stream(session));
+    session
+}
+
 /// What came to the disk between the question and its answer is news to the leader.
 #[test]
 fn what_is_durable_by_the_time_of_the_answer_is_told() {
     on_node(&tempfile::tempdir().unwrap(), async |reactor| {
         let partition = partition(reactor);
-        assign(reactor, &partition, LEADER, 0);
-        partition.on_connected(LEADER, false);
-        let first = SessionId { leader_epoch: 0, number: 1 };
-        answer(reactor, &partition, |_| Verdict::Stream(first));
+        let first = follow(reactor, &partition);
         let (position, end_offset) = feed(&partition, first, 0, 3).appended.expect("it fits");
         partition.on_disconnected(LEADER);
         partition.on_connected(LEADER, false);
@@ -125,7 +173,7 @@ fn what_is_durable_by_the_time_of_the_answer_is_told() {
         partition.confirm(position.lsn, end_offset, true);
         assert_eq!(partition.says_to(LEADER), None, "nobody has answered");
         let second = SessionId { number: 2, ..first };
-        partition.on_answer(LEADER, asked.answer(Verdict::Stream(second)), || 0).unwrap();
+        partition.on_answer(LEADER, asked.answer(Verdict::Stream(second))).unwrap();
         let told = Ack { session: second, written_end_offset: 3, durable_end_offset: 3 };
         assert_eq!(partition.says_to(LEADER), Some(Says::Ack(told)));
     });

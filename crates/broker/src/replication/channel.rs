@@ -263,7 +263,7 @@ impl Channel {
             }
             (Message::Answer(id, answer), Direction::Follows) => {
                 let Some(partition) = hub.partition(id) else { return Ok(()) };
-                let followed = partition.on_answer(self.peer, answer, || hub.node.storage.durable_lsn());
+                let followed = partition.on_answer(self.peer, answer);
                 self.on_followed(hub, &partition, followed)
             }
             (Message::Records(id, frame, bytes), Direction::Follows) => self.on_records(hub, id, &frame, bytes),

@@ -23,6 +23,9 @@ const BUFFERS_MAX: usize = 1024;
 /// Writes of whole blocks from this size on go past the page cache.
 const DIRECT_BYTES: usize = 64 << 10;
 
+/// A file without reserved space may take so much more than its length: its last block, and the list of its extents.
+const OVERHEAD_BYTES: u64 = 64 << 10;
+
 /// How many steps are taken at a time, at most, and how many each thread should find for itself to be worth its start.
 /// File systems put what waits for them at once into one commit of their journal.
 const THREADS_MAX: usize = 8;
@@ -267,6 +270,12 @@ impl DiskFile for CachedFile {
 
     fn reserve(&self, length: u64) -> io::Result<()> {
         self.cached.reserve(length)
+    }
+
+    fn unreserve(&self) -> io::Result<()> {
+        let metadata = self.cached.file.metadata()?;
+        // Not for every file: this changes the time by which records without a timestamp age.
+        if metadata.blocks() * 512 > metadata.len() + OVERHEAD_BYTES { self.set_length(metadata.len()) } else { Ok(()) }
     }
 
     fn set_length(&self, length: u64) -> io::Result<()> {

@@ -122,7 +122,6 @@ impl PartitionLog {
             return Err(StorageError::Damaged { path: self.directory(), position: 0, what });
         }
         let mut removed = if is_there {
-            self.shared.references.note_space(self.id);
             self.cut_segments(state, end.cut, end.first_append_ms, Some(end.max_timestamp))
                 .map_err(|error| self.unreadable(error))?
         } else {

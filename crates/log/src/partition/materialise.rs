@@ -263,11 +263,11 @@ impl PartitionLog {
         };
         // A failed write or a crash may have left more than what counts.
         let files = segment.write(disk)?;
-        let has_space = segment.space_end() > 0 || self.shared.wal.allows_references();
-        if has_space || files.data.length()? != bounds.length {
-            segment.set_space_end(0);
+        segment.set_space_end(0);
+        if files.data.length()? != bounds.length {
             files.data.set_length(bounds.length)?;
         }
+        files.data.unreserve()?;
         let entry = seal.encode(segment.base);
         files.index.write_at(&[IoSlice::new(&entry)], bounds.index_length)?;
         bounds.index_length += entry.len() as u64;

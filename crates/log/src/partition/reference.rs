@@ -19,14 +19,13 @@ use super::append::Append;
 use super::materialise::is_late;
 use super::{PartitionLog, Segment, State, sync_captured};
 use crate::batch::ValidBatch;
+use crate::disk::OpenMode;
 use crate::errors::{Fatal, UpkeepError};
 use crate::storage::{Mutation, Referred};
 use crate::wal::entry::{EntryKind, offset_payload};
 use crate::wal::reference::{Place, REFERENCE_BYTES, Reference};
 use crate::wal::{Lsn, NewEntry, ReserveError, SyncClass, Written};
 
-/// Without a sync of its own, a batch of this part of `reference_bytes_min` is worth a reference.
-const UNSYNCED_SHARE: u64 = 4;
 /// Batches below this part of `reference_bytes_min` never get a reference, however many of them arrive.
 const SMALLEST_SHARE: u64 = 64;
 /// Space is reserved for so many times the bytes that wait to be written.
@@ -68,6 +67,19 @@ impl Drop for Suspension<'_> {
 }
 
 impl PartitionLog {
+    /// Whether a large batch of the log is in memory only, and waits for a round.
+    pub fn has_unwritten_references(&self) -> bool {
+        self.state.lock().referring.last_lsn > self.shared.written_lsn()
+    }
+
+    /// Writes such batches now. For slow paths: it waits for the disk.
+    ///
+    /// # Errors
+    /// As those of [`Storage::commit_segments`](crate::Storage::commit_segments).
+    pub fn write_references(&self) -> Result<(), UpkeepError> {
+        if self.has_unwritten_references() { self.shared.sync_all() } else { Ok(()) }
+    }
+
     /// To be called before the log is cut or deleted, and before any of its locks is taken.
     pub(crate) fn suspend_references(&self) -> Result<Suspension<'_>, UpkeepError> {
         self.state.lock().referring.suspensions += 1;
@@ -156,7 +168,7 @@ impl PartitionLog {
             }
         }
         let mut state = self.state.lock();
-        state.referring.is_streaming = bytes >= self.reference_bytes_min(class);
+        state.referring.is_streaming = bytes >= self.shared.reference_bytes_min(class);
         let segment = state.active_segment().filter(|segment| segment.space_end() > 0).cloned();
         drop(state);
         if let Some(segment) = segment
@@ -185,11 +197,12 @@ impl PartitionLog {
         if state.referring.last_lsn > idle_lsn || self.needs_segments(&state, SyncClass::Commit) {
             return false;
         }
-        let Some((segment, active)) = state.active_segment().cloned().zip(state.active) else { return true };
-        segment.set_space_end(0);
+        let Some(active) = state.active else { return true };
+        state.active_segment().inspect(|segment| segment.set_space_end(0));
         drop(state);
+        let segment = Segment::new(&self.directory(), active.base, &self.shared.open_files);
         // If this fails, the space comes back when the segment is sealed.
-        let _ = segment.data(self.shared.disk.as_ref()).and_then(|file| file.set_length(active.length));
+        let _ = self.shared.disk.open(segment.path(), OpenMode::Existing).and_then(|file| file.unreserve());
         true
     }
 
@@ -220,7 +233,10 @@ impl PartitionLog {
         {
             return false;
         }
-        let bytes_min = self.reference_bytes_min(class);
+        let bytes_min = self.shared.reference_bytes_min(class);
+        if !self.shared.takes_reference(bytes) {
+            return false;
+        }
         if bytes >= bytes_min || state.referring.is_streaming {
             return true;
         }
@@ -228,10 +244,6 @@ impl PartitionLog {
         let written_lsn = wal.written_lsn();
         let first = state.tail.get(state.tail.partition_point(|batch| batch.end_lsn <= written_lsn));
         first.is_some_and(|first| (state.next_position() - first.position + bytes) / 2 >= bytes_min)
-    }
-
-    fn reference_bytes_min(&self, class: SyncClass) -> u64 {
-        self.shared.options.reference_bytes_min / if class == SyncClass::Interval { UNSYNCED_SHARE } else { 1 }
     }
 
     fn try_reserve_space(&self, now_ms: TimestampMs) -> Result<bool, UpkeepError> {

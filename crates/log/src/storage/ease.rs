@@ -6,13 +6,15 @@ use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, Offset, TimestampMs};
 
-use super::{Shared, Storage};
+use super::{Shared, Storage, StorageOptions};
 use crate::errors::UpkeepError;
 
 /// A step moves this part of the tails, if it is no less than the least that a step writes: the more comes in, the more goes out.
 const STEP_SHARE: u64 = 32;
 /// Where more comes in than this in a second, passes are made in one go: the disk has no time to lose between steps.
 const FAST_BYTES_PER_S: u64 = 64 << 20;
+/// A fast load on many logs is moved up to so many times later: each write to a segment costs two incomplete blocks and an index entry.
+const WIDE_FACTOR: u64 = 2;
 /// So many times the least that a step writes it writes of zeros to the next file of the write-ahead log.
 const ZEROS_FACTOR: u64 = 2;
 /// Before a checkpoint, which moves in one go what is left: this part of what is moved at other times.
@@ -79,13 +81,13 @@ impl Storage {
         let shared = &self.shared;
         let held = shared.tail_memory();
         if ease.pass.is_none() {
-            let wanted = shared.options.materialise_bytes / if drain { DRAINED_SHARE } else { 1 };
+            let wanted = if drain { shared.options.materialise_bytes / DRAINED_SHARE } else { shared.pass_bytes() };
             let no_time = drain && is_fast(held, now_ms - ease.began_ms);
             if held < wanted || no_time || ease.drain_passes >= DRAIN_PASSES_MAX {
                 ease.drain_passes = 0;
                 return Ok(false);
             }
-            ease.begin(held, now_ms);
+            ease.begin(shared, now_ms);
             let placed = shared.wal.placed_bytes();
             let logs = std::mem::take(&mut shared.lists.lock().ripe);
             ease.pass = Some(Pass { logs, current: None, placed });
@@ -117,10 +119,14 @@ impl Storage {
 }
 
 impl Ease {
-    /// Notes that `held` bytes have come in since the last pass began.
-    fn begin(&mut self, held: u64, now_ms: TimestampMs) {
-        self.is_fast = is_fast(held, now_ms - self.began_ms);
+    /// Notes how much has come in since the last pass began, and decides when the next one is due.
+    fn begin(&mut self, shared: &Shared, now_ms: TimestampMs) {
+        self.is_fast = is_fast(shared.tail_memory(), now_ms - self.began_ms);
         self.began_ms = now_ms;
+        let StorageOptions { materialise_bytes, step_bytes_min, .. } = shared.options;
+        let logs = if self.is_fast { shared.lists.lock().ripe.len() as u64 } else { 1 };
+        let bytes = (logs * step_bytes_min).clamp(materialise_bytes, WIDE_FACTOR * materialise_bytes);
+        shared.pass_bytes.store(bytes, Ordering::Relaxed);
     }
 }
 
@@ -148,6 +154,11 @@ impl Shared {
         self.wal.wants_spare() || before_checkpoint && gives_none && self.wal.needs_spare()
     }
 
+    /// The memory of the tails from which a pass is due.
+    pub(super) fn pass_bytes(&self) -> u64 {
+        self.pass_bytes.load(Ordering::Relaxed)
+    }
+
     /// True while so much comes in that tails are moved in one go.
     pub(super) fn is_fast(&self) -> bool {
         self.ease.lock().is_fast
@@ -156,7 +167,7 @@ impl Shared {
     /// Notes that a pass begins that is made in one go.
     pub(super) fn begin_whole_pass(&self, now_ms: TimestampMs) {
         self.end_pass();
-        self.ease.lock().begin(self.tail_memory(), now_ms);
+        self.ease.lock().begin(self, now_ms);
     }
 
     /// Gives what is left of a pass back to those whose tails wait.

@@ -21,9 +21,9 @@ use crate::disk::frugal::FrugalDisk;
 use crate::disk::{self, Disk};
 use crate::errors::StorageError;
 use crate::partition::{OpenFiles, PartitionLog};
-use crate::wal::WalOptions;
 use crate::wal::entry::EntryKind;
 use crate::wal::recover::Opening;
+use crate::wal::{SyncClass, WalOptions};
 
 impl Storage {
     /// Opens the data directory, creating what is missing, and replays what the last checkpoint does not hold.
@@ -61,6 +61,7 @@ impl Storage {
             checkpointer: Mutex::new(Checkpointer::new(file, loaded.replay_lsn)),
             moved_at: AtomicU64::new(0),
             checkpoint_at: AtomicU64::new(0),
+            pass_bytes: AtomicU64::new(options.materialise_bytes),
             removed: Default::default(),
             replayed: replayed.bytes,
             open_files,
@@ -97,6 +98,11 @@ impl Storage {
             end_lsn,
             clean: (loaded.clean || is_new) && replayed.entries == 0,
         };
+        if !recovered.clean && shared.wal.has_references() {
+            // The last run may have left reserved space behind any segment that got a large batch.
+            let large = logs.values().filter(|log| log.size_bytes() >= shared.reference_bytes_min(SyncClass::Interval));
+            large.for_each(|log| shared.references.note_space(log.id()));
+        }
         let storage = Storage { shared, logs: RwLock::new(logs), _lock: lock };
         storage.first_checkpoint(&root)?;
         storage.check_space();

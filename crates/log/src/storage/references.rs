@@ -17,6 +17,9 @@ use crate::partition::{PartitionLog, Segment};
 use crate::wal::commit::Commit;
 use crate::wal::{Lsn, NewEntry, ReserveError, Reserved, SyncClass};
 
+/// Without a sync of its own, a batch of this part of `reference_bytes_min` is worth a reference.
+const UNSYNCED_SHARE: u64 = 4;
+
 /// A batch that the write-ahead log only refers to.
 pub(crate) struct Referred {
     pub(crate) log: Arc<PartitionLog>,
@@ -173,6 +176,25 @@ impl Shared {
     pub(crate) fn written_lsn(&self) -> Lsn {
         let entries_lsn = self.wal.written_lsn();
         entries_lsn.min(self.wal.segment_marks.written_lsn())
+    }
+
+    /// The size from which a single batch of this class is written once.
+    pub(crate) fn reference_bytes_min(&self, class: SyncClass) -> u64 {
+        self.options.reference_bytes_min / if class == SyncClass::Interval { UNSYNCED_SHARE } else { 1 }
+    }
+
+    /// Whether a request has to wait for a round. All large ones have the same limit, so that none starves; small ones never wait.
+    pub(super) fn needs_round_for(&self, bytes: u64) -> bool {
+        self.is_large_request(bytes) && self.references.unwritten_bytes() >= self.options.tail_bytes_max / 2
+    }
+
+    /// Small batches stay well below that limit, and go through the write-ahead log beyond their share.
+    pub(crate) fn takes_reference(&self, bytes: u64) -> bool {
+        self.is_large_request(bytes) || self.references.unwritten_bytes() < self.options.tail_bytes_max / 4
+    }
+
+    fn is_large_request(&self, bytes: u64) -> bool {
+        bytes >= self.reference_bytes_min(SyncClass::Interval)
     }
 
     /// Gives a reference its place in the write-ahead log, and its batch one in the queue.

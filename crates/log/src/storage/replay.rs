@@ -74,7 +74,7 @@ pub(super) fn replay(
     touched.iter().filter_map(|id| logs.get(id)).try_for_each(|log| log.finish_replay())?;
     record_torn(shared, logs, &torn)?;
     // Not before: a block must not vouch for a torn reference while the entry that discards it may still be lost.
-    shared.wal.segment_marks.start_at(references_end);
+    shared.wal.segment_marks.start_at(references_end, segments_lsn);
     Ok(torn.len())
 }
 
@@ -105,6 +105,8 @@ fn record_torn(shared: &Shared, logs: &Logs, torn: &BTreeMap<LogId, Lsn>) -> Res
     if torn.is_empty() || shared.options.lacks(Mutation::TornUnrecorded) {
         return Ok(());
     }
+    // The disk may be full, and these logs have reserved space.
+    torn.keys().for_each(|id| _ = logs[id].release_space(Lsn::MAX));
     let appended = torn.iter().try_for_each(|(id, lsn)| logs[id].discard_from(*lsn));
     match appended.and_then(|()| Ok(shared.wal.sync_all()?)) {
         Ok(_) => Ok(()),

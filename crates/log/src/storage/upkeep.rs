@@ -29,10 +29,7 @@ impl Storage {
     /// Whether `bytes` more may be appended: false while memory and write-ahead log are taken by what upkeep has not
     /// moved yet. Nobody is to wait for a full disk: true then, and the append is refused. Takes no lock.
     pub fn has_room(&self, bytes: usize) -> bool {
-        let options = &self.shared.options;
-        // Large batches leave room for small ones.
-        let bytes_max = options.tail_bytes_max / if bytes as u64 >= options.reference_bytes_min { 4 } else { 2 };
-        fits(self.shared.references.unwritten_bytes(), bytes, bytes_max) && !self.needs_upkeep_for(bytes)
+        !self.shared.needs_round_for(bytes as u64) && !self.needs_upkeep_for(bytes)
     }
 
     /// Whether [`Storage::upkeep`] has to make room for `bytes`. If room is lacking otherwise, [`Storage::commit_segments`] makes it.
@@ -50,10 +47,10 @@ impl Storage {
         let options = &shared.options;
         let (tail, distance) = (shared.tail_memory(), shared.checkpoint_distance());
         let (new_tail, new_distance) = shared.since_start();
-        let urgent = new_tail >= URGENT_TAIL * options.materialise_bytes
+        let urgent = new_tail >= URGENT_TAIL * shared.pass_bytes()
             || new_distance >= URGENT_CHECKPOINT * options.checkpoint_distance_bytes
             || shared.is_full();
-        let due = tail >= options.materialise_bytes
+        let due = tail >= shared.pass_bytes()
             || distance >= options.checkpoint_distance_bytes
             || shared.wal.wants_spare()
             || shared.has_removable()
@@ -119,13 +116,15 @@ impl Storage {
     /// the last checkpoint they are left to that start, which reads them in one go. A stop would need several syncs for each.
     pub fn close(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         self.shared.sync_all()?;
-        self.sweep(now_ms)?;
+        // A deletion that is not carried out keeps its file of the write-ahead log, which an earlier version may not know.
+        while self.sweep(now_ms)? && self.shared.wal.needs_downgrade() {}
         self.release_space(Lsn::MAX);
         let changed = self.shared.lists.lock().dirty.len();
         if changed > self.shared.options.logs_at_stop_max && !self.shared.wal.needs_downgrade() {
             return Ok(());
         }
-        self.checkpoint(now_ms, true)
+        self.checkpoint(now_ms, true)?;
+        if self.shared.wal.needs_downgrade() { Err(UpkeepError::Full) } else { Ok(()) }
     }
 
     /// Looks whether the disk has room, and refuses or takes appends accordingly.

@@ -4,7 +4,7 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::entry::{BlockHeader, EntryKind, Lsn};
+use super::entry::{BlockHeader, EntryKind, FILE_HEADER_BYTES, Lsn};
 use super::files::WalFile;
 use super::{PlacedBlock, ReserveError, SyncClass, Wal};
 use crate::chunk::ChunkSlice;
@@ -77,7 +77,10 @@ impl Wal {
             return Ok(());
         }
         self.check()?;
-        let spare = self.new_spare(self.options.file_bytes)?;
+        let spare = match self.new_spare(self.options.file_bytes) {
+            Err(ReserveError::Full) => self.new_spare(FILE_HEADER_BYTES as u64)?,
+            spare => spare?,
+        };
         let mut writer = self.writer.lock();
         let (blocks, file) = {
             let mut placing = self.placing.lock();

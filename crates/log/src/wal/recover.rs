@@ -166,7 +166,9 @@ impl Opening<'_> {
             }
         };
         let mut live: std::collections::VecDeque<_> = files.into_iter().map(FoundFile::into_live).collect();
-        let file = Arc::new(WalFile::new(sequence, spare, end_lsn, &self.options));
+        // A torn reference is discarded by an entry in this file: the disk may have no room for another.
+        let has_references = live.back().is_some_and(|last| last.has_references);
+        let file = Arc::new(WalFile { has_references, ..WalFile::new(sequence, spare, end_lsn, &self.options) });
         file.activate(self.disk.as_ref(), &directory, self.pool).map_err(StorageError::io("creating", &file.path))?;
         live.push_back(Arc::clone(&file));
         Ok(Wal {

@@ -70,8 +70,10 @@ impl SegmentMarks {
         SegmentMarks { written: Lsn::MAX.into(), synced: Lsn::MAX.into(), end: 0.into(), recorded: 0.into() }
     }
 
-    /// Notes that recovery has synced or discarded all references, the last of which ends at `end_lsn`.
-    pub(crate) fn start_at(&self, end_lsn: Lsn) {
+    /// Notes that recovery has synced or discarded all references, the last of which ends at `end_lsn`, and has found
+    /// the mark `recorded_lsn`.
+    pub(crate) fn start_at(&self, end_lsn: Lsn, recorded_lsn: Lsn) {
+        self.record(recorded_lsn);
         self.end.store(end_lsn, Ordering::SeqCst);
     }
 
@@ -143,6 +145,11 @@ impl Wal {
 
     /// Whether a file has the format with references, although that is not allowed any more.
     pub(crate) fn needs_downgrade(&self) -> bool {
-        !self.allows_references() && self.files.lock().live.iter().any(|file| file.has_references)
+        !self.allows_references() && self.has_references()
+    }
+
+    /// Whether a file has the format with references.
+    pub(crate) fn has_references(&self) -> bool {
+        self.files.lock().live.iter().any(|file| file.has_references)
     }
 }

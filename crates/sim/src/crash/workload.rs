@@ -15,6 +15,11 @@ use crate::random::Random;
 /// Bytes of a log-start or truncation entry at least: its header.
 const ENTRY_HEADER_BYTES: Lsn = 48;
 const LOGS: u64 = 4;
+/// Steps by their first number of a hundred.
+const UPKEEP: u64 = 68;
+const EASE: u64 = 71;
+const LOG_START: u64 = 81;
+const TRUNCATE: u64 = 84;
 
 /// Why a workload ended before its time.
 #[derive(Debug)]
@@ -51,6 +56,8 @@ struct Style {
     /// All batches have one size, so that a new one lies exactly where a cut one lay.
     is_uniform: bool,
     segment_factor: u64,
+    /// Two steps that take the place of forced checkpoints and reads, which would hide rare orders of events.
+    favourites: Option<[u64; 2]>,
 }
 
 impl<'a> Workload<'a> {
@@ -64,6 +71,13 @@ impl<'a> Workload<'a> {
             logs: *random.pick(&[1, LOGS, LOGS]),
             is_uniform: random.chance(30),
             segment_factor: *random.pick(&[1, 4, 40]),
+            favourites: *random.pick(&[
+                None,
+                None,
+                Some([TRUNCATE, TRUNCATE]),
+                Some([LOG_START, UPKEEP]),
+                Some([EASE, EASE]),
+            ]),
         };
         Workload {
             storage,
@@ -95,15 +109,19 @@ impl<'a> Workload<'a> {
     }
 
     fn step(&mut self) -> Step {
-        match self.random.below(100) {
+        let number = match (self.random.below(100), self.style.favourites) {
+            (74..78 | 90.., Some(favourites)) => *self.random.pick(&favourites),
+            (number, _) => number,
+        };
+        match number {
             0..50 => self.append(),
             50..68 => self.commit(),
-            68..71 => self.upkeep(false),
-            71..74 => self.ease(),
+            UPKEEP..71 => self.upkeep(false),
+            EASE..74 => self.ease(),
             74..78 => self.upkeep(true),
             78..81 => self.sync_written(),
-            81..84 => self.advance_log_start(),
-            84..86 => self.truncate(),
+            LOG_START..84 => self.advance_log_start(),
+            TRUNCATE..86 => self.truncate(),
             86..87 => self.reset(),
             87..88 => self.delete(),
             88..90 => self.retention(),

@@ -135,11 +135,21 @@ fn who_finds_the_log_taken_is_not_left_asleep() {
 
 #[test]
 fn who_hands_a_large_group_over_is_woken_when_it_is_written() {
+    hand_over_large_batches(false);
+}
+
+#[test]
+fn a_reactor_is_woken_when_its_large_batch_is_in_the_segment() {
+    hand_over_large_batches(true);
+}
+
+fn hand_over_large_batches(with_references: bool) {
     const REACTORS: usize = 3;
     const ROUNDS: usize = 40;
     let data_dir = tempfile::tempdir().unwrap();
     let node = bring_up(&data_dir, REACTORS);
     let (upkeep, committer) = (upkeep::spawn(&node).unwrap(), committer::spawn(&node).unwrap());
+    let segment_writer = committer::spawn_segment_writer(&node).unwrap();
     let partitions: Vec<_> = on_reactor(&node, 0, async |reactor| {
         let mut partitions = Vec::new();
         for (name, sync) in [("a", "commit"), ("b", "commit"), ("c", "interval")] {
@@ -147,6 +157,7 @@ fn who_hands_a_large_group_over_is_woken_when_it_is_written() {
         }
         partitions
     });
+    node.storage.allow_references(with_references);
     std::thread::scope(|scope| {
         for (index, partition) in partitions.iter().enumerate() {
             let node = &node;
@@ -168,6 +179,8 @@ fn who_hands_a_large_group_over_is_woken_when_it_is_written() {
     });
     node.committer.stop();
     committer.join().unwrap();
+    node.segment_writer.stop();
+    segment_writer.join().unwrap();
     assert!(!node.has_failed());
     // Without its thread nothing is handed over.
     on_reactor(&node, 0, async |reactor| {
@@ -204,6 +217,7 @@ fn a_retry_is_answered_though_large_groups_keep_coming() {
         let partition = create(reactor, "t", "interval").await;
         (partition, create(reactor, "u", "commit").await, create(reactor, "v", "interval").await)
     });
+    node.storage.allow_references(false);
     // It does not run: of what it leaves undone at a commit, nothing is done by another that follows.
     let reactor = Reactor::new(Arc::clone(&node), 0);
     let first = append(&partition, 0);

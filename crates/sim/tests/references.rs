@@ -1,0 +1,279 @@
+//! Large batches that are written once: single situations, on the simulated disk.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use chronik_log::disk::{Disk, OpenMode};
+use chronik_log::records::BatchBuilder;
+use chronik_log::{
+    Append, Appended, Checked, LogConfig, Mutation, PartitionLog, Place, ReadRequest, Recovered, Storage,
+    StorageOptions, SyncClass,
+};
+use chronik_sim::disk::{Faults, SimDisk, Stop};
+use chronik_sim::random::Random;
+use chronik_state::ids::{LogId, TopicId};
+
+const LARGE: usize = 300 << 10;
+const SMALL: usize = 100;
+
+struct Node {
+    disk: SimDisk,
+    storage: Arc<Storage>,
+    recovered: Recovered,
+}
+
+impl Node {
+    /// A node whose partition 0 has one large batch, and is ready for references.
+    fn ready() -> Self {
+        let node = Node::open(SimDisk::new(Random::new(1)));
+        assert!(!node.append(0, LARGE).needs_segments, "the first batch finds no segment");
+        node.round();
+        node
+    }
+
+    fn open(disk: SimDisk) -> Self {
+        Node::open_without(disk, None)
+    }
+
+    fn open_without(disk: SimDisk, mutation: Option<Mutation>) -> Self {
+        let options = StorageOptions {
+            wal_file_bytes: 2 << 20,
+            disk_reserve_bytes: 0,
+            recent_bytes_max: 0,
+            mutation,
+            ..StorageOptions::new("/data")
+        };
+        let (storage, recovered) = Storage::open(Arc::new(disk.clone()), options, 1).unwrap();
+        storage.allow_references(true);
+        Node { disk, storage, recovered }
+    }
+
+    fn restart(self, stop: Stop) -> Self {
+        Node::open(self.disk.restart(stop))
+    }
+
+    fn log(&self, partition: i32) -> Arc<PartitionLog> {
+        self.storage.create(LogId { topic: TopicId([7; 16]), partition }, LogConfig::default()).unwrap()
+    }
+
+    fn append(&self, partition: i32, bytes: usize) -> Appended {
+        self.append_as(partition, bytes, SyncClass::Commit)
+    }
+
+    fn append_as(&self, partition: i32, bytes: usize, sync: SyncClass) -> Appended {
+        let log = self.log(partition);
+        let mut builder = BatchBuilder::new();
+        builder.record(1, None, Some(&vec![log.log_end_offset() as u8 + 1; bytes]), &[]);
+        log.append(builder.build().as_valid(), Append { leader_epoch: 1, now_ms: 1, sync, privileged: false }).unwrap()
+    }
+
+    fn round(&self) {
+        self.storage.commit_segments(false, 1).unwrap();
+    }
+
+    fn bytes(&self) -> Vec<u8> {
+        let request =
+            ReadRequest { offset: 0, max_bytes: usize::MAX, end_offset: i64::MAX, at_least_one: true, now_ms: 1 };
+        self.log(0).read(request).unwrap().to_vec().unwrap()
+    }
+
+    fn files(&self, extension: &str) -> Vec<PathBuf> {
+        let paths = self.disk.files_below(Path::new("/data")).into_iter().map(|(path, _)| path);
+        paths.filter(|path| path.extension() == Some(extension.as_ref())).collect()
+    }
+
+    fn reserved_bytes(&self) -> u64 {
+        self.disk.used_bytes() - self.disk.files_below(Path::new("/data")).iter().map(|(_, length)| length).sum::<u64>()
+    }
+
+    fn fill_disk(&self, free_bytes: u64) {
+        self.disk.set_faults(Faults { capacity: Some(self.disk.used_bytes() + free_bytes), ..Faults::default() });
+    }
+
+    fn wal_versions(&self) -> Vec<u8> {
+        self.files("wal").iter().map(|path| self.disk.content(path)[8]).collect()
+    }
+}
+
+#[test]
+fn large_batches_are_written_once_and_a_start_does_not_read_them() {
+    let node = Node::ready();
+    node.storage.compact(1).unwrap();
+    let before = node.storage.appended_lsn();
+    for _ in 0..60 {
+        node.append(0, SMALL);
+        let large = node.append(0, LARGE);
+        node.round();
+        assert_eq!(node.storage.durable_lsn(), large.lsn);
+    }
+    assert!(node.storage.appended_lsn() - before < 60 * 500);
+    let written = node.bytes();
+    node.disk.take_counts();
+    let node = node.restart(Stop::Kill);
+    assert!(node.disk.take_counts().bytes_read < written.len() as u64 / 4);
+    assert!(node.restart(Stop::PowerCut).bytes() == written);
+}
+
+#[test]
+fn a_small_batch_waits_only_for_large_ones_of_its_own_log() {
+    let node = Node::ready();
+    let (large, behind, beside) = (node.append(0, LARGE), node.append(0, SMALL), node.append(1, SMALL));
+    assert_eq!([large, behind, beside].map(|appended| appended.needs_segments), [true, true, false]);
+    node.storage.commit().unwrap();
+    assert_eq!(node.storage.entries_lsn(true), beside.lsn);
+    assert!(node.storage.written_lsn() < large.lsn);
+    assert_eq!([0, 1].map(|partition| node.log(partition).durable_end_offset()), [None, Some(1)]);
+
+    let node = node.restart(Stop::PowerCut);
+    assert_eq!(node.recovered.torn_logs, 1);
+    assert_eq!([0, 1].map(|partition| node.log(partition).log_end_offset()), [1, 1]);
+    node.append(0, SMALL);
+    node.round();
+    let written = node.bytes();
+    assert!(node.restart(Stop::PowerCut).bytes() == written, "the discarded entries stay away");
+}
+
+#[test]
+fn an_unsynced_large_batch_survives_a_kill_and_is_synced_by_the_timer() {
+    let node = Node::ready();
+    let large = node.append_as(0, LARGE, SyncClass::Interval);
+    node.round();
+    assert!(large.needs_segments && node.storage.written_lsn() == large.lsn && node.storage.durable_lsn() < large.lsn);
+    assert!(Node::open(node.disk.duplicate().restart(Stop::Kill)).bytes() == node.bytes());
+    assert_eq!(node.storage.sync_written().unwrap(), large.lsn);
+    assert_eq!(node.restart(Stop::PowerCut).log(0).log_end_offset(), 2);
+}
+
+#[test]
+fn many_small_batches_of_one_commit_are_written_once_until_the_load_drops() {
+    let node = Node::ready();
+    let logged_by = |batches: usize| {
+        let before = node.storage.appended_lsn();
+        (0..batches).for_each(|_| _ = node.append(0, 10 << 10));
+        node.round();
+        node.storage.appended_lsn() - before
+    };
+    logged_by(60);
+    assert!(logged_by(40) < 10 << 10);
+    logged_by(1);
+    assert!(logged_by(1) > 10 << 10);
+}
+
+#[test]
+fn a_disk_that_fills_up_takes_the_batches_that_were_appended() {
+    let node = Node::ready();
+    node.append(0, LARGE);
+    let last = node.append(0, LARGE);
+    node.fill_disk(0);
+    node.round();
+    assert!(last.needs_segments && node.storage.durable_lsn() == last.lsn);
+}
+
+#[test]
+fn an_idle_log_gives_its_reserved_space_back() {
+    let node = Node::ready();
+    node.append(0, LARGE);
+    node.storage.upkeep(2, true).unwrap();
+    assert!(node.reserved_bytes() > LARGE as u64);
+    // Another log keeps the node busy.
+    node.append(1, SMALL);
+    node.storage.upkeep(3, true).unwrap();
+    assert_eq!(node.reserved_bytes(), 0);
+}
+
+#[test]
+fn damage_in_an_acknowledged_large_batch_is_reported_and_can_be_repaired() {
+    let node = Node::ready();
+    node.append(0, LARGE);
+    node.round();
+    let written = node.bytes();
+    node.disk.rot(&node.files("log")[0], LARGE as u64 + 5_000, 1);
+    node.disk.open(&node.files("index")[0], OpenMode::Existing).unwrap().set_length(0).unwrap();
+    let node = node.restart(Stop::Kill);
+    assert_eq!((node.recovered.torn_logs, node.log(0).log_end_offset()), (0, 2));
+    assert_eq!(node.storage.damaged_segments().len(), 1);
+    let Checked::Damaged(place) = node.log(0).check(Place::start_of(0), u64::MAX, 1).unwrap() else {
+        panic!("it is whole")
+    };
+    node.log(0).mend(place, &written[written.len() / 2..], 1).unwrap();
+    assert!(node.bytes() == written);
+}
+
+#[test]
+fn the_new_file_version_is_used_only_while_references_are() {
+    let node = Node::ready();
+    assert_eq!(node.wal_versions(), [2]);
+    node.append(0, LARGE);
+    node.round();
+    assert_eq!(node.wal_versions(), [2, 4]);
+    node.storage.allow_references(false);
+    assert!(!node.append(0, LARGE).needs_segments);
+    // More deletions than a stop carries out otherwise, and no room for a whole file.
+    (1..300).for_each(|partition| _ = node.storage.delete(node.log(partition).id()).unwrap());
+    node.fill_disk(100 << 10);
+    node.storage.close(2).unwrap();
+    assert_eq!(node.wal_versions(), [2]);
+    assert_eq!(node.restart(Stop::PowerCut).log(0).log_end_offset(), 3);
+}
+
+#[test]
+fn space_that_a_killed_node_had_reserved_comes_back() {
+    let node = Node::ready();
+    node.append(0, LARGE);
+    node.storage.compact(2).unwrap();
+    let node = node.restart(Stop::Kill);
+    assert!(node.reserved_bytes() > LARGE as u64);
+    node.storage.upkeep(3, true).unwrap();
+    assert_eq!(node.reserved_bytes(), 0);
+}
+
+#[test]
+fn a_node_with_a_torn_reference_starts_on_a_full_disk() {
+    let node = Node::ready();
+    node.storage.compact(2).unwrap();
+    node.append(0, LARGE);
+    node.storage.commit().unwrap();
+    node.fill_disk(8 << 10);
+    assert_eq!(node.restart(Stop::Kill).recovered.torn_logs, 1);
+}
+
+#[test]
+fn large_requests_of_all_sizes_wait_for_the_same_room_and_small_ones_for_none() {
+    let node = Node::ready();
+    // A backlog of this size makes the log reserve space for four times as much.
+    (0..10).for_each(|_| _ = node.append(0, 1 << 20));
+    node.round();
+    for _ in 0..32 {
+        assert!(node.storage.has_room(100 << 10) && node.storage.has_room(4 << 20));
+        node.append(0, 1 << 20);
+    }
+    assert!(!node.storage.has_room(100 << 10) && !node.storage.has_room(4 << 20));
+    assert!(node.storage.has_room(10 << 10) && !node.storage.needs_upkeep_for(1 << 20));
+    node.round();
+    assert!(node.storage.has_room(1 << 20));
+}
+
+#[test]
+fn a_segment_is_removed_only_when_recovery_does_not_look_for_its_batches() {
+    let end_after_crash = |mutation| {
+        let node = Node::open_without(SimDisk::new(Random::new(1)), mutation);
+        node.append(0, LARGE);
+        node.round();
+        node.append_as(0, LARGE, SyncClass::Interval);
+        node.append_as(0, SMALL, SyncClass::Interval);
+        node.round();
+        let log = node.log(0);
+        log.advance_log_start(2).unwrap();
+        node.storage.commit().unwrap();
+        // Another log causes a move of all tails, and this one rolls.
+        log.update_config(LogConfig { segment_bytes: 1, ..LogConfig::default() });
+        (0..40).for_each(|_| _ = node.append(1, 250 << 10));
+        node.storage.commit().unwrap();
+        node.storage.upkeep(2, false).unwrap();
+        // The large batch is synced after the last block was written, and its segment is removed.
+        node.storage.retention(2, |_| true).unwrap();
+        assert_eq!(log.segments(2).unwrap(), [2]);
+        node.restart(Stop::PowerCut).log(0).log_end_offset()
+    };
+    assert_eq!([None, Some(Mutation::PruneBeforeMark)].map(end_after_crash), [3, 1]);
+}
