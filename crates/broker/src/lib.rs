@@ -29,6 +29,7 @@ mod repair;
 mod replication;
 pub mod settings;
 mod start;
+mod task;
 #[cfg(test)]
 mod testing;
 mod upkeep;

@@ -43,6 +43,7 @@ use crate::partition::registry::Registry;
 use crate::repair;
 use crate::replication::{self, Replication};
 use crate::settings::{InvalidSetting, Settings};
+use crate::task::boxed;
 use crate::upkeep::{self, Bell};
 use crate::versions::Versions;
 
@@ -149,7 +150,7 @@ pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -
     let control = control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
-    runtime.spawn_local(local::serve(Arc::clone(&node)));
+    runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
     observer.enter(Phase::Joining);
     runtime.block_on(async {
         let mut stopping = node.stopping();
@@ -162,7 +163,7 @@ pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -
     });
     let accepting: Vec<_> = listeners
         .into_iter()
-        .map(|listener| runtime.spawn_local(listener::accept_loop(Arc::clone(&node), listener, dealt.clone())))
+        .map(|listener| runtime.spawn_local(boxed(listener::accept_loop(Arc::clone(&node), listener, dealt.clone()))))
         .collect();
     drop(dealt);
     observer.enter(Phase::Serving);

@@ -15,7 +15,6 @@ use chronik_council::{Council, StepError};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::{Image, ProducerIdBlock};
 use tokio::sync::{mpsc, oneshot};
-use tokio::task::spawn_local;
 use tokio::time::MissedTickBehavior;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
@@ -28,6 +27,7 @@ use crate::config::ClusterConfig;
 use crate::metadata::TICK_MS;
 use crate::net::reactor::Reactor;
 use crate::node::Node;
+use crate::task::spawn_local;
 
 /// Messages of the Raft group that are taken in before what comes of them is carried out.
 const MESSAGES_TOGETHER: usize = 64;

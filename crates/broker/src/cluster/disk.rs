@@ -32,6 +32,7 @@ use super::{Cluster, Member};
 use crate::config::Dns;
 use crate::dns;
 use crate::node::{Node, steady_ms};
+use crate::task::spawn_local;
 
 /// How often it is looked whether the disk answers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -190,7 +191,7 @@ impl Reports {
         let members = cluster.members.read().clone();
         for (id, member) in members.into_iter().filter(|(id, _)| *id != cluster.raft_id) {
             let (node, channels) = (Arc::clone(node), Rc::clone(&self.channels));
-            tokio::task::spawn_local(async move {
+            spawn_local(async move {
                 let asked = timeout(ANSWERED_WITHIN, ask(&node, &channels, id, &member, standing));
                 match asked.await {
                     Ok(Some(HeartbeatResponse { relief: Some(relief), .. })) => on_relief(&node, &relief),

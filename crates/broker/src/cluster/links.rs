@@ -24,6 +24,7 @@ use super::service::{KEEPALIVE, MESSAGE_BYTES_MAX, PeerClient};
 use super::{Cluster, Member, rpc_timeout};
 use crate::config::{ClusterConfig, Dns, HostPort};
 use crate::dns;
+use crate::task::spawn_local;
 
 /// Messages that wait for a member; one that does not take them has to be told again anyway.
 const MESSAGES_MAX: usize = 256;
@@ -85,7 +86,7 @@ impl Links {
                 cluster_id: cluster_id.to_owned(),
                 refusal_told: Cell::default(),
             });
-            let task = tokio::task::spawn_local(keep_connected(way, receiver));
+            let task = spawn_local(keep_connected(way, receiver));
             self.by_member.insert(id, Link { member, messages, channel, of_clients, is_up, task });
         }
     }
@@ -318,7 +319,7 @@ async fn pump(way: &Rc<Way>, channel: Channel, messages: &mut mpsc::Receiver<Mes
         let mut next = Some(first);
         while let Some(message) = next {
             if carries_snapshot(&message) {
-                tokio::task::spawn_local(send_snapshot(Rc::clone(way), channel.clone(), message));
+                spawn_local(send_snapshot(Rc::clone(way), channel.clone(), message));
             } else {
                 batch.push(message);
             }

@@ -9,6 +9,7 @@ pub(super) use generated::peer_client::PeerClient;
 pub(super) use generated::peer_server::{Peer, PeerServer};
 
 use std::net::TcpListener;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -162,10 +163,58 @@ impl Peer for Service {
     }
 }
 
+/// Gives all services one type, so that tonic's server is compiled once.
+#[async_trait]
+impl Peer for Box<dyn Peer> {
+    async fn introduce(&self, request: Request<IntroduceRequest>) -> Result<Response<IntroduceResponse>, Status> {
+        (**self).introduce(request).await
+    }
+
+    async fn raft(&self, request: Request<Streaming<RaftRequest>>) -> Result<Response<RaftResponse>, Status> {
+        (**self).raft(request).await
+    }
+
+    async fn snapshot(&self, request: Request<SnapshotRequest>) -> Result<Response<SnapshotResponse>, Status> {
+        (**self).snapshot(request).await
+    }
+
+    async fn register(&self, request: Request<RegisterRequest>) -> Result<Response<RegisterResponse>, Status> {
+        (**self).register(request).await
+    }
+
+    async fn heartbeat(&self, request: Request<HeartbeatRequest>) -> Result<Response<HeartbeatResponse>, Status> {
+        (**self).heartbeat(request).await
+    }
+
+    async fn alter_partitions(
+        &self,
+        request: Request<AlterPartitionsRequest>,
+    ) -> Result<Response<AlterPartitionsResponse>, Status> {
+        (**self).alter_partitions(request).await
+    }
+
+    async fn allocate_producer_ids(
+        &self,
+        request: Request<AllocateProducerIdsRequest>,
+    ) -> Result<Response<AllocateProducerIdsResponse>, Status> {
+        (**self).allocate_producer_ids(request).await
+    }
+
+    async fn forward(&self, request: Request<ForwardRequest>) -> Result<Response<ForwardResponse>, Status> {
+        (**self).forward(request).await
+    }
+
+    async fn group_lags(&self, request: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
+        (**self).group_lags(request).await
+    }
+}
+
 /// Serves `service` on `listener` until `stopped`. What goes wrong with one connection is that one's misfortune.
-pub(super) async fn serve(service: impl Peer, listener: TcpListener, stopped: impl Future<Output = ()>) -> Result<(), tonic::transport::Error> {
+pub(super) async fn serve(service: impl Peer, listener: TcpListener, stopped: impl Future<Output = ()> + Send) -> Result<(), tonic::transport::Error> {
     let listener = listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener));
     let incoming = TcpListenerStream::new(listener.expect("a listener that was bound by this process"));
+    let service: Box<dyn Peer> = Box::new(service);
+    let stopped: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(stopped);
     let server = PeerServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX);
     tonic::transport::Server::builder()
         .tcp_nodelay(true)

@@ -16,7 +16,6 @@ use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
-use tokio::task::spawn_local;
 use tokio::time::{Duration, Instant};
 
 use super::group::{Answer, LoadError, NotActive, Shard};
@@ -25,6 +24,7 @@ use crate::dispatch::Request;
 use crate::net::reactor::Reactor;
 use crate::node::{Node, now_ms};
 use crate::settings::Settings;
+use crate::task::spawn_local;
 
 /// How long an answer waits for other replicas: the default of Kafka's `offsets.commit.timeout.ms`, and what its clients hear then
 /// (`GroupCoordinatorService.handleOperationException`). What was written may be committed yet.

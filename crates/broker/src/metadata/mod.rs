@@ -206,30 +206,41 @@ impl Metadata {
         reactor: &Reactor,
         decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
     ) -> Result<R, SubmitError> {
-        let mut council = self.council.lock().await;
+        let council = self.council.lock().await;
         let offset = offset_of(council.next_index());
         // Perhaps leader since a moment ago: what came before is being applied.
         let decision = decide(council.decider().ok_or(SubmitError::NotController)?, offset);
+        self.commit(council, reactor, &decision.records).await?;
+        Ok(decision.reply)
+    }
+
+    /// Proposes `records`, releases the lock, and waits for their commit. Not generic, so that it is compiled once.
+    async fn commit(
+        &self,
+        mut council: MutexGuard<'_, Council>,
+        reactor: &Reactor,
+        records: &[Record],
+    ) -> Result<(), SubmitError> {
         // What a follower copies is decided already, and makes room as often as not.
-        if !self.follows && reactor.node.storage.is_scarce() && decision.records.iter().any(Record::can_wait_for_space) {
+        if !self.follows && reactor.node.storage.is_scarce() && records.iter().any(Record::can_wait_for_space) {
             return Err(SubmitError::Full);
         }
         let (tell, committed) = oneshot::channel();
         let proposed = Instant::now();
         // Nobody listens any more where the client has gone.
         let tell = move |is_it| _ = tell.send(is_it);
-        if decision.records.is_empty() {
+        if records.is_empty() {
             // Still it may have been decided upon what is not agreed on yet.
             council.when_agreed(tell);
         } else {
-            council.propose(&decision.records, tell)?;
+            council.propose(records, tell)?;
             self.settle(&mut council, reactor).await?;
         }
         drop(council);
         match tokio::time::timeout(self.commit_timeout, committed).await {
             Ok(Ok(true)) => {
                 reactor.node.metrics.metadata_commit.observe(proposed.elapsed());
-                Ok(decision.reply)
+                Ok(())
             }
             Ok(Ok(false)) => Err(SubmitError::Lost),
             // The council is gone only with the node.

@@ -3,6 +3,7 @@
 //! A megabyte is decompressed where it was read: a hand-off costs about as much. What is larger, or is to be compressed anew, comes
 //! here, one request of a connection at a time, so that its answers keep their order.
 
+use std::any::Any;
 use std::collections::VecDeque;
 use std::future::pending;
 use std::panic::resume_unwind;
@@ -38,6 +39,12 @@ impl Examiner {
 
 /// Runs `work` at once. For what needs no more memory than it was given.
 pub(crate) async fn on_another_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let done = run_blocking(Box::new(move || Box::new(work()))).await;
+    *done.downcast().expect("`work` returns this type")
+}
+
+/// Has no type parameters, so that tokio's task code is compiled once for all callers.
+async fn run_blocking(work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>) -> Box<dyn Any + Send> {
     #[cfg(test)]
     crate::testing::HANDED_OVER.set(crate::testing::HANDED_OVER.get() + 1);
     match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {

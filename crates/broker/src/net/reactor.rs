@@ -29,6 +29,7 @@ use super::{committer, connection};
 use crate::metrics::ThreadMetrics;
 use crate::node::Node;
 use crate::partition::Partition;
+use crate::task::spawn_local;
 
 /// What other threads may touch of a reactor.
 ///
@@ -148,14 +149,14 @@ impl Reactor {
     /// Serves what it is dealt until the node stops and the last connection has ended.
     pub(crate) async fn run(self: Rc<Self>, mut accepted: UnboundedReceiver<Accepted>) {
         let committing = Rc::clone(&self);
-        let committer = tokio::task::spawn_local(async move {
+        let committer = spawn_local(async move {
             if let Err(reason) = contained(pin!(Rc::clone(&committing).commit_loop())).await {
                 // Nobody else writes what this thread has taken in.
                 committing.node.fail(&format_args!("the commit task panicked; this is a bug: {reason}"));
             }
         });
         if self.index == 0 {
-            tokio::task::spawn_local(keep_groups_time(Rc::clone(&self)));
+            spawn_local(keep_groups_time(Rc::clone(&self)));
         }
         let ended = Rc::new(Notify::new());
         while let Some(accepted) = accepted.recv().await {
@@ -170,7 +171,7 @@ impl Reactor {
     fn spawn_connection(self: &Rc<Self>, accepted: Accepted, ended: &Rc<Notify>) {
         self.connections.set(self.connections.get() + 1);
         let (reactor, ended) = (Rc::clone(self), Rc::clone(ended));
-        tokio::task::spawn_local(async move {
+        spawn_local(async move {
             let peer = accepted.peer;
             let serving = pin!(connection::serve(Rc::clone(&reactor), accepted));
             if let Err(reason) = contained(serving).await {
@@ -361,9 +362,13 @@ fn said(panic: &(dyn Any + Send)) -> String {
 /// One task of the node, on its first thread.
 async fn keep_groups_time(reactor: Rc<Reactor>) {
     let keeper = Rc::clone(&reactor);
-    let task = tokio::task::spawn_local(async move {
+    let task = spawn_local(async move {
         let coordinator = &keeper.node.coordinator;
-        tokio::join!(coordinator.keep_time(&keeper), coordinator.forget_topics(&keeper), coordinator.keep_read(&keeper))
+        tokio::join!(
+            coordinator.keep_time(&keeper),
+            coordinator.forget_topics(&keeper),
+            coordinator.keep_read(&keeper)
+        );
     });
     if task.await.is_err_and(|error| error.is_panic()) {
         reactor.node.fail(&"the task for group timeouts panicked; this is a bug, and the lines above show where");

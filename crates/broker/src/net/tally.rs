@@ -7,6 +7,7 @@ use std::time::Duration;
 use tracing::warn;
 
 use crate::node::Node;
+use crate::task::spawn_local;
 
 /// How often a sum is logged, as long as there is anything to add.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -62,7 +63,7 @@ pub(crate) fn count(node: &Arc<Node>, event: Event, log: impl FnOnce()) {
     }
     log();
     let node = Arc::clone(node);
-    tokio::task::spawn_local(async move {
+    spawn_local(async move {
         loop {
             tokio::time::sleep(INTERVAL).await;
             let Some(more) = node.tallies.0[event as usize].sum() else { return };

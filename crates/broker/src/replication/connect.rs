@@ -24,6 +24,7 @@ use super::thread::Hub;
 use crate::config::{Dns, HostPort};
 use crate::dns;
 use crate::node::random_id;
+use crate::task::spawn_local;
 
 /// How long a connection may take to be made, and then to say who it is.
 pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -77,7 +78,7 @@ pub(super) struct Dialling {
 impl Dialling {
     pub(super) fn begin(hub: &Rc<Hub>, id: BrokerId, address: HostPort) -> Self {
         let hurry = Rc::new(Notify::new());
-        let task = tokio::task::spawn_local(dial_for_ever(Rc::clone(hub), id, address.clone(), Rc::clone(&hurry)));
+        let task = spawn_local(dial_for_ever(Rc::clone(hub), id, address.clone(), Rc::clone(&hurry)));
         Dialling { address, hurry, task }
     }
 
@@ -158,7 +159,7 @@ pub(super) async fn accept(hub: Rc<Hub>, listener: std::net::TcpListener) {
         match listener.accept().await {
             Ok((stream, peer)) if unknown.get() < UNKNOWN_MAX => {
                 unknown.set(unknown.get() + 1);
-                tokio::task::spawn_local(welcome(Rc::clone(&hub), stream, peer, Rc::clone(&unknown)));
+                spawn_local(welcome(Rc::clone(&hub), stream, peer, Rc::clone(&unknown)));
             }
             Ok((_, peer)) => {
                 warn!(%peer, limit = UNKNOWN_MAX, "connection closed: too many connections that have not sent a hello")

@@ -10,7 +10,7 @@ use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::hearing::Hearing;
 use rustc_hash::FxHashMap;
 use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, spawn_local};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{info, warn};
 
@@ -21,6 +21,7 @@ use crate::config::ClusterConfig;
 use crate::net::reactor::Reactor;
 use crate::node::Node;
 use crate::partition::Partition;
+use crate::task::spawn_local;
 
 /// How often followers that wait ask their leader again.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
@@ -100,7 +101,7 @@ pub(super) async fn run(node: Arc<Node>, listener: Option<TcpListener>, times: T
     let reactor = Reactor::new(Arc::clone(&node), node.replication_index());
     // Kafka's clients go elsewhere: this thread only commits what it appends.
     let (dealt, accepted) = mpsc::unbounded_channel();
-    let committing = tokio::task::spawn_local(Rc::clone(&reactor).run(accepted));
+    let committing = spawn_local(Rc::clone(&reactor).run(accepted));
     let hub = Rc::new(Hub {
         node: Arc::clone(&node),
         reactor,
