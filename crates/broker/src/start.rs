@@ -121,6 +121,11 @@ pub enum RunError {
 /// # Errors
 /// [`RunError`]: what happened, why, and what to do.
 pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -> Result<(), RunError> {
+    run_node(config, observer, Box::new(on_ready))
+}
+
+/// Has no type parameters: otherwise the calling crate compiles it, with its own copy of the gRPC server.
+fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready) + '_>) -> Result<(), RunError> {
     let runtime = runtime().map_err(StartError::System)?;
     // Before anything is written: a signal that arrives during the start ends it in good order.
     let (mut terminate, mut interrupt) = runtime.block_on(async { signals(config.stops_on_hangup) }).map_err(StartError::System)?;
