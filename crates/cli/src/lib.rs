@@ -19,13 +19,10 @@ mod patterns;
 mod position;
 mod print;
 mod produce;
-mod record_json;
 mod refuse;
 mod start;
 mod text;
-mod timestamp;
 mod topic;
-mod unescape;
 mod version;
 
 use std::process::ExitCode;

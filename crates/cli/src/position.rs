@@ -10,8 +10,9 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use chronik_lines::timestamp;
+
 use crate::config::value::{Kind, Value};
-use crate::timestamp;
 
 /// The accepted forms, for errors and help texts.
 pub(crate) const ACCEPTED: &str = "start, end, an offset (100), +10 (from the start), -10 (from the end), or a time: \

@@ -18,6 +18,7 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         "wire knows Kafka's bytes and nothing else",
     ),
     ("chronik-client", &["chronik-state", "chronik-log", "chronik-broker"], "client knows only the wire"),
+    ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-broker"], "lines only converts records"),
     (
         "chronik-load",
         &["chronik-state", "chronik-log", "chronik-broker", "chronik-cli"],

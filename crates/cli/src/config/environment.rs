@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 
+use chronik_lines::suggest::closest;
+
 use super::flags::empty;
 use super::foreign::{self, OLD_VARIABLES};
 use super::old_names::{self, By};
 use super::problem::{Code, Place, Problem};
 use super::schema::{KEYS, Key};
 use super::settings::{Assignment, Origin};
-use super::suggest::closest;
 use super::{Layer, file, peers};
 
 pub(crate) const CONFIG: &str = "CHRONIK_CONFIG";

@@ -7,6 +7,7 @@ mod peers;
 use std::ops::Range;
 use std::path::Path;
 
+use chronik_lines::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
@@ -16,7 +17,6 @@ use super::peers::{Peer, TABLE as PEERS};
 use super::problem::{Code, FilePlace, Place, Problem};
 use super::schema::{self, KAFKA, KEYS, Key};
 use super::settings::{Assignment, Origin};
-use super::suggest::closest;
 use super::value::{Kind, Mismatch, Reason, Value};
 
 /// As many errors of syntax are told.

@@ -21,7 +21,6 @@ mod proofs;
 mod reference;
 pub(crate) mod schema;
 pub(crate) mod settings;
-pub(crate) mod suggest;
 pub(crate) mod value;
 
 use std::net::{IpAddr, SocketAddr};

@@ -277,7 +277,7 @@ fn parse_choice(text: &str, choices: &[&str]) -> Result<Value, Mismatch> {
     Err(mismatch(
         Reason::Range,
         format!("`{text}` is not one of {}", choices.join(", ")),
-        match super::suggest::closest(text, choices.iter().copied()) {
+        match chronik_lines::suggest::closest(text, choices.iter().copied()) {
             Some(choice) => format!("did you mean `{choice}`?"),
             None => format!("write one of {}", choices.join(", ")),
         },

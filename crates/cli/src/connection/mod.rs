@@ -11,6 +11,7 @@ mod settings;
 pub(crate) mod targets;
 
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::time::Duration;
 
 use chronik_client::{Cluster, Settings};
@@ -90,11 +91,12 @@ impl BrokerArguments {
             Ok(runtime) => runtime,
             Err(error) => return Failure::machine(&error).print(),
         };
-        let outcome = runtime.block_on(async {
+        // Boxed, so that the runtime's loop is compiled once for all commands.
+        let command: Pin<Box<dyn Future<Output = Result<Exit, Failure>>>> = Box::pin(async {
             let cluster = Cluster::connect(settings).await?;
             work(Session { cluster, properties }).await
         });
-        outcome.unwrap_or_else(|failure| failure.print())
+        runtime.block_on(command).unwrap_or_else(|failure| failure.print())
     }
 
     /// Where and how to connect. Warnings are printed.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use chronik_client::Settings;
+use chronik_lines::suggest::closest;
 
 use super::Properties;
 use crate::config::problem::{Code, Place, Problem};
-use crate::config::suggest::closest;
 use crate::config::value::{Kind, Value};
 
 const PROTOCOL: &str = "security.protocol";

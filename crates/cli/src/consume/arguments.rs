@@ -1,8 +1,9 @@
 //! Arguments of `consume`.
 
+use chronik_lines::consume::format::{Format, Style};
+use chronik_lines::consume::lines::Lines;
 use clap::{Args, ValueEnum};
 
-use super::format::Format;
 use crate::connection::ConnectionArguments;
 use crate::position::PositionRange;
 
@@ -70,4 +71,16 @@ pub(crate) enum RecordOutput {
     Text,
     #[value(alias = "ndjson")]
     Json,
+}
+
+impl ConsumeArguments {
+    /// Returns the filter and the format that the arguments ask for.
+    pub(super) fn lines(&self, is_terminal: bool) -> Lines {
+        let format = match (&self.format, self.output) {
+            (Some(format), _) => Some(format.clone()),
+            (None, RecordOutput::Text) => Some(Format::values()),
+            (None, RecordOutput::Json) => None,
+        };
+        Lines::new(format, Style { is_terminal, null: self.null.clone() }, self.key.as_deref(), self.grep.as_deref())
+    }
 }

@@ -3,8 +3,8 @@
 use std::io;
 
 use chronik_client::records::BatchError;
+use chronik_lines::consume::printer::Ended;
 
-use super::printer::Ended;
 use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use chronik_client::consumer::{Consumer, Cursor, Isolation};
 use chronik_client::group::{HEARTBEAT, Member, Membership};
 use chronik_client::{Cluster, Topic};
+use chronik_lines::consume::printer::Ended;
 use tokio::time::interval;
 
 use super::arguments::ConsumeArguments;
 use super::output::{Copied, Output};
-use super::printer::Ended;
 use super::range::{self, Partition};
 use super::{failure, wanted, warn};
 use crate::connection::Failure;

@@ -4,18 +4,14 @@
 //! most may not be wanted. So each partition is read from further and further back, until it has N or begins.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::ControlFlow;
 
 use chronik_client::Cluster;
 use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
+use chronik_lines::consume::lines::{Kept, Lines, keep_last, merge};
 
-use super::lines::Lines;
 use super::range::{self, Partition, Wanted};
 use crate::connection::Failure;
 use crate::position::Position;
-
-/// A printed record and its timestamp.
-type Kept = (i64, Vec<u8>);
 
 /// State of a partition: all chosen records since `from`, the last N at most.
 #[derive(Debug)]
@@ -50,15 +46,7 @@ pub(super) async fn last(
         while let Some(event) = consumer.next().await? {
             let Event::Records(fetched) = event else { continue };
             let kept = found.entry((fetched.topic.to_string(), fetched.partition)).or_default();
-            let read = fetched.visit(|record| {
-                if lines.chooses(record) {
-                    let mut line = Vec::new();
-                    lines.write(&mut line, &fetched.topic, fetched.partition, record);
-                    kept.push_back((record.timestamp_ms, line));
-                    keep_last(kept, count);
-                }
-                ControlFlow::Continue(())
-            });
+            let read = lines.append_last(&fetched, kept, count);
             read.map_err(|error| super::failure::of_batch(&fetched.topic, fetched.partition, &error))?;
         }
         for (partition, records) in found {
@@ -84,24 +72,6 @@ impl Tail {
         keep_last(&mut earlier, count);
         self.records = earlier;
     }
-}
-
-fn keep_last(records: &mut VecDeque<Kept>, count: usize) {
-    records.drain(..records.len().saturating_sub(count));
-}
-
-/// Takes the latest records from the ends of the partitions, so that the order within each stays as it is.
-fn merge(mut partitions: Vec<VecDeque<Kept>>, count: usize) -> Vec<Vec<u8>> {
-    let mut latest = Vec::new();
-    while latest.len() < count {
-        let ends = partitions.iter_mut().filter(|records| !records.is_empty());
-        let Some(records) = ends.max_by_key(|records| records.back().map(|(timestamp_ms, _)| *timestamp_ms)) else {
-            break;
-        };
-        latest.extend(records.pop_back().map(|(_, line)| line));
-    }
-    latest.reverse();
-    latest
 }
 
 #[cfg(test)]

@@ -6,12 +6,9 @@
 
 pub(crate) mod arguments;
 mod failure;
-mod format;
 mod group;
 mod last;
-mod lines;
 mod output;
-mod printer;
 mod range;
 mod topics;
 
@@ -29,7 +26,6 @@ use crate::position::Position;
 use crate::print;
 use crate::text::escaped;
 use arguments::ConsumeArguments;
-use lines::Lines;
 use output::{Copied, Output};
 use range::{Partition, Range, Wanted};
 
@@ -73,7 +69,7 @@ async fn print_last(
     isolation: Isolation,
     count: usize,
 ) -> Result<Exit, Failure> {
-    let lines = Lines::of(arguments, std::io::stdout().is_terminal());
+    let lines = arguments.lines(std::io::stdout().is_terminal());
     let last = last::last(cluster, partitions, &lines, isolation, count).await?;
     print::bytes_out(&last.concat()).map_or_else(|error| Err(failure::of_output(&error)), |()| Ok(Exit::Done))
 }

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use chronik_client::ClusterError;
 use chronik_client::consumer::{Consumer, Event, Fetched};
+use chronik_lines::consume::printer::{self, Ended, Job, Positions, Printer};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use super::arguments::ConsumeArguments;
 use super::failure;
-use super::lines::Lines;
-use super::printer::{self, Ended, Job, Positions, Printer};
 use crate::connection::Failure;
 use crate::print;
 use crate::text::escaped;
@@ -41,7 +40,7 @@ impl Output {
     pub(super) fn start(arguments: &ConsumeArguments) -> Result<Output, Failure> {
         let file = printer::standard_output().map_err(|error| failure::of_output(&error))?;
         let output = file.try_clone().map_err(|error| failure::of_output(&error))?;
-        let lines = Lines::of(arguments, file.is_terminal());
+        let lines = arguments.lines(file.is_terminal());
         let positions = Positions::default();
         let printer = Printer::new(lines, arguments.num, output, positions.clone());
         let (sender, receiver) = mpsc::channel(ANSWERS_AHEAD);

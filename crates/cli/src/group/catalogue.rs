@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use chronik_client::messages::ListGroupsRequest;
 use chronik_client::{Cluster, ClusterError, To, Topics, Versions, message};
+use chronik_lines::suggest::closest;
 use tokio::task::JoinSet;
 
 use crate::config::problem::{Code, Problem};
-use crate::config::suggest::closest;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::{Patterns, is_pattern};

@@ -4,12 +4,12 @@ use std::path::PathBuf;
 
 use chronik_client::producer::Acks;
 use chronik_client::records::Compression;
+use chronik_lines::unescape::unescape;
 use clap::{Args, ValueEnum};
 
 use crate::arguments::OutputArgument;
 use crate::connection::ConnectionArguments;
 use crate::position;
-use crate::unescape::unescape;
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]

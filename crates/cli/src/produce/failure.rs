@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use chronik_client::ErrorCode;
 use chronik_client::producer::ProduceError;
+use chronik_lines::produce::input::InputError;
+use chronik_lines::produce::place::Place;
+use chronik_lines::produce::reader::ReadError;
 
-use super::input::InputError;
-use super::place::Place;
-use super::reader::ReadError;
 use super::summary::{Stopped, Summary};
 use crate::config::problem::{Code, Problem};
 use crate::connection::{Failure, failure::exit_of};

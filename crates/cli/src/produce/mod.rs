@@ -5,19 +5,16 @@
 //! ```
 
 pub(crate) mod arguments;
-mod batches;
 mod failure;
-mod input;
-mod place;
 mod plan;
-mod reader;
 mod summary;
-mod text;
 mod topic;
 
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use chronik_client::producer::Producer;
+use chronik_lines::produce::batches::Batches;
+use chronik_lines::produce::reader::{Reader, Sink};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::arguments::OldFlags;
@@ -26,9 +23,7 @@ use crate::exit::Exit;
 use crate::interrupt::interrupted;
 use crate::print;
 use arguments::ProduceArguments;
-use batches::Batches;
 use plan::Plan;
-use reader::{Reader, Sink};
 use summary::Summary;
 
 /// Largest batch that is built, in bytes; Kafka's own limit for a topic, unless it has another, is a little more.

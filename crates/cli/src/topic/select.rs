@@ -1,10 +1,10 @@
 //! The topics that arguments name, and what to say about those that do not exist.
 
 use chronik_client::{Cluster, ErrorCode, Metadata, Topic, Topics, code_text};
+use chronik_lines::suggest::closest;
 use chronik_state::metadata::configs::TOPIC_CONFIGS;
 
 use crate::config::problem::{Code, Problem};
-use crate::config::suggest::closest;
 use crate::connection::{Failure, failure};
 use crate::exit::Exit;
 use crate::patterns::Patterns;

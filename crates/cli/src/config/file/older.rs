@@ -1,6 +1,7 @@
 //! The older shape of a cluster's file: `[cluster]` with its nodes inside. Read as what it means, with a warning that shows the
 //! new form; where it says too little, the new form is shown with what is missing.
 
+use chronik_lines::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
@@ -10,7 +11,6 @@ use super::super::peers::{ID, Listed, Peer, SERVICES};
 use super::super::problem::{Code, Problem};
 use super::super::schema::{self, Key};
 use super::super::settings::Assignment;
-use super::super::suggest::closest;
 use super::super::value::{Address, Kind, Value};
 use super::{NOT_READ, Reader, code, convert, type_name};
 

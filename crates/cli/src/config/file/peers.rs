@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use chronik_lines::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
@@ -9,7 +10,6 @@ use super::super::foreign;
 use super::super::peers::{ID, Listed, Peer, SERVICES, TABLE};
 use super::super::problem::{Code, Problem};
 use super::super::settings::Origin;
-use super::super::suggest::closest;
 use super::super::value::{Kind, Mismatch, Value};
 use super::{NOT_READ, Reader, code, convert, type_name};
 

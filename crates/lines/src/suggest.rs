@@ -1,7 +1,7 @@
 //! Did you mean: the known name that is nearest to what was written.
 
 /// The candidate nearest to `written`, if one is near enough to be worth naming.
-pub(crate) fn closest<'a>(written: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest<'a>(written: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let written = written.to_lowercase();
     let tolerated = (written.chars().count() / 3).max(1);
     candidates

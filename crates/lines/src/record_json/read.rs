@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use chronik_client::records::{Header, Record};
 use serde_json::{Map, Value as Json};
 
-use crate::config::suggest::closest;
+use crate::suggest::closest;
 use crate::timestamp;
 
 const FIELDS: [&str; 8] =

@@ -20,7 +20,7 @@ const OUTPUT_BYTES: usize = 64 << 10;
 
 /// Input of the printer.
 #[derive(Debug)]
-pub(super) enum Job {
+pub enum Job {
     Print(Fetched),
     /// Write everything that came before, and say so.
     Flush(oneshot::Sender<()>),
@@ -28,7 +28,7 @@ pub(super) enum Job {
 
 /// Why printing ended.
 #[derive(Debug)]
-pub(super) enum Ended {
+pub enum Ended {
     /// There are no more records.
     Input,
     /// As many records as were wanted are printed.
@@ -45,11 +45,11 @@ pub(super) enum Ended {
 
 /// The next offset of each partition, up to which everything is written.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Positions(Arc<Mutex<BTreeMap<(String, i32), i64>>>);
+pub struct Positions(Arc<Mutex<BTreeMap<(String, i32), i64>>>);
 
 impl Positions {
     /// Takes the offsets that were reached since the last call.
-    pub(super) fn take(&self) -> BTreeMap<(String, i32), i64> {
+    pub fn take(&self) -> BTreeMap<(String, i32), i64> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -60,36 +60,36 @@ impl Positions {
     }
 }
 
-pub(super) struct Printer<W> {
+pub struct Printer {
     lines: Lines,
     /// Records that are still wanted; none for all.
     left: Option<u64>,
-    output: W,
+    output: File,
     buffer: Vec<u8>,
     reached: BTreeMap<(Arc<str>, i32), i64>,
     positions: Positions,
 }
 
 /// Standard output without a buffer of its own.
-pub(super) fn standard_output() -> io::Result<File> {
+pub fn standard_output() -> io::Result<File> {
     io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }
 
 /// Whether the reader of a pipe is gone. It is told by an error of its own, before anything is written.
-pub(super) fn is_closed(output: &File) -> bool {
+pub fn is_closed(output: &File) -> bool {
     let mut descriptors = [PollFd::new(output, PollFlags::empty())];
     let now = Timespec { tv_sec: 0, tv_nsec: 0 };
     let is_told = poll(&mut descriptors, Some(&now)).is_ok();
     is_told && descriptors[0].revents().contains(PollFlags::ERR)
 }
 
-impl<W: Write> Printer<W> {
-    pub(super) fn new(lines: Lines, left: Option<u64>, output: W, positions: Positions) -> Printer<W> {
+impl Printer {
+    pub fn new(lines: Lines, left: Option<u64>, output: File, positions: Positions) -> Printer {
         Printer { lines, left, output, buffer: Vec::new(), reached: BTreeMap::new(), positions }
     }
 
     /// Prints what comes, until there is no more or no need for it.
-    pub(super) fn run(mut self, mut input: Receiver<Job>) -> Ended {
+    pub fn run(mut self, mut input: Receiver<Job>) -> Ended {
         if self.left == Some(0) {
             return Ended::Enough;
         }

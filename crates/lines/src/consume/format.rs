@@ -14,7 +14,7 @@ const MEMORY: &str = "memory takes what is written";
 
 /// A format as its parts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Format(Vec<Part>);
+pub struct Format(Vec<Part>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
@@ -33,15 +33,15 @@ enum Part {
 
 /// How bytes of records are written.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Style {
+pub struct Style {
     /// Escape what a terminal would obey.
-    pub(super) is_terminal: bool,
-    pub(super) null: String,
+    pub is_terminal: bool,
+    pub null: String,
 }
 
 impl Format {
     /// The value and a line feed.
-    pub(super) fn values() -> Format {
+    pub fn values() -> Format {
         Format(vec![Part::Value, Part::Text(b"\n".to_vec())])
     }
 

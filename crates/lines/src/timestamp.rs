@@ -5,7 +5,7 @@ use toml::value::{Datetime, Offset};
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// Reads a date (its midnight) or a date with a time. Without a zone it is UTC.
-pub(crate) fn parse(text: &str) -> Option<i64> {
+pub fn parse(text: &str) -> Option<i64> {
     let Datetime { date: Some(date), time, offset } = text.parse().ok()? else { return None };
     let time_ms = time.map_or(0, |time| {
         let seconds = i64::from(time.hour) * 3600 + i64::from(time.minute) * 60 + i64::from(time.second.unwrap_or(0));

@@ -17,7 +17,7 @@ const UNFINISHED_BYTES_MAX: usize = 24 << 20;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Closed;
 
-pub(super) struct Batches {
+pub struct Batches {
     partitions: Vec<Unfinished>,
     compression: Compression,
     bytes_max: usize,
@@ -44,7 +44,7 @@ impl Unfinished {
 impl Batches {
     /// Batches for a topic with so many partitions, each up to `bytes_max` before it is compressed. Records without a key
     /// go to partition `sticky` first.
-    pub(super) fn new(
+    pub fn new(
         partitions: usize,
         compression: Compression,
         bytes_max: usize,

@@ -14,7 +14,7 @@ use crate::record_json::Document;
 
 /// Where records come from.
 #[derive(Debug)]
-pub(super) enum Source {
+pub enum Source {
     Files {
         paths: Vec<PathBuf>,
         split: Split,
@@ -27,7 +27,7 @@ pub(super) enum Source {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Format {
+pub enum Format {
     Text,
     /// Documents as `consume -o json` writes them. Empty lines are skipped.
     Json,
@@ -35,26 +35,26 @@ pub(super) enum Format {
 
 /// Why reading ended early. What was read before is sent.
 #[derive(Debug)]
-pub(super) enum ReadError {
+pub enum ReadError {
     Input(InputError),
     Line { place: Place, what: String },
 }
 
-pub(super) struct Reader {
-    pub(super) source: Source,
-    pub(super) shape: Shape,
+pub struct Reader {
+    pub source: Source,
+    pub shape: Shape,
     /// Of all records, unless their key or document chooses another.
-    pub(super) partition: Option<usize>,
+    pub partition: Option<usize>,
     /// Documents go by their keys, whatever partition they name.
-    pub(super) ignores_partitions: bool,
-    pub(super) partitions: usize,
-    pub(super) sink: Sink,
+    pub ignores_partitions: bool,
+    pub partitions: usize,
+    pub sink: Sink,
 }
 
 /// Batches, and the bytes of all keys and values in them.
-pub(super) struct Sink {
-    pub(super) batches: Batches,
-    pub(super) bytes: u64,
+pub struct Sink {
+    pub batches: Batches,
+    pub bytes: u64,
 }
 
 enum Stop {
@@ -64,7 +64,7 @@ enum Stop {
 
 impl Reader {
     /// Reads to the end. Returns the bytes of all keys and values.
-    pub(super) fn run(mut self) -> Result<u64, ReadError> {
+    pub fn run(mut self) -> Result<u64, ReadError> {
         let outcome = match std::mem::replace(&mut self.source, Source::Tombstone) {
             Source::Files { paths, split, format } => self.files(&paths, &split, format),
             Source::Values(values) => self.values(&values),

@@ -1,0 +1,11 @@
+//! Converts lines to records and records to lines: the work that `produce` and `consume` do for each record.
+//!
+//! A release build optimises this crate for speed, and `chronik-cli` for size. A generic function is compiled in the
+//! crate that calls it, so the public functions that loop over records have no type parameters.
+
+pub mod consume;
+pub mod produce;
+mod record_json;
+pub mod suggest;
+pub mod timestamp;
+pub mod unescape;
