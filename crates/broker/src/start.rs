@@ -43,6 +43,7 @@ use crate::partition::registry::Registry;
 use crate::repair;
 use crate::replication::{self, Replication};
 use crate::settings::{InvalidSetting, Settings};
+use crate::task::boxed;
 use crate::upkeep::{self, Bell};
 use crate::versions::Versions;
 
@@ -120,6 +121,11 @@ pub enum RunError {
 /// # Errors
 /// [`RunError`]: what happened, why, and what to do.
 pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -> Result<(), RunError> {
+    run_node(config, observer, Box::new(on_ready))
+}
+
+/// Has no type parameters: otherwise the calling crate compiles it, with its own copy of the gRPC server.
+fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready) + '_>) -> Result<(), RunError> {
     let runtime = runtime().map_err(StartError::System)?;
     // Before anything is written: a signal that arrives during the start ends it in good order.
     let (mut terminate, mut interrupt) = runtime.block_on(async { signals(config.stops_on_hangup) }).map_err(StartError::System)?;
@@ -149,7 +155,7 @@ pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -
     let control = control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
-    runtime.spawn_local(local::serve(Arc::clone(&node)));
+    runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
     observer.enter(Phase::Joining);
     runtime.block_on(async {
         let mut stopping = node.stopping();
@@ -162,7 +168,7 @@ pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -
     });
     let accepting: Vec<_> = listeners
         .into_iter()
-        .map(|listener| runtime.spawn_local(listener::accept_loop(Arc::clone(&node), listener, dealt.clone())))
+        .map(|listener| runtime.spawn_local(boxed(listener::accept_loop(Arc::clone(&node), listener, dealt.clone()))))
         .collect();
     drop(dealt);
     observer.enter(Phase::Serving);
