@@ -27,9 +27,10 @@ cargo xtask <command>
         --list        name the end-to-end cases and stop
         --against     run the cases against Apache Kafka instead, to see that they ask for what Kafka does
 
-  bench [FIGURE]… [--list] [--small]
+  bench [FIGURE]… [--list] [--small] [--keep] [--baseline PROGRAM]
         What the server costs and how fast it is, beside Apache Kafka and the floor broker in the same run: all figures
-        (about a quarter of an hour), or those named. --list names them, --small tries them in sizes that mean nothing.
+        (about 40 minutes), or those named. --list names them, --small tries them in sizes that mean nothing.
+        --keep stores the named figures in the tree. --baseline names the earlier program to compare with.
   bench quick
         The figures that a change to the server moves first, beside the floor broker alone. Two or three minutes.
   bench callgrind [--compare]
