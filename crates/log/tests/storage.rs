@@ -155,7 +155,7 @@ fn a_stop_without_warning_loses_nothing_that_was_committed() {
     storage.close(1_000).unwrap();
     drop((log, storage));
     let (storage, recovered) = open(directory.path());
-    assert_eq!(recovered, Recovered { clean: true, ..Recovered::default() });
+    assert_eq!(recovered, Recovered { clean: true, end_lsn: storage.appended_lsn(), ..Recovered::default() });
     assert!(all_bytes(&storage.log(LOG).unwrap()) == before);
 }
 
@@ -320,9 +320,9 @@ fn the_write_ahead_log_of_version_1_is_read_and_that_of_a_newer_program_is_not()
     assert_eq!(recovered.entries, 10);
     assert!(all_bytes(&storage.log(LOG).unwrap()) == before);
     drop(storage);
-    set_wal_version(directory.path(), 4);
+    set_wal_version(directory.path(), 5);
     let refused = Storage::open(Arc::new(RealDisk), StorageOptions::new(directory.path()), 0).err().unwrap().to_string();
-    assert!(refused.contains("version 4 is newer"), "{refused}");
+    assert!(refused.contains("version 5 is newer"), "{refused}");
 }
 
 /// Files are written past the page cache, which takes whole blocks.
