@@ -530,3 +530,13 @@ fn a_repair_that_finds_the_disk_full_succeeds_later() {
     log.mend(Place::start_of(0), &written, 1_000).unwrap();
     assert!(disk.content(&segment) == written);
 }
+
+#[test]
+fn a_closed_segment_that_a_cut_removes_is_not_synced_afterwards() {
+    let (storage, _) = Storage::open(Arc::new(new_disk()), StorageOptions { open_files_max: 0, materialise_bytes: 1, ..options() }, 1_000).unwrap();
+    let log = storage.create(log_id(0), LogConfig { segment_bytes: 400, ..LogConfig::default() }).unwrap();
+    (0..3).for_each(|number| _ = append(&log, &[number; 300]).unwrap());
+    storage.upkeep(1_000, false).unwrap();
+    log.truncate_to(0, 1_000).unwrap();
+    assert_eq!(append(&log, b"next"), Ok(0));
+}

@@ -313,12 +313,12 @@ impl PartitionLog {
         let mut segments: Vec<_> = opened.sealed.drain(..).chain(opened.active.take()).collect();
         let kept = segments.partition_point(|segment| segment.base <= cut.base);
         let mut removed = segments.split_off(kept);
-        state.unsynced.retain(|segment| !removed.iter().any(|gone| Arc::ptr_eq(gone, segment)));
         state.segments_end = cut.offset;
         state.forget_segments();
         if cut.position == 0 && segments.last().is_some_and(|last| last.base == cut.base) {
             removed.extend(segments.pop());
         }
+        state.unsynced.retain(|segment| !removed.iter().any(|gone| Arc::ptr_eq(gone, segment)));
         let last = segments.pop();
         let opened = state.opened.as_mut().expect("opened by the caller");
         opened.sealed = segments.into();
