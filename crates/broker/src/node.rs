@@ -59,6 +59,7 @@ pub(crate) struct Node {
     /// Writes large groups in a reactor's place.
     pub(crate) committer: Committer,
     pub(crate) segment_writer: Committer,
+    pub(crate) flusher: Committer,
     pub(crate) examiner: Examiner,
     /// Rung when upkeep should look at the storage.
     pub(crate) upkeep: Bell,

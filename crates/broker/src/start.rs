@@ -151,6 +151,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let upkeep = upkeep::spawn(&node).map_err(StartError::System)?;
     let committer = committer::spawn(&node).map_err(StartError::System)?;
     let segment_writer = committer::spawn_segment_writer(&node).map_err(StartError::System)?;
+    let flusher = committer::spawn_flusher(&node).map_err(StartError::System)?;
     let replication = replication::spawn(&node).map_err(StartError::System)?;
     let control = control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
@@ -205,7 +206,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     });
     let threads_failed = runtime.block_on(async {
         tokio::select! {
-            failed = close(&node, reactors.into_iter().chain([upkeep, disk_watch, repair]).chain(control).chain(replication).collect(), [committer, segment_writer]) => failed,
+            failed = close(&node, reactors.into_iter().chain([upkeep, disk_watch, repair]).chain(control).chain(replication).collect(), [committer, segment_writer, flusher]) => failed,
             _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
             _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
         }
@@ -223,7 +224,7 @@ const INTERRUPTED: &str = "the node stopped immediately, because it received a s
                            Fix: start the node again";
 
 /// Waits for the threads of a node that stops, then puts its storage in order. True if one of them panicked.
-async fn close(node: &Arc<Node>, threads: Threads, committers: [JoinHandle<()>; 2]) -> Result<bool, RunError> {
+async fn close(node: &Arc<Node>, threads: Threads, committers: [JoinHandle<()>; 3]) -> Result<bool, RunError> {
     let node = Arc::clone(node);
     let (tell, told) = oneshot::channel();
     // A thread of its own, so that signals are heard meanwhile.
@@ -232,6 +233,7 @@ async fn close(node: &Arc<Node>, threads: Threads, committers: [JoinHandle<()>; 
         // Only now: reactors end when nobody waits for a commit any more.
         node.committer.stop();
         node.segment_writer.stop();
+        node.flusher.stop();
         let failed = committers.map(JoinHandle::join).iter().any(Result::is_err) || failed;
         if !failed && !node.has_failed() {
             node.metadata.snapshot_if_due(&node.metrics.snapshots);
@@ -451,6 +453,7 @@ impl Prepared {
             signals: (0..threads).map(|_| ReactorSignal::default()).collect(),
             committer: Committer::default(),
             segment_writer: Committer::default(),
+            flusher: Committer::default(),
             examiner: Examiner::default(),
             upkeep: Bell::default(),
             connections: AtomicUsize::new(0),

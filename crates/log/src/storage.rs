@@ -27,6 +27,7 @@ use crate::wal::{Lsn, ReserveError, Wal};
 mod checkpointer;
 mod compact;
 mod ease;
+mod flush;
 mod mutation;
 mod open;
 mod references;
@@ -172,6 +173,8 @@ pub(crate) struct Shared {
     checkpoint_at: AtomicU64,
     /// The next move of the tails is due when they hold so much memory.
     pass_bytes: AtomicU64,
+    /// How far the write-ahead log was written at the last early sync.
+    flushed_lsn: AtomicU64,
     removed: Removed,
     /// What the start found in the write-ahead log.
     replayed: u64,

@@ -277,3 +277,23 @@ fn a_segment_is_removed_only_when_recovery_does_not_look_for_its_batches() {
     };
     assert_eq!([None, Some(Mutation::PruneBeforeMark)].map(end_after_crash), [3, 1]);
 }
+
+#[test]
+fn unsynced_records_are_flushed_before_they_pile_up() {
+    for bytes in [LARGE, 3_000] {
+        let node = Node::ready();
+        let mut written = 0;
+        while !node.storage.wants_flush() {
+            node.append_as(0, bytes, SyncClass::Interval);
+            node.round();
+            written += bytes;
+            assert!(written < 5 << 20);
+        }
+        node.disk.start_trace();
+        node.storage.flush().unwrap();
+        let calls = node.disk.take_trace();
+        let directory = if bytes == LARGE { "sync /data/topics/" } else { "sync /data/wal/" };
+        assert!(matches!(&calls[..], [call] if call.contains(directory)), "{calls:?}");
+        assert!(!node.storage.wants_flush());
+    }
+}

@@ -1,10 +1,10 @@
-//! Threads that write for the reactors, so that these can read on meanwhile: one commits large groups of the write-ahead log, the other
-//! writes large batches to their segments (ADR 0026).
+//! Threads that write for the reactors, so that these can read on meanwhile: one commits large groups of the write-ahead log, one
+//! writes large batches to their segments (ADR 0026), and one syncs records early that do not wait for a sync.
 //!
 //! A reactor commits inline: a hand-off costs more than what a small write makes others wait for. A group of half a megabyte is the
 //! other way round. Its write takes several times as long as the hand-off, and the peer that sends so fast fills the socket meanwhile and has to stop.
 //!
-//! Each of them is to a reactor what another reactor is that holds the commit lock: it wakes all who wait when it is done (see
+//! Each of the first two is to a reactor what another reactor is that holds the commit lock: it wakes all who wait when it is done (see
 //! `Signal` in `reactor.rs`).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -18,12 +18,12 @@ use parking_lot::{Condvar, Mutex};
 use crate::node::{Node, now_ms};
 
 /// Groups of at least so many bytes are handed over.
-const LARGE_GROUP_BYTES: u64 = 512 << 10;
+pub(super) const LARGE_GROUP_BYTES: u64 = 512 << 10;
 
 /// How long the segment writer waits for a file descriptor before it tries again.
 const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(50);
 
-/// The way to one of the two threads.
+/// The way to one of the threads.
 #[derive(Default)]
 pub(crate) struct Committer {
     state: Mutex<State>,
@@ -89,6 +89,19 @@ pub(crate) fn spawn_segment_writer(node: &Arc<Node>) -> std::io::Result<JoinHand
     spawn_thread(node, "segments", |node| &node.segment_writer, write_segments)
 }
 
+/// Starts the thread for early syncs. It ends with [`Committer::stop`].
+pub(crate) fn spawn_flusher(node: &Arc<Node>) -> std::io::Result<JoinHandle<()>> {
+    spawn_thread(node, "flush", |node| &node.flusher, flush)
+}
+
+/// Wakes the background threads for which a commit has left work.
+pub(super) fn after_commit(node: &Node) {
+    if node.storage.wants_flush() {
+        node.flusher.ask(true);
+    }
+    node.upkeep.ring_if_needed(&node.storage);
+}
+
 /// One round of large batches. The storage wakes the reactors that wait for it.
 pub(super) fn commit_segments(node: &Node, sync: bool) -> Result<(), Fatal> {
     let began = Instant::now();
@@ -96,10 +109,14 @@ pub(super) fn commit_segments(node: &Node, sync: bool) -> Result<(), Fatal> {
         Ok(Commit::Done { .. }) => node.metrics.wal_sync.observe(began.elapsed()),
         Ok(Commit::Idle | Commit::Busy) => {}
         Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
-        Err(UpkeepError::Full | UpkeepError::NoDescriptor) => std::thread::sleep(DESCRIPTOR_PAUSE),
+        Err(UpkeepError::Full | UpkeepError::NoDescriptor) => {
+            std::thread::sleep(DESCRIPTOR_PAUSE);
+            // A reactor that has tried this round would wait for ever.
+            node.segment_writer.ask(sync);
+        }
     }
     node.room.notify_waiters();
-    node.upkeep.ring_if_needed(&node.storage);
+    after_commit(node);
     Ok(())
 }
 
@@ -138,6 +155,13 @@ fn write_segments(node: &Node) -> Result<(), Fatal> {
     Ok(())
 }
 
+fn flush(node: &Node) -> Result<(), Fatal> {
+    while node.flusher.asked().is_some() {
+        node.storage.flush()?;
+    }
+    Ok(())
+}
+
 fn commit_groups(node: &Node) -> Result<(), Fatal> {
     while let Some(sync) = node.committer.asked() {
         // A reactor that commits at this moment wakes those that wait itself, and they ask again.
@@ -152,7 +176,7 @@ fn commit_groups(node: &Node) -> Result<(), Fatal> {
             }
             node.wake_reactors(None);
         }
-        node.upkeep.ring_if_needed(&node.storage);
+        after_commit(node);
     }
     Ok(())
 }

@@ -250,7 +250,7 @@ impl Reactor {
                 Ok(()) => {}
                 Err(fatal) => return self.node.fail(&fatal),
             }
-            self.node.upkeep.ring_if_needed(&self.node.storage);
+            committer::after_commit(&self.node);
         }
     }
 
@@ -259,10 +259,7 @@ impl Reactor {
         self.release();
         let needs_round = !self.for_segments.is_empty() || self.node.storage.has_segment_work();
         if needs_round {
-            let sync = self.for_segments.durable.borrow().first().is_some();
-            if !self.node.segment_writer.ask(sync) {
-                committer::commit_segments(&self.node, sync)?;
-            }
+            self.commit_segments()?;
         }
         // A round commits the write-ahead log too.
         if !needs_round || !self.for_entries.is_empty() {
@@ -272,16 +269,30 @@ impl Reactor {
         Ok(())
     }
 
+    /// A short round is cheaper here than a hand-off. Either way, its end wakes this thread.
+    fn commit_segments(&self) -> Result<(), Fatal> {
+        let sync = self.for_segments.durable.borrow().first().is_some();
+        let is_short = !sync && self.node.storage.is_round_short(committer::LARGE_GROUP_BYTES);
+        if !is_short && self.node.segment_writer.ask(sync) {
+            return Ok(());
+        }
+        self.at_disk(|| committer::commit_segments(&self.node, sync))
+    }
+
+    fn at_disk<T>(&self, call: impl FnOnce() -> T) -> T {
+        let signal = &self.node.signals[self.index];
+        signal.at_disk.store(true, Ordering::Relaxed);
+        let done = call();
+        signal.at_disk.store(false, Ordering::Relaxed);
+        done
+    }
+
     fn commit_entries(&self) -> Result<(), Fatal> {
         if self.node.committer.takes_over(&self.node, self.waits_for_sync()) {
             return Ok(());
         }
         let began = Instant::now();
-        let signal = &self.node.signals[self.index];
-        signal.at_disk.store(true, Ordering::Relaxed);
-        let committed = self.node.storage.commit();
-        signal.at_disk.store(false, Ordering::Relaxed);
-        match committed? {
+        match self.at_disk(|| self.node.storage.commit())? {
             Commit::Busy => {
                 self.release();
                 return Ok(());

@@ -33,6 +33,7 @@ pub(crate) struct Referred {
 pub(crate) struct References {
     queue: Mutex<Queue>,
     unwritten_bytes: AtomicU64,
+    unsynced_bytes: AtomicU64,
     wants_space: AtomicBool,
     /// Held while batches are written, and while they are synced: both may happen at the same time.
     writing: Mutex<()>,
@@ -80,6 +81,17 @@ impl Storage {
         references.unwritten_bytes() > 0 || references.wants_space.load(Ordering::Relaxed)
     }
 
+    /// Whether a round would now write less than `bytes_max`, without a sync and without waiting for another round.
+    pub fn is_round_short(&self, bytes_max: u64) -> bool {
+        let references = &self.shared.references;
+        let is_unsynced = |pending: &Pending| pending.class == SyncClass::Interval;
+        references.unwritten_bytes() < bytes_max
+            && !references.wants_space.load(Ordering::Relaxed)
+            && !references.writing.is_locked()
+            && !self.shared.is_sync_due()
+            && references.queue.lock().unwritten.iter().all(is_unsynced)
+    }
+
     /// One round: writes the oldest large batches to their segments, syncs them if one of them or `sync` asks for it, and
     /// commits the write-ahead log. Then it reserves space for one log that wants some.
     ///
@@ -117,6 +129,11 @@ impl References {
     /// Bytes of batches that are in memory only.
     pub(crate) fn unwritten_bytes(&self) -> u64 {
         self.unwritten_bytes.load(Ordering::SeqCst)
+    }
+
+    /// Bytes of batches that are written and wait for a sync.
+    pub(super) fn unsynced_bytes(&self) -> u64 {
+        self.unsynced_bytes.load(Ordering::Relaxed)
     }
 
     pub(crate) fn ask_for_space(&self, log: LogId) {
@@ -231,7 +248,8 @@ impl Shared {
             synced.map_err(|(index, error)| self.wal.stop(Fatal::io("syncing", segments[index].path(), &error)))?;
         }
         let mut queue = self.references.queue.lock();
-        queue.unsynced.drain(..count);
+        let bytes = queue.unsynced.drain(..count).map(|pending| pending.batch.bytes).sum();
+        self.references.unsynced_bytes.fetch_sub(bytes, Ordering::Relaxed);
         self.advance_marks(&queue);
         Ok(())
     }
@@ -255,6 +273,7 @@ impl Shared {
         let bytes = unwritten.iter().take(count).map(|pending| pending.batch.bytes).sum();
         unsynced.extend(unwritten.drain(..count));
         self.advance_marks(&queue);
+        references.unsynced_bytes.fetch_add(bytes, Ordering::Relaxed);
         references.unwritten_bytes.fetch_sub(bytes, Ordering::SeqCst);
         Ok(())
     }
@@ -262,8 +281,7 @@ impl Shared {
     /// Whether a written batch waits for its sync, or recovery would have to verify more than it replays at other times.
     fn is_sync_due(&self) -> bool {
         let queue = self.references.queue.lock();
-        let bytes: u64 = queue.unsynced.iter().map(|pending| pending.batch.bytes).sum();
-        bytes >= self.options.checkpoint_distance_bytes / 2
+        self.references.unsynced_bytes() >= self.options.checkpoint_distance_bytes / 2
             || queue.unsynced.iter().any(|pending| pending.class == SyncClass::Commit)
     }
 

@@ -145,6 +145,15 @@ impl Wal {
         }
     }
 
+    /// Syncs the current file beside the writer, and promises nothing by that. It uses a descriptor of its own, because the system
+    /// reports a failed write once to each descriptor, and the writer must not miss it.
+    pub(crate) fn flush(&self) -> Result<(), Fatal> {
+        self.check()?;
+        let Some(current) = self.files.lock().live.back().cloned() else { return Ok(()) };
+        let Ok(file) = self.disk.open(&current.path, OpenMode::Existing) else { return Ok(()) };
+        file.sync().map_err(|error| self.stop(Fatal::io("syncing", &current.path, &error)))
+    }
+
     /// Removes the files that are ready for the time after the current one.
     pub(crate) fn remove_spares(&self) -> io::Result<()> {
         let mut spares = std::mem::take(&mut self.placing.lock().spares);
