@@ -2,12 +2,13 @@
 
 import random
 
-from cases.released_version import FEATURE, features, wait_for_level
 from harness import disk, frozen, released
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, read_all, verdict
 from harness.records import deliver
 from harness.registry import case
+
+from cases.released_version import FEATURE, features, wait_for_level
 
 LARGE = random.Random(1).randbytes(600_000)
 
