@@ -63,7 +63,7 @@ impl Node {
     fn append_as(&self, partition: i32, bytes: usize, sync: SyncClass) -> Appended {
         let log = self.log(partition);
         let mut builder = BatchBuilder::new();
-        builder.record(1, None, Some(&vec![log.log_end_offset() as u8 + 1; bytes]), &[]);
+        builder.record(1, None, Some(&vec![(log.log_end_offset() % 255) as u8 + 1; bytes]), &[]);
         log.append(builder.build().as_valid(), Append { leader_epoch: 1, now_ms: 1, sync, privileged: false }).unwrap()
     }
 

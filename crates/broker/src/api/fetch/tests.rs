@@ -118,7 +118,10 @@ fn a_fetch_at_the_end_waits_and_looks_only_at_what_has_changed() {
         let request = fetch(BY_NAME, topic, PARTITIONS, bytes_min);
         let mut answered = pin!(answer(reactor, &request, BY_NAME));
         // Until it waits, and no longer has anything to do: each turn has a few steps at least.
-        for _ in 0..PARTITIONS {
+        let (began, mut turns) = (std::time::Instant::now(), 0);
+        while turns < PARTITIONS && began.elapsed() < FOR_EVER {
+            // Turns count from the first read on: before it, another thread decodes the request.
+            turns += i32::from(READS.get() > 0);
             let polled = std::future::poll_fn(|context| Poll::Ready(answered.as_mut().poll(context).is_ready())).await;
             assert!(!polled, "it does not wait");
             tokio::task::yield_now().await;
