@@ -39,7 +39,7 @@ pub(super) fn replay(
     for entry in entries {
         let (id, lsn) = (entry.header.log, entry.header.lsn);
         match deleted.get(&id).map(|deleted_at| lsn.cmp(deleted_at)) {
-            // What its files would be needed for is of no interest any more, and they may be gone.
+            // Entries before a deletion are skipped: the files of the log may be gone.
             Some(Ordering::Less) => {}
             Some(Ordering::Equal) => {
                 // A log of the same name that came after it is all in entries that follow.
