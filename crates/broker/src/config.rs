@@ -127,6 +127,16 @@ pub struct ClusterConfig {
     pub wal_heartbeat_interval_ms: u64,
     /// A connection over which nothing came for this long is closed, and made anew.
     pub wal_silence_max_ms: u64,
+    /// At most so many nodes vote in the Raft group of the metadata. The others are observers.
+    pub voters_max: usize,
+    /// The replicas of a node that is down for this long are restored on other nodes; none for never.
+    pub restore_copies_after_ms: Option<u64>,
+    /// The rate at which this node sends replicas that the cluster moves by itself.
+    pub move_bytes_per_second: u64,
+    /// `chronik.version` is raised when all nodes have supported a higher level for this long; none for never.
+    pub finalize_after_ms: Option<u64>,
+    /// The settings that a new node should share with this one, as TOML.
+    pub shared_settings: String,
 }
 
 /// How a snapshot of the metadata is compressed.
@@ -194,6 +204,11 @@ impl ClusterConfig {
             discovery_interval_ms: 10_000,
             wal_heartbeat_interval_ms: 10_000,
             wal_silence_max_ms: 30_000,
+            voters_max: 5,
+            restore_copies_after_ms: Some(30 * 60_000),
+            move_bytes_per_second: 64 << 20,
+            finalize_after_ms: None,
+            shared_settings: String::new(),
         }
     }
 }

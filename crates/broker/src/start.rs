@@ -19,7 +19,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use tracing::{info, warn};
 
 use crate::api::fetch::sessions::FetchSessions;
-use crate::cluster::founding::{self, Founded};
+use crate::cluster::bootstrap::{self, Bootstrapped};
 use crate::cluster::{Cluster, control, disk};
 use crate::config::{Advertise, Config, SyncPolicy};
 #[cfg(test)]
@@ -67,7 +67,7 @@ pub enum StartError {
     Mark(io::Error),
     /// The cluster could not begin.
     #[error("{0}")]
-    Founding(#[from] crate::cluster::founding::FoundingError),
+    Founding(#[from] crate::cluster::bootstrap::BootstrapError),
     /// The metadata log says what cannot be.
     #[error("{0}")]
     Metadata(#[from] crate::metadata::LoadError),
@@ -373,23 +373,21 @@ impl Prepared {
     }
 
     /// Waits until there is a cluster to be part of. At once where this was so before, or the node is alone.
-    async fn found(&self) -> Result<Option<Founded>, StartError> {
+    async fn found(&self) -> Result<Option<Bootstrapped>, StartError> {
         if self.config.follows() && self.identity.cluster_id.is_empty() {
             let address = self.replication.listening().map(tracing::field::display);
             info!(address, "waiting for the leader to connect");
             let cluster_id = self.replication.first_leader().await.map_err(StartError::System)?;
             self.identity.join(self.storage.disk(), &self.config.data_dir, &cluster_id)?;
-            return Ok(Some(Founded { cluster_id, members: BTreeMap::new() }));
+            return Ok(Some(Bootstrapped { cluster_id, members: BTreeMap::new() }));
         }
         let Some((cluster, listener)) = self.config.cluster.as_ref().zip(self.peers.as_ref()) else { return Ok(None) };
-        if self.identity.founded_alone {
-            return Err(StartError::Metadata(crate::metadata::LoadError::OnItsOwn));
-        }
-        let founded = founding::found(&self.storage, &self.config, cluster, &self.identity, listener).await?;
+        let is_single = metadata::is_of_single_node(self.storage.disk(), &self.config.data_dir, &self.identity)?;
+        let founded = bootstrap::bootstrap(&self.storage, &self.config, cluster, &self.identity, is_single, listener).await?;
         Ok(Some(founded))
     }
 
-    fn bring_up(self, founded: Option<Founded>) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
+    fn bring_up(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
         let (node, listeners, ready) = self.assemble(founded)?;
         match &node.cluster {
             None => node.metadata.take_lead(&node)?,
@@ -398,7 +396,7 @@ impl Prepared {
         Ok((node, listeners, ready))
     }
 
-    fn assemble(self, founded: Option<Founded>) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
+    fn assemble(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
         let Prepared { storage, recovered, mut config, settings, identity, listeners, listening, peers, replication } = self;
         if config.sync == SyncPolicy::Interval {
             // Tools that copy a topic copy what is no default, and other brokers do not know this name.

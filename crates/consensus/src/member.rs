@@ -231,9 +231,7 @@ impl Member {
         // The library would append an empty entry in its place and say nothing. Before the first commit of its term a leader may not
         // change anything either: an older change may be in its log, unknown to a majority (the flaw of one-step changes in the thesis,
         // found in 2015).
-        let applied = raft.raft_log.applied;
-        let committed_own_term = raft.raft_log.term(raft.raft_log.committed).is_ok_and(|term| term == raft.term);
-        if raft.pending_conf_index > applied || !committed_own_term || self.membership().is_joint() {
+        if self.is_change_pending() {
             return Err(NotTaken::ChangePending);
         }
         match self.raw.propose_conf_change(Vec::new(), proposal(changes)) {
@@ -241,6 +239,21 @@ impl Member {
             Err(raft::Error::ProposalDropped) => Err(NotTaken::Busy),
             Err(error) => Err(NotTaken::Library(error.to_string())),
         }
+    }
+
+    /// Returns whether the log of this leader may hold a change of the membership that is not applied.
+    pub fn is_change_pending(&self) -> bool {
+        let raft = &self.raw.raft;
+        let committed_own_term = raft.raft_log.term(raft.raft_log.committed).is_ok_and(|term| term == raft.term);
+        raft.pending_conf_index > raft.raft_log.applied || !committed_own_term || self.membership().is_joint()
+    }
+
+    /// Returns the members that have answered this leader within the election timeout and lack at most `lag_max` committed entries.
+    pub fn caught_up(&self, lag_max: u64) -> Vec<u64> {
+        let raft = &self.raw.raft;
+        let needed = raft.raft_log.committed.saturating_sub(lag_max).max(1);
+        let members = raft.prs().iter().filter(|(_, progress)| progress.recent_active && progress.matched >= needed);
+        members.map(|(id, _)| *id).collect()
     }
 
     /// Hands the leadership to a member, once that has all entries.

@@ -25,6 +25,11 @@ impl Membership {
         Membership { voters: voters.into_iter().collect(), ..Membership::default() }
     }
 
+    /// Returns whether the member votes or learns.
+    pub fn contains(&self, id: u64) -> bool {
+        [&self.voters, &self.learners, &self.outgoing].iter().any(|ids| ids.contains(&id))
+    }
+
     /// Whether a change has begun and not ended.
     pub fn is_joint(&self) -> bool {
         !self.outgoing.is_empty()

@@ -157,8 +157,9 @@ impl raft::Storage for Store {
         Ok(self.last())
     }
 
-    fn snapshot(&self, request_index: u64, _: u64) -> raft::Result<Snapshot> {
-        if self.snapshot.index < request_index || self.snapshot.index == 0 {
+    fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
+        // A member ignores a snapshot that does not name it.
+        if self.snapshot.index < request_index || !self.snapshot.membership.contains(to) {
             return Err(raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }
         Ok(Snapshot {

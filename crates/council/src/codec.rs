@@ -7,6 +7,8 @@
 //! New kinds and fields are written only at a level of `chronik.version` that every node understands ([`Record::level`]). The record that finalizes
 //! such a level has a version that the released program does not know: it stops there, and never comes to what follows.
 
+mod members;
+
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::record as state;
 use chronik_state::metadata::LevelRange;
@@ -78,7 +80,7 @@ fn moves(record: &Record) -> bool {
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23")]
     kind: Option<Kind>,
 }
 
@@ -104,6 +106,12 @@ enum Kind {
     ProducerIds(ProducerIds),
     #[prost(message, tag = "20")]
     Succession(Succession),
+    #[prost(sint32, tag = "21")]
+    UnregisterBroker(i32),
+    #[prost(message, tag = "22")]
+    Rebalance(members::Rebalance),
+    #[prost(message, tag = "23")]
+    MoveOrigin(members::MoveOrigin),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -146,6 +154,8 @@ struct Broker {
     min_in_sync_replicas: i32,
     #[prost(message, optional, tag = "12")]
     unsynced: Option<Unsynced>,
+    #[prost(uint32, tag = "13")]
+    transition: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -351,6 +361,9 @@ impl From<&Record> for Kind {
             Record::ProducerIds(record) => {
                 Kind::ProducerIds(ProducerIds { broker_id: record.broker_id, next: record.next })
             }
+            Record::UnregisterBroker(id) => Kind::UnregisterBroker(*id),
+            Record::Rebalance(record) => Kind::Rebalance(record.into()),
+            Record::MoveOrigin(record) => Kind::MoveOrigin(record.into()),
             Record::Succession(record) => Kind::Succession(Succession {
                 leaders: record.leaders.iter().map(|id| id.to_vec()).collect(),
                 brokers: record.brokers.clone(),
@@ -379,6 +392,7 @@ fn broker(record: &state::BrokerRecord) -> Broker {
         confirms_unsynced: record.confirms_unsynced,
         unsynced: record.unsynced.as_ref().map(unsynced),
         let_in_epoch: record.let_in_epoch,
+        transition: members::encode_transition(record.transition),
         min_in_sync_replicas: record.min_in_sync_replicas,
     }
 }
@@ -457,6 +471,9 @@ impl TryFrom<Kind> for Record {
             Kind::ProducerIds(ProducerIds { broker_id, next }) => {
                 Record::ProducerIds(state::ProducerIdsRecord { broker_id, next })
             }
+            Kind::UnregisterBroker(id) => Record::UnregisterBroker(id),
+            Kind::Rebalance(message) => Record::Rebalance(message.try_into()?),
+            Kind::MoveOrigin(message) => Record::MoveOrigin(message.try_into()?),
             Kind::Succession(Succession { leaders, brokers, starts }) => {
                 let leaders = leaders.iter().map(|leader| id(leader)).collect::<Result<_, _>>()?;
                 let start = |start: &LeaderStart| {
@@ -493,6 +510,7 @@ impl TryFrom<Broker> for state::BrokerRecord {
             confirms_unsynced: message.confirms_unsynced,
             unsynced: message.unsynced.map(state::Unsynced::try_from).transpose()?,
             let_in_epoch: message.let_in_epoch,
+            transition: members::decode_transition(message.transition)?,
             min_in_sync_replicas: message.min_in_sync_replicas,
         })
     }
@@ -538,6 +556,7 @@ mod tests {
                 confirms_unsynced: true,
                 unsynced: Some(state::Unsynced { at: i64::MAX - 2, topics: vec![topic_id, TopicId([9; 16])] }),
                 let_in_epoch: i64::MAX - 1,
+                transition: None,
                 min_in_sync_replicas: 3,
             }),
             Record::Topic(state::TopicRecord { topic_id, name: "t".into() }),

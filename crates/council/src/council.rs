@@ -24,6 +24,7 @@ use thiserror::Error;
 use crate::codec::CodecError;
 use crate::decision;
 use crate::journal::{Journal, JournalError, offset_of};
+use crate::open::set_aside;
 use crate::order::{Order, upheld};
 use crate::snapshot;
 
@@ -59,6 +60,8 @@ pub struct Council {
     pub(crate) waiting: Vec<Waiting>,
     /// As leader of this term it decides once this entry is applied.
     pub(crate) leads: Option<Leads>,
+    /// The last snapshot names other members than the group has.
+    pub(crate) membership_has_changed: bool,
     /// Takes messages for other members.
     pub(crate) outbox: Outbox,
 }
@@ -257,6 +260,7 @@ impl Council {
             }
             self.look_at_role();
         }
+        self.snapshot_membership();
         Ok(())
     }
 
@@ -286,11 +290,16 @@ impl Council {
     /// What is applied next is known to be committed from now on, also after a crash of this process; and who belongs to the group, also after
     /// one of the machine. All of it is on disk by now.
     fn note_committed(&mut self, due: &[Committed]) -> Result<(), CouncilError> {
+        let changes_group = due.iter().any(|committed| matches!(committed.effect, Effect::Membership(_)));
+        self.membership_has_changed |= changes_group;
+        if changes_group && self.committed.is_none() {
+            let opened = self.disk_calls.during(|| set_aside(self.disk.as_ref(), &self.data_directory));
+            self.committed = opened.map_err(CouncilError::Committed)?;
+        }
         let (Some(last), Some(known)) = (due.last(), &mut self.committed) else { return Ok(()) };
         if !upheld(Order::CommitIsKept) {
             return Ok(());
         }
-        let changes_group = due.iter().any(|committed| matches!(committed.effect, Effect::Membership(_)));
         self.disk_calls.during(|| known.note(last.index, changes_group)).map_err(CouncilError::Committed)
     }
 

@@ -17,6 +17,7 @@ pub mod codec;
 mod council;
 pub mod decision;
 mod journal;
+mod membership;
 mod open;
 pub mod order;
 pub mod snapshot;

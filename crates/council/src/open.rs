@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_consensus::{self as consensus, BadState, HardState, Member, Membership, Message, SavedSnapshot, Settings};
+use chronik_consensus::{self as consensus, BadState, HardState, Member, Membership, Message, Payload, SavedSnapshot, Settings};
 use chronik_log::committed::CommittedIndex;
 use chronik_log::disk::{Disk, is_full};
 use chronik_log::snapshot::{self as snapshot_file, SnapshotError};
@@ -18,6 +18,7 @@ use thiserror::Error;
 
 use crate::codec::CodecError;
 use crate::journal::{Journal, JournalError, offset_of};
+use crate::order::{Order, upheld};
 use crate::{Council, decision, snapshot};
 
 /// Why a seat cannot be taken. Nobody may guess here.
@@ -140,8 +141,14 @@ impl Council {
         cut_to_fit(&journal, &saved.snapshot, alone)?;
         let entries = journal.read(saved.snapshot.index + 1, now_ms)?;
         let (mut hard_state, vote) = hard_state(&saved, own_id, entries.last().map(|entry| entry.term))?;
-        let committed = if alone { None } else { set_aside(seat.disk.as_ref(), &seat.data_directory)? };
+        let changes: Vec<u64> = entries.iter().filter(|entry| matches!(entry.payload, Payload::Membership(_))).map(|entry| entry.index).collect();
+        let committed = if alone && changes.is_empty() { None } else { set_aside(seat.disk.as_ref(), &seat.data_directory)? };
         hard_state.commit = committed.as_ref().map_or(0, CommittedIndex::index);
+        if let [.., earlier, _] = changes[..]
+            && upheld(Order::EarlierChangesAreCommitted)
+        {
+            hard_state.commit = hard_state.commit.max(earlier);
+        }
         let vote_is_written = saved.vote.is_some();
         let snapshot = saved.snapshot;
         let image = decision::image(&snapshot.data)
@@ -157,6 +164,7 @@ impl Council {
             proposed: VecDeque::new(),
             waiting: Vec::new(),
             leads: None,
+            membership_has_changed: false,
             member,
             journal,
             disk: seat.disk,
@@ -174,16 +182,16 @@ impl Council {
 }
 
 /// The space that an election takes, which a disk may not have when it comes to that. Where it is full already there is none, as before.
-fn set_aside(disk: &dyn Disk, data_directory: &Path) -> Result<Option<CommittedIndex>, OpenError> {
+pub(crate) fn set_aside(disk: &dyn Disk, data_directory: &Path) -> io::Result<Option<CommittedIndex>> {
     match vote::reserve(disk, data_directory) {
-        Err(error) if !is_full(&error) => return Err(OpenError::Io(error)),
+        Err(error) if !is_full(&error) => return Err(error),
         // The committed index may have its file from before.
         _ => {}
     }
     match CommittedIndex::open(disk, data_directory) {
         Ok(committed) => Ok(Some(committed)),
         Err(error) if is_full(&error) => Ok(None),
-        Err(error) => Err(OpenError::Io(error)),
+        Err(error) => Err(error),
     }
 }
 

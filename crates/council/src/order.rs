@@ -25,11 +25,17 @@ pub enum Order {
     /// What a leader proposed and lost is forgotten when it leads no longer: only what is committed counts. Else it goes on deciding
     /// upon what never was.
     LostIsForgotten,
+    /// A member takes a snapshot after each change of the membership. Else a new member never gets the log: it needs a snapshot, and ignores
+    /// one that does not name it.
+    SnapshotFollowsMembership,
+    /// At a start, all changes of the membership in the log except the last count as committed, since a leader proposes one only after the one
+    /// before. Else a member that crashed before it kept the commit index is two changes behind, and its majority need not overlap the leader's.
+    EarlierChangesAreCommitted,
 }
 
 impl Order {
     /// All of them.
-    pub const ALL: [Order; 8] = [
+    pub const ALL: [Order; 10] = [
         Order::StoredBeforeSaid,
         Order::VoteIsKept,
         Order::CommitIsKept,
@@ -38,6 +44,8 @@ impl Order {
         Order::DecidesUponAllBefore,
         Order::AnsweredWhenAgreed,
         Order::LostIsForgotten,
+        Order::SnapshotFollowsMembership,
+        Order::EarlierChangesAreCommitted,
     ];
 }
 

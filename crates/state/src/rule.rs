@@ -153,11 +153,33 @@ pub enum Rule {
     EnoughStayInSync,
     /// A follower with damaged records is not fed, so that its leader does not take it into the in-sync set. Else it is elected before it is mended.
     MendsBeforeItFollows,
+    /// The directory of a running node is not retired. Else a wrong number in a command costs a vote and a copy.
+    OnlyDeadNodesAreRetired,
+    /// A directory with the only complete copy of a partition is retired only if the operator accepts the loss.
+    DataLossNeedsConsent,
+    /// A retired directory is no eligible leader. Else its empty successor is elected, and the other replicas truncate their logs.
+    RetiredDirectoryIsNotEligible,
+    /// An empty directory takes only a number that has none. Else it inherits the place of a replica that has all records.
+    OneDirectoryTakesANumber,
+    /// Only the directory that the metadata names for a number registers. Else a removed or replaced node comes back (KAFKA-19850).
+    OnlyMembersRegister,
+    /// A partition loses a copy with a node only if the operator accepts that.
+    RemovalKeepsCopies,
+    /// A node is unregistered after its last replica has moved. Else it stops with records that no other node has.
+    UnregisteredAfterItsReplicas,
+    /// A node is unregistered after it has lost its vote. Else it stops while the Raft group needs it for a majority.
+    UnregisteredAfterItsVote,
+    /// A learner becomes a voter only when it runs and has the log. Else the majority grows, and the running voters may not reach it.
+    PromotedWhenCaughtUp,
+    /// A voter is demoted only if a majority of the remaining voters runs. Else the Raft group cannot commit any more.
+    DemotionKeepsMajority,
+    /// A planned move starts only from the replicas that it was planned for. Else it undoes a later assignment, with its further copies.
+    StalePlansAreDropped,
 }
 
 impl Rule {
     /// All of them.
-    pub const ALL: [Rule; 58] = [
+    pub const ALL: [Rule; 69] = [
         Rule::StrictMinimum,
         Rule::GrowthCountsAtOnce,
         Rule::ShrinkingCountsWhenAgreed,
@@ -216,6 +238,17 @@ impl Rule {
         Rule::DamagedIsNotInSync,
         Rule::EnoughStayInSync,
         Rule::MendsBeforeItFollows,
+        Rule::OnlyDeadNodesAreRetired,
+        Rule::DataLossNeedsConsent,
+        Rule::RetiredDirectoryIsNotEligible,
+        Rule::OneDirectoryTakesANumber,
+        Rule::OnlyMembersRegister,
+        Rule::RemovalKeepsCopies,
+        Rule::UnregisteredAfterItsReplicas,
+        Rule::UnregisteredAfterItsVote,
+        Rule::PromotedWhenCaughtUp,
+        Rule::DemotionKeepsMajority,
+        Rule::StalePlansAreDropped,
     ];
 }
 

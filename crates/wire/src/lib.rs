@@ -16,6 +16,7 @@ mod error_code;
 pub mod fetch;
 mod frame;
 mod leader_silence;
+pub mod members;
 pub mod messages;
 pub mod produce;
 mod reader;

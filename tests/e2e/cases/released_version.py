@@ -17,7 +17,7 @@ from harness.registry import case
 from harness.stage import with_flow
 
 FEATURE = "chronik.version"
-LEVEL = 2
+LEVEL = 3
 # Of the records, groups and settings in the released data.
 DIGEST = "bf0c7854adbf518d"
 

@@ -4,17 +4,21 @@
 //! Errors, each for its partition: UNKNOWN_TOPIC_OR_PARTITION, INVALID_REPLICA_ASSIGNMENT (also where calling off would take an unclean
 //! election), NO_REASSIGNMENT_IN_PROGRESS, INVALID_REPLICATION_FACTOR (from version 1 on, where the number of replicas is to stay).
 //!
+//! A request without topics may carry a command of `chronik-server cluster` in a tagged field (`chronik_wire::members`).
+//!
 //! KIP-455, KIP-860 (version 1: `allow_replication_factor_change`).
 
 use std::sync::Arc;
 
 use chronik_state::metadata::{MetadataError, Reassignment, topic_name};
+use chronik_wire::members::MemberCommand;
 use chronik_wire::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
 use chronik_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use chronik_wire::{StrBytes, message};
 
+use crate::cluster::members::commands;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -23,6 +27,11 @@ serves!(AlterPartitionReassignments);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterPartitionReassignmentsRequest = request.decode()?;
+    if let Some(command) = MemberCommand::from_fields(&body.unknown_tagged_fields).filter(|_| body.topics.is_empty()) {
+        let unknown_tagged_fields = commands::execute(request.node(), command).await.to_fields();
+        return request
+            .reply(&message!(AlterPartitionReassignmentsResponse { error_message: None, unknown_tagged_fields }));
+    }
     let wanted: Vec<Reassignment> = body
         .topics
         .iter()

@@ -6,15 +6,19 @@
 //! A read-only follower names its configured leader, and itself as an observer. While it cannot reach the leader, it names none. A tagged
 //! field says for how long.
 //!
+//! Learners are listed as observers. A tagged field asks for the report of `chronik_wire::members` as well.
+//!
 //! KIP-595, KIP-836 (times), KIP-853 (directories, and where to reach the voters: here the listener for clients).
 
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::topic_name::METADATA_TOPIC;
+use chronik_wire::members::MemberCommand;
 use chronik_wire::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
 use chronik_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message, of_disk_silence, of_leader_silence};
 
 use super::brokers::{leader_of_all, own, reachable};
+use crate::cluster::members::commands;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::node::now_ms;
@@ -31,27 +35,32 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let error_code = ErrorCode::NotController.code();
         return request.reply(&message!(DescribeQuorumResponse { error_code, error_message: no_text() }));
     }
-    match is_metadata {
-        true if request.node().config.follows() => request.reply(&followed(&request)),
-        true => request.reply(&described(&request).await),
-        false => request.reply(&unknown(&body, request.version())),
+    let mut response = match is_metadata {
+        true if request.node().config.follows() => followed(&request),
+        true => described(&request).await,
+        false => unknown(&body, request.version()),
+    };
+    if MemberCommand::from_fields(&body.unknown_tagged_fields).is_some() {
+        // This API only describes, whatever the field asks for.
+        response.unknown_tagged_fields = commands::execute(request.node(), MemberCommand::default()).await.to_fields();
     }
+    request.reply(&response)
 }
 
 async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
     let node = request.node();
     let (id, reached, image) = (node.config.node_id, node.metadata.reached(), node.metadata.image());
-    let voters = node.metadata.voters().await.into_iter().filter_map(|(raft_id, log_end_offset)| {
+    let members = node.metadata.members().await.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
         let broker = image.brokers().find(|broker| crate::metadata::raft_id(broker.directory_id) == raft_id)?;
         let heard_ms = match &node.cluster {
             Some(cluster) if broker.id != id => cluster.heard_ms_ago(broker.id),
             _ => Some(0),
         };
-        Some((broker, log_end_offset, heard_ms))
+        Some((broker, votes, log_end_offset, heard_ms))
     });
     let mut response = message!(DescribeQuorumResponse { error_message: no_text() });
-    let mut current_voters = Vec::new();
-    for (broker, log_end_offset, heard_ms) in voters {
+    let (mut current_voters, mut observers) = (Vec::new(), Vec::new());
+    for (broker, votes, log_end_offset, heard_ms) in members {
         let mut voter = message!(ReplicaState { replica_id: broker.id, log_end_offset });
         if request.version() >= 1 {
             voter.last_fetch_timestamp = heard_ms.map_or(-1, |ago_ms| now_ms() - ago_ms);
@@ -68,7 +77,7 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
             let listener = message!(Listener { name: "PLAINTEXT".into(), host: reachable.host, port });
             response.nodes.push(message!(Node { node_id: broker.id, listeners: vec![listener] }));
         }
-        current_voters.push(voter);
+        if votes { current_voters.push(voter) } else { observers.push(voter) }
     }
     let partition = message!(PartitionData {
         error_message: no_text(),
@@ -76,6 +85,7 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
         leader_epoch: reached.term,
         high_watermark: reached.high_watermark,
         current_voters,
+        observers,
     });
     response.topics = vec![message!(TopicData { topic_name: METADATA_TOPIC.into(), partitions: vec![partition] })];
     response

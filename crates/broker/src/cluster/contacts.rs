@@ -46,6 +46,13 @@ impl Contacts {
         }
     }
 
+    /// Returns whether `member` was heard within `within`, and has not ended since.
+    pub(super) fn has_heard(&self, member: u64, within: Duration, now: Instant) -> bool {
+        self.members
+            .get(&member)
+            .is_some_and(|heard| !heard.has_ended && now.saturating_duration_since(heard.at) < within)
+    }
+
     /// A metadata leader is known, or none is.
     pub(super) fn led(&mut self, is_led: bool, now: Instant) {
         self.leaderless_since = if is_led { None } else { self.leaderless_since.or(Some(now)) };

@@ -14,15 +14,17 @@ use chronik_consensus::{Message, NotTaken, Role, Standing};
 use chronik_council::{Council, StepError};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::{Image, ProducerIdBlock};
+use chronik_wire::members::{MemberCommand, MemberReport};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::MissedTickBehavior;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
 use super::links::{Links, carries_snapshot};
+use super::members::{Members, admission, commands, reconcile, removal, sizes};
 use super::messages::*;
 use super::service::{self, Call, PeerClient, Service};
-use super::{Cluster, Inbox, controller, group_lags, lifecycle};
+use super::{Cluster, Inbox, bootstrap, controller, finalize, group_lags, leaders, lifecycle};
 use crate::config::ClusterConfig;
 use crate::metadata::TICK_MS;
 use crate::net::reactor::Reactor;
@@ -47,6 +49,12 @@ pub(crate) enum Event {
     Forwarded(Call<ForwardRequest, ForwardResponse>),
     /// Another node coordinates groups that read partitions of this node.
     GroupLags(Call<GroupLagsRequest, GroupLagsResponse>),
+    /// The metadata leader asks for the sizes of the replicas on this node.
+    ReplicaSizes(Call<ReplicaSizesRequest, ReplicaSizesResponse>),
+    /// An operator changes or lists the members.
+    MemberCommand(Call<MemberCommand, MemberReport>),
+    /// Raft messages come from a member that the metadata of this node does not name.
+    UnknownSender { id: u64, sender: Sender },
     /// A connection broke, or could not be made; refused: no process listens there.
     LinkDown { id: u64, refused: bool },
     SnapshotSent { id: u64, arrived: bool },
@@ -75,6 +83,7 @@ pub(crate) enum Denied {
 pub(super) struct Control {
     pub(super) reactor: Rc<Reactor>,
     pub(super) config: ClusterConfig,
+    pub(super) members: Members,
     links: RefCell<Links>,
     /// Members that do not listen to this node.
     denied: RefCell<BTreeSet<u64>>,
@@ -115,7 +124,7 @@ async fn run(node: Arc<Node>, inbox: Inbox) {
     // It serves no connection of its own, but commits, and waits for commits, as others do.
     let (dealt, accepted) = mpsc::unbounded_channel();
     let running = spawn_local(Rc::clone(&reactor).run(accepted));
-    let control = Rc::new(Control { reactor, config, links: RefCell::default(), denied: RefCell::default(), lack_told: Cell::default(), leaves: Cell::default(), gives_up: Cell::default() });
+    let control = Rc::new(Control { reactor, members: Members::new(&config), config, links: RefCell::default(), denied: RefCell::default(), lack_told: Cell::default(), leaves: Cell::default(), gives_up: Cell::default() });
     let Inbox { events, outbox, listener } = inbox;
     let (raft, messages) = mpsc::channel(BATCHES_MAX);
     let (cluster, cluster_id) = (control.cluster(), control.node().cluster_id.clone());
@@ -133,7 +142,10 @@ async fn run(node: Arc<Node>, inbox: Inbox) {
     let living = spawn_local(lifecycle::live(Rc::clone(&control)));
     let watching = spawn_local(controller::watch_sessions(Rc::clone(&control)));
     let proposing = spawn_local(lifecycle::propose_in_sync(Rc::clone(&control)));
-    let balancing = spawn_local(controller::balance(Rc::clone(&control)));
+    let balancing = spawn_local(leaders::balance(Rc::clone(&control)));
+    let reconciling = spawn_local(reconcile::run(Rc::clone(&control)));
+    let watching_removal = spawn_local(removal::watch(Rc::clone(&control)));
+    let finalizing = spawn_local(finalize::run(Rc::clone(&control)));
     let looking = {
         let control = Rc::clone(&control);
         let interval = Duration::from_millis(control.config.discovery_interval_ms);
@@ -144,7 +156,7 @@ async fn run(node: Arc<Node>, inbox: Inbox) {
     // A round of the Raft group that has begun ends first, and no other begins: the tasks that are dropped below may be in one.
     let metadata = &control.node().metadata;
     let _quiet = metadata.quiet().await;
-    for task in [living, watching, proposing, balancing, looking, standing] {
+    for task in [living, watching, proposing, balancing, reconciling, watching_removal, finalizing, looking, standing] {
         task.abort();
     }
     serving.abort();
@@ -256,6 +268,11 @@ impl Control {
                 self.attend(|council| council.member.snapshot_sent(id, arrived)).await;
             }
             Event::BrokersChanged => self.update_links(),
+            Event::UnknownSender { id, sender } => {
+                if self.links.borrow_mut().note_unknown_sender(id, sender) {
+                    self.update_links();
+                }
+            }
             Event::Denied { id, because, why } => self.on_denied(id, because, &why),
             other => self.serve(other),
         }
@@ -266,7 +283,7 @@ impl Control {
         let control = Rc::clone(self);
         spawn_local(async move {
             match event {
-                Event::Introduce(call) => answer(call, |request| controller::introduce(&control, request)).await,
+                Event::Introduce(call) => answer(call, |request| admission::introduce(&control, request)).await,
                 Event::Register(call) => answer(call, |request| controller::register(&control, request)).await,
                 Event::Heartbeat(call) => answer(call, |request| controller::heartbeat(&control, request)).await,
                 Event::AlterPartitions(call) => answer(call, |request| controller::alter_partitions(&control, request)).await,
@@ -275,6 +292,8 @@ impl Control {
                 }
                 Event::Forwarded(call) => answer(call, |request| controller::forwarded(&control, request)).await,
                 Event::GroupLags(call) => answer(call, |request| group_lags::answer(control.node(), request)).await,
+                Event::ReplicaSizes(call) => answer(call, |_| sizes::answer(control.node())).await,
+                Event::MemberCommand(call) => answer(call, |request| commands::serve(&control, request)).await,
                 Event::AskGroupLags { leader, request, tell } => {
                     if let Some(response) = group_lags::ask(&control, leader, request).await {
                         let _ = tell.send(response);
@@ -296,7 +315,7 @@ impl Control {
                     lifecycle::leave(&control).await;
                     let _ = tell.send(());
                 }
-                Event::LinkDown { .. } | Event::SnapshotSent { .. } | Event::BrokersChanged | Event::Denied { .. } => {}
+                Event::LinkDown { .. } | Event::SnapshotSent { .. } | Event::BrokersChanged | Event::Denied { .. } | Event::UnknownSender { .. } => {}
             }
         });
     }
@@ -334,7 +353,7 @@ impl Control {
         if self.lack_told.replace(true) {
             return;
         }
-        warn!("{}", lifecycle::STALE_DIRECTORY);
+        warn!("{}", lifecycle::stale_directory(self.node().config.node_id));
     }
 
     /// If most of the nodes say so, it is this one that is wrong.
@@ -344,6 +363,7 @@ impl Control {
             let node_id = self.cluster().node_of(id);
             warn!(node = node_id, "another node rejects the connection of this one: {why}");
         }
+        denied.retain(|id| self.cluster().node_of(*id).is_some());
         if denied.len() * 2 > self.cluster().members.read().len() {
             let (what, fix) = match because {
                 Denied::OtherCluster => (
@@ -388,11 +408,11 @@ impl Control {
         self.gives_up.set(false);
     }
 
-    /// How many members stand before this one, by their nodes' numbers, one left out.
+    /// How many voters stand before this one, by their nodes' numbers, one left out.
     fn rank(&self, without: Option<u64>) -> u32 {
         let own = self.node().config.node_id;
-        let members = self.cluster().members.read();
-        let before = members.iter().filter(|(id, member)| Some(**id) != without && member.node_id < own);
+        let (members, quorum) = (self.cluster().members.read(), self.cluster().quorum());
+        let before = members.iter().filter(|(id, member)| quorum.voters.contains(id) && Some(**id) != without && member.node_id < own);
         before.count() as u32
     }
 
@@ -403,11 +423,12 @@ impl Control {
 
     /// Whether so many nodes are away that nothing can be decided.
     pub(super) fn lacks_majority(&self) -> bool {
-        self.links.borrow().lacks_majority()
+        self.links.borrow().lacks_majority(self.cluster().raft_id, &self.cluster().quorum().voters)
     }
 
     fn update_links(&self) {
-        self.links.borrow_mut().update(self.cluster(), &self.node().cluster_id, &self.config);
+        let Introduction { node_id, raft, .. } = bootstrap::introduction(&self.node().config, self.cluster().directory_id);
+        self.links.borrow_mut().update(self.cluster(), &self.node().cluster_id, &self.config, &raft.map(|raft| Sender { node_id, raft }));
     }
 
     /// When a session that begins now ends.

@@ -8,12 +8,12 @@ use chronik_council::index_at;
 use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::hearing::Hearing;
-use chronik_state::metadata::{BrokerRegistration, ClusterStart, Decision, Image, LastRun, MetadataError, Restart, SupportedFeature};
+use chronik_state::metadata::{BrokerRegistration, ClusterStart, Decision, Image, LastRun, MetadataError, Restart, SupportedFeature, members};
 use chronik_state::partition::leader::{Outcome, Proposal};
 use tracing::{debug, info, warn};
 
 use super::control::Control;
-use super::founding::{endpoints, introduction};
+use super::bootstrap::endpoints;
 use super::messages::*;
 use crate::dispatch::{self, Connection, Reply};
 use crate::metadata::{SubmitError, offset_of};
@@ -22,25 +22,8 @@ use crate::metadata::{SubmitError, offset_of};
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How often others are elected in the place of nodes that are not heard, while that lasts.
 const REPLACE_EVERY: Duration = Duration::from_secs(1);
-/// How often it is looked for partitions that another leads than is meant to.
-const BALANCE_EVERY: Duration = Duration::from_secs(300);
 /// How long an answer waits until every broker that is let in sees what was changed.
 const SEEN_WITHIN: Duration = Duration::from_millis(1000);
-
-/// Who this node is, and whether it knows the asker.
-pub(super) async fn introduce(control: &Control, request: IntroduceRequest) -> IntroduceResponse {
-    let node = control.node();
-    let asker = request.from.unwrap_or_default();
-    let image = control.cluster().known();
-    let knows_you = image.broker(asker.node_id).is_some_and(|broker| broker.directory_id[..] == asker.directory_id[..]);
-    IntroduceResponse {
-        version: VERSION,
-        from: Some(introduction(&node.config, control.cluster().directory_id)),
-        cluster_id: node.cluster_id.clone(),
-        knows_you,
-        knows_your_number: Some(image.broker(asker.node_id).is_some()),
-    }
-}
 
 /// Gives a process its broker epoch (KIP-631).
 pub(super) async fn register(control: &Control, request: RegisterRequest) -> RegisterResponse {
@@ -56,6 +39,10 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
     let levels = Levels::said(request.from.as_ref().and_then(|from| from.levels));
     let last_run = LastRun { stopped_epoch: request.stopped_epoch, metadata_end_offset: request.metadata_end_offset };
     let decided = node.metadata.submit_at(&control.reactor, |controller, offset| {
+        if !controller.image().is_member(id, registration.directory_id) {
+            let refusal = if levels.contains(members::LEVEL) { Refusal::NoMember } else { Refusal::Duplicate };
+            return Decision { records: Vec::new(), reply: Err(refusal) };
+        }
         if controller.is_taken(&registration, lives) {
             return Decision { records: Vec::new(), reply: Err(Refusal::Duplicate) };
         }
@@ -122,7 +109,8 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
     let node = control.node();
     let image = control.cluster().known();
     let Some(broker) = image.broker(id).filter(|broker| broker.epoch == epoch).cloned() else {
-        return refuse(Refusal::StaleBrokerEpoch);
+        let is_removed = request.directory_id.as_slice().try_into().is_ok_and(|directory_id| !image.is_member(id, directory_id));
+        return refuse(if is_removed { Refusal::NoMember } else { Refusal::StaleBrokerEpoch });
     };
     node.versions.heard(id, epoch, Levels::said(request.levels), request.program.clone());
     let shortages = {
@@ -156,6 +144,8 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
     };
     match done {
         Err(error) => refuse(refusal(&error)),
+        // The next heartbeat is told that the node was removed.
+        Ok(Err(MetadataError::BrokerIdNotRegistered(_))) => refuse(Refusal::NotCommitted),
         Ok(Err(_)) => refuse(Refusal::StaleBrokerEpoch),
         Ok(Ok(())) => {
             let may_stop = request.shuts_down && metadata.may_stop(id).await && is_known_to_leave(control, id);
@@ -272,25 +262,6 @@ async fn replace_unheard(control: &Control, replaced_at: &mut Instant, now: Inst
         ),
         // Tried again at the next look.
         Err(error) => debug!(nodes = ?unheard, "the leaderships of unreachable nodes could not be moved: {error}"),
-    }
-}
-
-/// Gives leaderships back to the replicas that were meant to have them, every now and then.
-pub(super) async fn balance(control: Rc<Control>) {
-    let mut looks = tokio::time::interval_at(tokio::time::Instant::now() + BALANCE_EVERY, BALANCE_EVERY);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        looks.tick().await;
-        if !control.cluster().leads() {
-            continue;
-        }
-        let unheard = control.cluster().sessions.lock().unheard(&control.cluster().known());
-        match control.node().metadata.submit(&control.reactor, |controller| controller.rebalance_leaders(&unheard)).await {
-            Ok(0) => {}
-            Ok(partitions) => info!(partitions, "leadership returned to the preferred replicas"),
-            // Tried again at the next look.
-            Err(error) => warn!("preferred replicas could not be elected: {error}"),
-        }
     }
 }
 

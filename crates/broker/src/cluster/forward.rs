@@ -36,6 +36,7 @@ pub(crate) fn is_for_leader(api: ApiKey) -> bool {
             | ApiKey::DescribeQuorum
             | ApiKey::ElectLeaders
             | ApiKey::IncrementalAlterConfigs
+            | ApiKey::UnregisterBroker
             | ApiKey::UpdateFeatures
     )
 }

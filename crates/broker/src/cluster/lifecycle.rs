@@ -18,7 +18,8 @@ use tracing::{info, warn};
 use super::control::{Control, Leader};
 use super::dismissals::Dismissals;
 use super::{controller, rpc_timeout};
-use super::founding::introduction;
+use super::bootstrap::introduction;
+use super::members::removal;
 use super::messages::*;
 use super::waiting::Waiting;
 use crate::config::SyncPolicy;
@@ -34,11 +35,15 @@ const PAUSE: Duration = Duration::from_millis(50);
 const NEWS_AFTER: Duration = Duration::from_millis(5);
 
 /// What such a node would do: it could vote for leaders that lack what it has confirmed, and lead partitions without it.
-pub(super) const STALE_DIRECTORY: &str = "the data directory is older than the last state of this node that the cluster knows\n\n\
-    It was restored from a backup, or its disk lost synced data. It lacks records that this node has confirmed, and the other nodes may rely \
-    on them.\n\n\
-    Fix: restore the data directory as it was when the node last ran. If it is lost with its disk, this node cannot rejoin the cluster: the other \
-    nodes continue without it";
+pub(super) fn stale_directory(id: i32) -> String {
+    format!(
+        "the data directory is older than the last state of this node that the cluster knows\n\n\
+         It was restored from a backup, or its disk lost synced data. It lacks records that this node has confirmed, and the other nodes may rely \
+         on them.\n\n\
+         Fix: restore the data directory as it was when the node last ran. If it is lost with its disk, start this node with an empty one and run: \
+         chronik-server cluster replace-node {id}"
+    )
+}
 
 /// Registers, then says every now and then that it lives.
 pub(super) async fn live(control: Rc<Control>) {
@@ -138,7 +143,8 @@ async fn register(control: &Control) {
                     node.cluster_id
                 ));
             }
-            Some(Refusal::StaleDirectory) => return node.fail(&STALE_DIRECTORY),
+            Some(Refusal::StaleDirectory) => return node.fail(&stale_directory(node.config.node_id)),
+            Some(Refusal::NoMember) => return removal::stop(control),
             _ => {}
         }
         let away = control.away();
@@ -174,6 +180,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         stays: !control.leaves.get(),
         hearing: Some(hearing(node)),
         damaged: damaged_replicas(node),
+        directory_id: node.directory_id.to_vec(),
         shortage: node.shortage().map(|Shortage { free_bytes, reserve_bytes }| DiskShortage {
             node_id: node.config.node_id,
             free_bytes,
@@ -195,6 +202,9 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
             "another process is registered as node {}\n\nTwo processes were started with the same node_id.\n\nFix: stop one of them",
             node.config.node_id
         ));
+    }
+    if response.refusal() == Refusal::NoMember {
+        removal::stop(control);
     }
     if response.refusal() == Refusal::None {
         let said = response.shortages.iter();
@@ -236,7 +246,8 @@ pub(super) async fn leave(control: &Control) {
             _ => sleep(PAUSE).await,
         }
     }
-    if !control.config.enable_leadership_transfer {
+    let voters = control.cluster().quorum().voters.clone();
+    if !control.config.enable_leadership_transfer || voters.len() < 2 {
         return;
     }
     let deadline = deadline.max(Instant::now() + HANDOVER);
@@ -245,7 +256,7 @@ pub(super) async fn leave(control: &Control) {
             .attend(|council| {
                 let own = council.member.id();
                 let mut others = council.member.matched();
-                others.retain(|(id, _)| *id != own);
+                others.retain(|(id, _)| *id != own && voters.contains(id));
                 // The one that lacks least.
                 if let Some((id, _)) = others.into_iter().max_by_key(|(_, matched)| *matched) {
                     council.member.transfer_leadership(id);

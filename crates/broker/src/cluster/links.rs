@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use chronik_consensus::Message;
 use chronik_state::ids::BrokerId;
@@ -19,7 +19,7 @@ use tonic::{Code, Response, Status};
 use tracing::{debug, info};
 
 use super::control::{Denied, Event};
-use super::messages::{IntroduceRequest, Levels, RaftRequest, RaftResponse, SnapshotRequest, VERSION, not_understood};
+use super::messages::{IntroduceRequest, Levels, RaftRequest, RaftResponse, Sender, SnapshotRequest, VERSION, not_understood};
 use super::service::{KEEPALIVE, MESSAGE_BYTES_MAX, PeerClient};
 use super::{Cluster, Member, rpc_timeout};
 use crate::config::{ClusterConfig, Dns, HostPort};
@@ -30,6 +30,9 @@ use crate::task::spawn_local;
 const MESSAGES_MAX: usize = 256;
 /// Messages that leave together.
 const BATCH_MAX: usize = 64;
+const UNKNOWN_SENDERS_MAX: usize = 32;
+/// The link to an unknown sender is closed after this time without a message.
+const UNKNOWN_SENDER_KEPT: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
@@ -38,6 +41,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 #[derive(Default)]
 pub(super) struct Links {
     by_member: BTreeMap<u64, Link>,
+    /// Senders that the metadata of this node does not name. One of them may be the leader that has the rest of the metadata.
+    unknown_senders: BTreeMap<u64, (Member, Instant)>,
 }
 
 struct Link {
@@ -59,9 +64,11 @@ impl Drop for Link {
 
 impl Links {
     /// Connects to members that are new or have moved, and lets go of those that are gone.
-    pub(super) fn update(&mut self, cluster: &Cluster, cluster_id: &str, config: &ClusterConfig) {
+    pub(super) fn update(&mut self, cluster: &Cluster, cluster_id: &str, config: &ClusterConfig, own: &Option<Sender>) {
         let rpc_timeout = rpc_timeout(config);
-        let members = cluster.members.read().clone();
+        let mut members = cluster.members.read().clone();
+        self.unknown_senders.retain(|id, (_, heard)| !members.contains_key(id) && heard.elapsed() < UNKNOWN_SENDER_KEPT);
+        members.extend(self.unknown_senders.iter().map(|(id, (member, _))| (*id, member.clone())));
         self.by_member.retain(|id, link| members.get(id) == Some(&link.member));
         for (id, member) in members {
             if id == cluster.raft_id || self.by_member.contains_key(&id) {
@@ -84,11 +91,24 @@ impl Links {
                 dns: config.dns.clone(),
                 events: cluster.events.clone(),
                 cluster_id: cluster_id.to_owned(),
+                own: own.clone(),
                 refusal_told: Cell::default(),
             });
             let task = spawn_local(keep_connected(way, receiver));
             self.by_member.insert(id, Link { member, messages, channel, of_clients, is_up, task });
         }
+    }
+
+    /// Notes a message of an unknown sender. Returns true if [`Links::update`] has a link to make.
+    pub(super) fn note_unknown_sender(&mut self, id: u64, Sender { node_id, raft }: Sender) -> bool {
+        let has_room = self.unknown_senders.len() < UNKNOWN_SENDERS_MAX || self.unknown_senders.contains_key(&id);
+        let Some(port) = u16::try_from(raft.port).ok().filter(|_| has_room) else { return false };
+        let member = Member { node_id, raft: HostPort { host: raft.host, port }, also: None };
+        self.unknown_senders.insert(id, (member, Instant::now())).is_none()
+    }
+
+    fn of_known_members(&self) -> impl Iterator<Item = &Link> {
+        self.by_member.iter().filter(|(id, _)| !self.unknown_senders.contains_key(id)).map(|(_, link)| link)
     }
 
     /// Hands a message to its member's connection, or gives it back if there is none, or it is behind.
@@ -99,16 +119,15 @@ impl Links {
 
     /// Members to which there is no connection now.
     pub(super) fn away(&self) -> Vec<BrokerId> {
-        let mut away: Vec<_> = self.by_member.values().filter(|link| !link.is_up.get()).map(|link| link.member.node_id).collect();
+        let mut away: Vec<_> = self.of_known_members().filter(|link| !link.is_up.get()).map(|link| link.member.node_id).collect();
         away.sort_unstable();
         away
     }
 
-    /// Whether fewer nodes than decide anything are connected, this one included.
-    pub(super) fn lacks_majority(&self) -> bool {
-        let up = self.by_member.values().filter(|link| link.is_up.get()).count() + 1;
-        let nodes = self.by_member.len() + 1;
-        2 * up <= nodes
+    /// Returns whether the connected `voters`, with this node if it is one, are no majority.
+    pub(super) fn lacks_majority(&self, own: u64, voters: &[u64]) -> bool {
+        let is_up = |id: &&u64| **id == own || self.by_member.get(id).is_some_and(|link| link.is_up.get());
+        2 * voters.iter().filter(is_up).count() <= voters.len()
     }
 
     /// A client for requests to a member.
@@ -123,7 +142,7 @@ impl Links {
 
     /// The same for a node to which there is a connection now.
     pub(super) fn client_of_node(&self, node_id: BrokerId) -> Option<PeerClient<Channel>> {
-        let link = self.by_member.values().find(|link| link.member.node_id == node_id && link.is_up.get())?;
+        let link = self.of_known_members().find(|link| link.member.node_id == node_id && link.is_up.get())?;
         Some(client(link.of_clients.borrow().clone()))
     }
 }
@@ -160,6 +179,7 @@ struct Way {
     dns: Option<Dns>,
     events: mpsc::UnboundedSender<Event>,
     cluster_id: String,
+    own: Option<Sender>,
     /// It was said once that somebody there does not listen to this node.
     refusal_told: Cell<bool>,
 }
@@ -183,13 +203,14 @@ async fn keep_connected(way: Rc<Way>, messages: mpsc::Receiver<Message>) {
                     requests.replace(endpoint.clone().timeout(way.rpc_timeout).connect_lazy());
                 }
                 way.is_up.set(true);
+                let connected_at = Instant::now();
                 if pump(&way, channel, &mut queue.messages).await == Pumped::Elsewhere {
                     at += 1;
                 }
                 way.is_up.set(false);
                 way.tell(Event::LinkDown { id: way.id, refused: false });
-                if endpoints.len() > 1 {
-                    // Two addresses, neither of which it is at, must not keep this thread busy.
+                if endpoints.len() > 1 || connected_at.elapsed() < PAUSE_MIN {
+                    // An address that refuses the stream, as a node with an empty directory does, must not keep this thread busy.
                     tokio::time::sleep(PAUSE_MIN).await;
                 }
             }
@@ -226,7 +247,7 @@ impl Way {
     async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, Box<dyn Error>> {
         let channel = endpoint.connect().await?;
         if self.dns.is_some() {
-            let request = IntroduceRequest { version: VERSION, from: None };
+            let request = IntroduceRequest { version: VERSION, ..IntroduceRequest::default() };
             let answer = timeout(self.rpc_timeout, client(channel.clone()).introduce(request)).await??.into_inner();
             if let Some(text) = not_understood(answer.version) {
                 return Err(text.into());
@@ -325,7 +346,7 @@ async fn pump(way: &Rc<Way>, channel: Channel, messages: &mut mpsc::Receiver<Mes
             }
             next = if batch.len() < BATCH_MAX { messages.try_recv().ok() } else { None };
         }
-        let request = RaftRequest { version: VERSION, messages: batch, cluster_id: way.cluster_id.clone(), levels: Some(Levels::OURS) };
+        let request = RaftRequest { version: VERSION, messages: batch, cluster_id: way.cluster_id.clone(), levels: Some(Levels::OURS), sender: way.own.clone() };
         tokio::select! {
             ended = &mut stream => return way.ended(ended),
             sent = batches.send(request) => if sent.is_err() { return Pumped::Broken },

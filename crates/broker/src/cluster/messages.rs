@@ -84,6 +84,12 @@ pub(crate) struct IntroduceRequest {
     pub(crate) version: u32,
     #[prost(message, optional, tag = "2")]
     pub(crate) from: Option<Introduction>,
+    /// The directory of the sender is not empty, so it does not apply for a number.
+    #[prost(bool, tag = "3")]
+    pub(crate) has_data: bool,
+    /// A member has passed the request on to the metadata leader.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_forwarded: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -101,6 +107,12 @@ pub(crate) struct IntroduceResponse {
     /// Whether that cluster has a node of the asker's number; absent from programs that do not say.
     #[prost(bool, optional, tag = "20")]
     pub(crate) knows_your_number: Option<bool>,
+    /// The reason why the directory of the sender is not admitted, with the fix.
+    #[prost(string, optional, tag = "21")]
+    pub(crate) refusal: Option<String>,
+    /// The answer holds for this entry of the metadata log or a later one; 0 if unknown.
+    #[prost(uint64, tag = "22")]
+    pub(crate) applied_index: u64,
 }
 
 /// Messages of the metadata's Raft group, in order.
@@ -116,6 +128,18 @@ pub(crate) struct RaftRequest {
     /// What the sender understands.
     #[prost(message, optional, tag = "4")]
     pub(crate) levels: Option<Levels>,
+    /// Lets a member answer a sender that joined while it was away.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) sender: Option<Sender>,
+}
+
+/// The number of a node, and its address for the Raft group.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Sender {
+    #[prost(int32, tag = "1")]
+    pub(crate) node_id: i32,
+    #[prost(message, required, tag = "2")]
+    pub(crate) raft: Address,
 }
 
 /// The stream has ended.
@@ -182,6 +206,8 @@ pub(crate) enum Refusal {
     NotCommitted = 5,
     /// Its directory is older than what the cluster knows of it.
     StaleDirectory = 6,
+    /// Its directory was removed or replaced. From level 3 on.
+    NoMember = 7,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -231,6 +257,9 @@ pub(crate) struct HeartbeatRequest {
     /// Partitions of which its replica has damaged records that another one may have.
     #[prost(message, repeated, tag = "30")]
     pub(crate) damaged: Vec<DamagedReplica>,
+    /// 16 bytes. A sender of it understands [`Refusal::NoMember`].
+    #[prost(bytes = "vec", tag = "31")]
+    pub(crate) directory_id: Vec<u8>,
 }
 
 /// See `chronik_state::metadata::hearing`.
@@ -447,4 +476,33 @@ pub(crate) struct OffsetLag {
     /// The age of the oldest of them; 0 if there are none.
     #[prost(uint64, tag = "4")]
     pub(crate) age_ms: u64,
+}
+
+/// The metadata leader asks a node for the sizes of its replicas. From level 3 on.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReplicaSizesRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReplicaSizesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) topics: Vec<TopicSizes>,
+    /// The disk space that further replicas may take; absent if the file system does not tell.
+    #[prost(uint64, optional, tag = "2")]
+    pub(crate) free_bytes: Option<u64>,
+}
+
+/// The replicas of one topic on one node.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct TopicSizes {
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) topic_id: Vec<u8>,
+    #[prost(int32, repeated, tag = "2")]
+    pub(crate) partitions: Vec<i32>,
+    /// One for each partition.
+    #[prost(uint64, repeated, tag = "3")]
+    pub(crate) bytes: Vec<u64>,
 }

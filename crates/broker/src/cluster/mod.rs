@@ -8,16 +8,19 @@
 //! One thread, [`control`], owns it all: the clock of the Raft group, the connections to other nodes, the service for them. A node
 //! that is alone has none of this.
 
+pub(crate) mod bootstrap;
 mod contacts;
 pub(crate) mod control;
 pub(crate) mod controller;
 pub(crate) mod disk;
 mod dismissals;
+mod finalize;
 pub(crate) mod forward;
-pub(crate) mod founding;
 pub(crate) mod group_lags;
+mod leaders;
 mod lifecycle;
 mod links;
+pub(crate) mod members;
 pub(crate) mod messages;
 mod service;
 mod sessions;
@@ -31,7 +34,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
-use chronik_consensus::Message;
+use chronik_consensus::{Membership, Message};
 use chronik_state::health::Shortage;
 use chronik_state::ids::{BrokerId, Offset};
 use chronik_state::metadata::{Image, LastRun};
@@ -67,6 +70,8 @@ pub(crate) struct Cluster {
     members: RwLock<BTreeMap<u64, Member>>,
     /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
     known: Arc<ArcSwap<Image>>,
+    /// The voters and learners of the Raft group, as far as this node has applied them.
+    quorum: ArcSwap<Membership>,
     /// Who leads the metadata, as far as this node knows: an id in the Raft group.
     leader: watch::Sender<Option<u64>>,
     /// True once the node is registered and knows what the cluster knows.
@@ -132,6 +137,7 @@ impl Cluster {
             inbox: Mutex::new(Some(Inbox { events: receiver, outbox, listener })),
             members: RwLock::new(members),
             known: Arc::default(),
+            quorum: ArcSwap::default(),
             leader: watch::Sender::new(None),
             joined: watch::Sender::new(false),
             sessions: Mutex::default(),
@@ -160,7 +166,7 @@ impl Cluster {
                 Some(said) if is_old => (said, Some(recorded)),
                 said => (recorded, said),
             };
-            Some((raft_id(broker.directory_id), Member { node_id: broker.id, raft, also }))
+            Some((broker.raft_id()?, Member { node_id: broker.id, raft, also }))
         });
         let members: BTreeMap<_, _> = members.collect();
         // Nobody is known before the first word of the others; then what was heard at the founding holds.
@@ -172,6 +178,21 @@ impl Cluster {
     /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
     pub(crate) fn known(&self) -> Arc<Image> {
         self.known.load_full()
+    }
+
+    /// Returns the voters and learners of the Raft group.
+    pub(crate) fn quorum(&self) -> Arc<Membership> {
+        self.quorum.load_full()
+    }
+
+    /// Notes the members after an entry was applied.
+    pub(crate) fn set_quorum(&self, quorum: Membership) {
+        self.quorum.store(Arc::new(quorum));
+    }
+
+    /// Returns whether a Raft message of the member came within `within`.
+    fn has_heard(&self, member: u64, within: Duration) -> bool {
+        self.contacts.lock().has_heard(member, within, Instant::now())
     }
 
     /// The node's number of a member.

@@ -110,6 +110,11 @@ impl Peer for Service {
                 self.check_levels(batch.levels, "")?;
                 self.check_meant(&batch.messages)?;
             }
+            if let Some((first, sender)) = batch.messages.first().zip(batch.sender)
+                && self.known.load().broker(sender.node_id).is_none_or(|broker| broker.raft_id() != Some(first.from))
+            {
+                self.events.send(Event::UnknownSender { id: first.from, sender }).map_err(|_| stops())?;
+            }
             self.raft.send(batch.messages).await.map_err(|_| stops())?;
         }
         Ok(Response::new(RaftResponse {}))
@@ -161,6 +166,11 @@ impl Peer for Service {
         Self::check_version(request.get_ref().version)?;
         self.ask(request, Event::GroupLags).await
     }
+
+    async fn replica_sizes(&self, request: Request<ReplicaSizesRequest>) -> Result<Response<ReplicaSizesResponse>, Status> {
+        Self::check_version(request.get_ref().version)?;
+        self.ask(request, Event::ReplicaSizes).await
+    }
 }
 
 /// Gives all services one type, so that tonic's server is compiled once.
@@ -206,6 +216,10 @@ impl Peer for Box<dyn Peer> {
 
     async fn group_lags(&self, request: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
         (**self).group_lags(request).await
+    }
+
+    async fn replica_sizes(&self, request: Request<ReplicaSizesRequest>) -> Result<Response<ReplicaSizesResponse>, Status> {
+        (**self).replica_sizes(request).await
     }
 }
 

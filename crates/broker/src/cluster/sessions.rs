@@ -178,6 +178,7 @@ mod tests {
             confirms_unsynced: false,
             unsynced: None,
             let_in_epoch: 0,
+            transition: None,
             min_in_sync_replicas: 0,
         };
         image.apply(&Record::Broker(broker));

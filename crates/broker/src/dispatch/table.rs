@@ -66,6 +66,7 @@ const TABLE: &[&Api] = &[
     &api::sasl::authenticate::API,
     &api::sasl::handshake::API,
     &api::sync_group::API,
+    &api::unregister_broker::API,
     &api::update_features::API,
 ];
 

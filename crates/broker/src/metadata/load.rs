@@ -25,8 +25,10 @@ use thiserror::Error;
 use tracing::{info, warn};
 use tokio::sync::{mpsc, watch};
 
-use super::Metadata;
+use super::{Metadata, raft_id};
 use super::snapshot::Snapshots;
+use crate::cluster::RAFT_ENDPOINT;
+use crate::cluster::bootstrap::peer_endpoints;
 use crate::config::{Advertise, ClusterConfig, Config, SyncPolicy};
 use crate::node::{now_ms, random_id};
 use crate::replication::wal_address;
@@ -41,9 +43,9 @@ pub enum LoadError {
     /// The snapshot cannot be written.
     #[error("{0}")]
     Snapshot(#[from] SnapshotError),
-    /// The directory is that of a single node.
-    #[error("this data directory belongs to a single node, but the configuration describes a cluster\n\nA cluster can be created only from empty data directories.\n\nFix: start this node without peers, or give it an empty data directory")]
-    OnItsOwn,
+    /// `node.properties` cannot be written.
+    #[error("{0}")]
+    Identity(#[from] chronik_log::IdentityError),
     /// The directory is that of a member of a cluster.
     #[error("this data directory belongs to a node of a cluster, but the configuration describes a single node\n\nFix: start it with the configuration file of the cluster, or with another data directory")]
     OneOfSeveral,
@@ -99,11 +101,8 @@ impl Metadata {
                 Saved { snapshot: founding, vote: Some(vote) }
             }
         };
-        let members = &saved.snapshot.membership;
-        let alone = members.voters == [own_id] && members.learners.is_empty() && !members.is_joint();
-        if alone != config.cluster.is_none() {
-            return Err(if alone { LoadError::OnItsOwn } else { LoadError::OneOfSeveral });
-        }
+        let alone = config.cluster.is_none();
+        let members = saved.snapshot.membership.clone();
         let snapshot_index = saved.snapshot.index;
         let seat = Seat {
             settings: member_settings(own_id, config.cluster.as_ref()),
@@ -122,6 +121,14 @@ impl Metadata {
             outbox: Box::new(move |message| _ = outbox.send(message)),
         };
         let mut council = Council::open(seat, saved, now_ms())?;
+        match (is_single(&members, own_id, council.applied()), &config.cluster) {
+            (false, None) => return Err(LoadError::OneOfSeveral),
+            (true, Some(cluster)) => grow(&mut council, storage, config, cluster, identity)?,
+            _ => {}
+        }
+        if !alone && identity.founded_alone {
+            Identity { founded_alone: false, ..identity.clone() }.join(storage.disk(), &config.data_dir, cluster_id)?;
+        }
         let mut broker_epoch = -1;
         if config.follows() {
             // It keeps its copy by itself, and registers with its leader.
@@ -157,6 +164,40 @@ impl Metadata {
             commit_timeout: Duration::from_millis(commit_timeout),
         })
     }
+}
+
+/// Returns whether the directory holds the data of a node that has never been in a cluster.
+pub(crate) fn is_of_single_node(disk: &dyn Disk, data_directory: &Path, identity: &Identity) -> Result<bool, LoadError> {
+    let Some(Saved { snapshot, .. }) = chronik_council::saved(disk, data_directory)? else { return Ok(identity.founded_alone) };
+    let own_id = raft_id(directory_id(&identity.directory_id));
+    let is_alone = snapshot.membership == Membership::of([own_id]);
+    // Opening the metadata reports a snapshot that cannot be decoded.
+    Ok(is_alone && decision::image(&snapshot.data).is_ok_and(|image| is_single(&snapshot.membership, own_id, &image)))
+}
+
+/// A cluster that has shrunk to one node still has an address for its Raft group.
+fn is_single(members: &Membership, own_id: u64, snapshot: &Image) -> bool {
+    let mut endpoints = snapshot.brokers().flat_map(|broker| &broker.endpoints);
+    *members == Membership::of([own_id]) && endpoints.all(|endpoint| endpoint.name != RAFT_ENDPOINT)
+}
+
+/// Makes a single node the first member of a cluster, and reserves the numbers of its peers. The snapshot completes that.
+fn grow(council: &mut Council, storage: &Storage, config: &Config, cluster: &ClusterConfig, identity: &Identity) -> Result<(), LoadError> {
+    lead_alone(council, config, identity)?;
+    let peers: Vec<_> = cluster.peers.iter().map(|peer| (peer.id, peer_endpoints(peer))).collect();
+    let controller = council.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
+    let records = controller.grow_from_single(config.node_id, &peers);
+    council.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
+    settle_alone(council)?;
+    storage.commit()?;
+    council.snapshot(0)?;
+    info!(
+        "this single node is now node {} of a cluster, with its data. Existing topics keep one copy until you run: \
+         chronik-server cluster rebalance --copies {}",
+        config.node_id,
+        peers.len().min(3)
+    );
+    Ok(())
 }
 
 /// Whether no member of a Raft group has left anything in this directory.
@@ -197,7 +238,10 @@ fn take_over(council: &mut Council, config: &Config, identity: &Identity) -> Res
     let followers = config.followers();
     let stays = |broker: &BrokerRecord| wal_address(broker).is_some_and(|address| followers.contains(&address));
     let controller = council.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
-    let decided = controller.take_over(config.node_id, directory_id(&identity.directory_id), !followers.is_empty(), stays);
+    let mut decided = controller.take_over(config.node_id, directory_id(&identity.directory_id), !followers.is_empty(), stays);
+    // A crash has interrupted `grow`.
+    let reserved = controller.image().brokers().filter(|broker| broker.transition.is_some());
+    decided.records.extend(reserved.map(|broker| Record::UnregisterBroker(broker.id)));
     if decided.records.is_empty() {
         return Ok(());
     }
@@ -250,13 +294,6 @@ fn take_over_older(log: &Arc<PartitionLog>, older: Option<Snapshot>, own_id: u64
         membership,
         data: decision::encode(&image.to_records()).into(),
     })
-}
-
-/// What a directory is called in the metadata's Raft group. A node with a new disk is another member: it has forgotten what
-/// the old one promised.
-pub(crate) fn raft_id(directory_id: [u8; 16]) -> u64 {
-    // 0 is nobody.
-    u64::from_be_bytes(*directory_id.first_chunk().expect("it has 16 bytes")).max(1)
 }
 
 /// Milliseconds of one tick of the Raft group.
@@ -479,14 +516,21 @@ mod tests {
     }
 
     #[test]
-    fn a_node_on_its_own_is_no_member_of_a_cluster() {
+    fn a_single_node_becomes_a_member_of_a_cluster_for_good() {
         let data_dir = tempfile::tempdir().unwrap();
         start_and_stop(data_dir.path());
         let nowhere = ([127, 0, 0, 1], 0).into();
-        let cluster = Some(ClusterConfig::new(Vec::new(), nowhere, nowhere));
+        let at = |port| crate::config::HostPort { host: "localhost".to_owned(), port };
+        let peer = |id: u16| crate::config::Peer { id: id.into(), kafka: at(10 + id), wal: at(20 + id), raft: at(30 + id) };
+        let cluster = Some(ClusterConfig::new(vec![peer(1), peer(2)], nowhere, nowhere));
         let config = Config { data_dir: data_dir.path().to_owned(), listen: vec![nowhere], reactors: 1, cluster, ..Config::default() };
-        let error = start::bring_up(config).err();
-        assert!(matches!(error, Some(StartError::Metadata(LoadError::OnItsOwn))), "{error:?}");
+        let (node, ..) = start::bring_up(config).unwrap();
+        let image = node.cluster.as_ref().unwrap().known();
+        assert_eq!(image.brokers().map(|broker| (broker.id, broker.raft_id().is_some())).collect::<Vec<_>>(), [(1, true), (2, false)]);
+        node.storage.close(now_ms()).unwrap();
+        drop(node);
+        let error = bring_up(data_dir.path()).err();
+        assert!(matches!(error, Some(StartError::Metadata(LoadError::OneOfSeveral))), "{error:?}");
     }
 
     #[test]

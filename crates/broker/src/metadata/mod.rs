@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use chronik_consensus::NotTaken;
 pub(crate) use chronik_council::offset_of;
+pub(crate) use chronik_state::metadata::members::raft_id;
 use chronik_council::{Applied, Change, Council, CouncilError};
 use chronik_log::disk::DiskCalls;
 use chronik_log::{Lsn, PartitionLog};
@@ -30,7 +31,7 @@ use tokio::sync::{MutexGuard, oneshot, watch};
 use tracing::info;
 
 pub use load::LoadError;
-pub(crate) use load::{TICK_MS, UNTOLD_HOST, directory_id, is_untouched, raft_id};
+pub(crate) use load::{TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched};
 pub(crate) use producer_ids::NoProducerId;
 
 use crate::cluster::Cluster;
@@ -121,6 +122,7 @@ impl Metadata {
     /// At a start, before anything runs: where the brokers are that this node knows of.
     pub(crate) fn introduce_brokers(&self, cluster: &Cluster) {
         let council = self.council.try_lock().expect("nothing runs yet");
+        cluster.set_quorum(council.member.membership());
         cluster.on_image(council.applied(), true);
     }
 
@@ -148,18 +150,17 @@ impl Metadata {
         }
     }
 
-    /// The members of the metadata's Raft group that vote, with the offset that each gets next, as far as this node knows: all of
+    /// The members of the metadata's Raft group, whether each votes, and the offset that each gets next, as far as this node knows: all of
     /// them on the leader, only itself elsewhere.
-    pub(crate) async fn voters(&self) -> Vec<(u64, Offset)> {
+    pub(crate) async fn members(&self) -> Vec<(u64, bool, Offset)> {
         let council = self.council.lock().await;
         let (own, voters) = (council.member.id(), council.member.membership().voters);
         let mut known = council.member.matched();
         if known.is_empty() {
             known.push((own, council.standing().last_index));
         }
-        known.retain(|(id, _)| voters.contains(id));
         // Entries begin at 2: one that has none gets offset 0 next.
-        known.into_iter().map(|(id, index)| (id, (offset_of(index) + 1).max(0))).collect()
+        known.into_iter().map(|(id, index)| (id, voters.contains(&id), (offset_of(index) + 1).max(0))).collect()
     }
 
     /// The last entry that is applied here.
@@ -193,6 +194,21 @@ impl Metadata {
         decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
     ) -> Result<R, SubmitError> {
         if self.follows { Err(SubmitError::ReadOnly) } else { self.decide(reactor, decide).await }
+    }
+
+    /// As [`Metadata::submit`], for a step of the reconciler. It gets the voters unless they are about to change.
+    pub(crate) async fn submit_step<R>(
+        &self,
+        reactor: &Reactor,
+        decide: impl FnOnce(&Controller, Option<&[u64]>) -> Decision<R>,
+    ) -> Result<R, SubmitError> {
+        let council = self.council.lock().await;
+        let voters = council.quorum().map(|quorum| quorum.voters);
+        let decision = decide(council.decider().ok_or(SubmitError::NotController)?, voters.as_deref());
+        if !decision.records.is_empty() {
+            self.commit(council, reactor, &decision.records).await?;
+        }
+        Ok(decision.reply)
     }
 
     /// On a follower: what it knows becomes what its leader knows. On its disk when this returns, and its partitions are in their roles.
@@ -272,8 +288,12 @@ impl Metadata {
         if self.alone {
             council.forget_entries();
         }
+        let has_applied = council.applied_index() != self.applied_index();
         self.copy_from(council);
         if let Some(cluster) = &node.cluster {
+            if has_applied {
+                cluster.set_quorum(council.member.membership());
+            }
             let decides = council.decider().is_some();
             cluster.observe(council.standing(), decides, council.applied_index());
         }
@@ -294,12 +314,16 @@ impl Metadata {
             self.look_at_level(node, records);
         }
         if let Some(cluster) = &node.cluster {
-            let has_brokers = |record: &Record| matches!(record, Record::Broker(_));
+            let has_brokers = |record: &Record| matches!(record, Record::Broker(_) | Record::UnregisterBroker(_));
             let is_changed = match &change {
                 Change::Records(records) => records.iter().any(has_brokers),
                 Change::Whole => true,
             };
             cluster.on_image(&image, is_changed);
+            if image.broker(node.config.node_id).is_some_and(|own| own.directory_id != node.directory_id) {
+                // This directory is retired, and the node stops. It must not take the roles and the epoch of its successor.
+                return;
+            }
             if !self.is_published.load(Ordering::Acquire) {
                 return self.take_in_first(node, cluster, image);
             }

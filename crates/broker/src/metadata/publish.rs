@@ -26,7 +26,7 @@ impl Metadata {
         let image = self.image();
         node.storage.allow_references(image.allows_references());
         node.replication.on_brokers(node.config.node_id, &image);
-        node.replication.on_configs(node.config.node_id, &image);
+        node.replication.on_configs(&node.config, &image);
         let is_held = |id: &LogId| image.partition(id.topic, id.partition).is_some_and(|partition| partition.replicas.contains(&node.config.node_id));
         node.partitions.ids().iter().filter(|id| !is_held(id)).for_each(|id| remove_partition(node, id.topic, id.partition));
         // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
@@ -137,7 +137,12 @@ fn replica_changed(
             configure(node, image, &record.resource);
             return Ok(());
         }
-        Record::Broker(_) | Record::Succession(_) => {
+        Record::Rebalance(_) => {
+            node.replication.on_configs(&node.config, image);
+            return Ok(());
+        }
+        Record::Broker(_) | Record::UnregisterBroker(_) | Record::Succession(_) => {
+            node.replication.on_configs(&node.config, image);
             node.replication.on_brokers(node.config.node_id, image);
             return Ok(());
         }
@@ -184,6 +189,7 @@ fn assign(
     let broker_id = node.config.node_id;
     // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
     let leader = if node.config.follows() && partition.leader == broker_id { NO_LEADER } else { partition.leader };
+    held.set_own_move(partition.moving.is_some() && image.move_origin(id).is_some());
     let was_replicated = held.is_replicated();
     held.assign(Assignment {
         broker_id,
@@ -204,7 +210,7 @@ fn configure(node: &Node, image: &Image, resource: &ConfigResource) {
     match resource.kind {
         ConfigResourceKind::Topic => configure_topic(node, image, &resource.name),
         ConfigResourceKind::Broker => {
-            node.replication.on_configs(node.config.node_id, image);
+            node.replication.on_configs(&node.config, image);
             image.topics().for_each(|topic| configure_topic(node, image, &topic.name));
         }
     }

@@ -46,6 +46,8 @@ pub(crate) struct Partition {
     role: Mutex<Role>,
     /// Exclusive end of what readers may see. A copy of the machine's, which owns it; written under the role's lock.
     high_watermark: AtomicI64,
+    /// The cluster moves it by itself, so followers outside the in-sync set are throttled.
+    is_own_move: AtomicBool,
     settings: ArcSwap<TopicSettings>,
     waiters: Waiters,
     /// Of a partition with several replicas: nobody else pays for it.
@@ -94,6 +96,7 @@ impl Partition {
         Arc::new(Partition {
             id,
             high_watermark: AtomicI64::new(log.high_watermark()),
+            is_own_move: AtomicBool::new(false),
             role: Mutex::new(Role::unassigned(log.log_end_offset())),
             log,
             settings: ArcSwap::new(settings),
@@ -101,6 +104,10 @@ impl Partition {
             link: OnceLock::new(),
             traffic: OnceLock::new(),
         })
+    }
+
+    pub(crate) fn set_own_move(&self, is_own_move: bool) {
+        self.is_own_move.store(is_own_move, Ordering::Relaxed);
     }
 
     /// The epoch of the leadership that this node knows of, whoever leads.

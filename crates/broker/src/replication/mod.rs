@@ -185,11 +185,14 @@ impl Replication {
         self.partitions.write().remove(&id);
     }
 
-    /// What is agreed of throttles: this broker's own word, or what holds for all.
-    pub(crate) fn on_configs(&self, own_id: BrokerId, image: &Image) {
-        let layers = [image.broker_configs(&own_id.to_string()), image.broker_configs("")];
+    /// What is agreed of throttles: this broker's own word, or what holds for all. While members change, the lower of that and
+    /// the rate of moves holds.
+    pub(crate) fn on_configs(&self, config: &Config, image: &Image) {
+        let layers = [image.broker_configs(&config.node_id.to_string()), image.broker_configs("")];
         let rate = layers.into_iter().find_map(|configs| configs.get(CATCH_UP_RATE)?.trim().parse().ok());
-        self.shared.catch_up_rate.store(rate.unwrap_or(u64::MAX), Ordering::Relaxed);
+        let cluster = config.cluster.as_ref().filter(|_| image.has_member_changes());
+        let of_moves = cluster.map(|cluster| image.rebalance().throttle_bytes_per_second.unwrap_or(cluster.move_bytes_per_second));
+        self.shared.catch_up_rate.store(rate.into_iter().chain(of_moves).min().unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Brokers came, went, moved, or were fenced.

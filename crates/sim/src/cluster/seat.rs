@@ -73,20 +73,7 @@ pub(super) fn directory_id(node: BrokerId, directory: u8) -> [u8; 16] {
 
 /// What a group of these nodes begins with.
 pub(super) fn founding_records(nodes: &[BrokerId]) -> Vec<Record> {
-    let broker = |id: &BrokerId| BrokerRecord {
-        id: *id,
-        incarnation_id: [0; 16],
-        epoch: -1,
-        directory_id: directory_id(*id, 0),
-        endpoints: Vec::new(),
-        rack: None,
-        fenced: true,
-        shutting_down: false,
-        confirms_unsynced: false,
-        unsynced: None,
-        let_in_epoch: 0,
-        min_in_sync_replicas: 0,
-    };
+    let broker = |id: &BrokerId| BrokerRecord::unregistered(*id, directory_id(*id, 0), Vec::new(), None);
     let cluster = Record::Cluster(ClusterRecord { cluster_id: CLUSTER.into() });
     [cluster].into_iter().chain(nodes.iter().map(broker).map(Record::Broker)).collect()
 }

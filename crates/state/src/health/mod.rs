@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 use crate::ids::BrokerId;
 use crate::partition::effective_min_in_sync;
 
+pub(crate) use problems::bytes_text;
 pub use problems::{CODES, Problem, Severity};
 
 /// The answer in a word. Ordered: the worst is the greatest.

@@ -184,6 +184,7 @@ impl Controller {
             None => next_offset,
         };
         let mut broker = registration.at_epoch(epoch);
+        broker.transition = before.and_then(|before| before.transition);
         // Another disk has held nothing yet.
         if let Some(before) = before.filter(|before| before.directory_id == broker.directory_id) {
             broker.let_in_epoch = broker.let_in_epoch.max(before.let_in_epoch);
@@ -324,12 +325,14 @@ impl Controller {
         // being heard, and then it does not look new any more (KIP-858).
         let same_disk = self.image.broker(id).is_none_or(|known| known.directory_id == registration.directory_id);
         let restart = if same_disk { registration.restart } else { Restart::Damage };
+        // A new directory has confirmed nothing. It is an eligible leader only where an operator has given up the records.
+        let is_replacement = same_disk && known.is_some_and(|known| known.transition.is_some() && known.let_in_epoch == 0);
         let may_lead = |other: BrokerId| if other == id { !registration.fenced } else { self.image.is_active(other) };
         self.edit_partitions(records, may_lead, |topic, partition, edit| {
             // Where there is no other copy, what this one has is what there is.
             let is_sole = partition.is_only_on(id) && restart != Restart::Damage;
             let keeps_its_end = self.keeps_its_end(topic, restart, confirmed_unsynced(topic) || registration.confirms_unsynced);
-            edit.restart(id, is_sole || keeps_its_end, may_lead);
+            edit.restart(id, is_sole || keeps_its_end || is_replacement, may_lead);
         });
     }
 
@@ -387,6 +390,7 @@ impl BrokerRegistration {
             unsynced: None,
             let_in_epoch: if self.fenced { 0 } else { epoch },
             min_in_sync_replicas: self.min_in_sync_replicas,
+            transition: None,
         }
     }
 }

@@ -21,9 +21,9 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LogId};
 use crate::metadata::image::{Move, Partition};
-use crate::metadata::record::NO_LEADER;
+use crate::metadata::record::{NO_LEADER, Record};
 use crate::rule::{Rule, upheld};
 
 /// May a replica lead that may lack committed records?
@@ -41,6 +41,8 @@ pub struct Edit<'a> {
     before: &'a Partition,
     after: Partition,
     lost: Vec<BrokerId>,
+    /// Eligible leaders because an operator has given up the records that they lack.
+    heirs: Vec<BrokerId>,
     anew: bool,
     /// Somebody has just said where it is to be.
     is_told: bool,
@@ -49,7 +51,7 @@ pub struct Edit<'a> {
 impl<'a> Edit<'a> {
     /// Begins with what is agreed.
     pub fn of(partition: &'a Partition) -> Self {
-        Edit { before: partition, after: partition.clone(), lost: Vec::new(), anew: false, is_told: false }
+        Edit { before: partition, after: partition.clone(), lost: Vec::new(), heirs: Vec::new(), anew: false, is_told: false }
     }
 
     /// A new incarnation of the broker registered. `keeps_its_end`: all that it ever confirmed is still in its log. `may_lead`:
@@ -117,6 +119,43 @@ impl<'a> Edit<'a> {
         self.after.replicas = replicas.collect();
         self.after.moving = Move::of(&adding, &removing);
         self.is_told = true;
+    }
+
+    /// As [`Edit::reassign`], for a move that no operator has looked at: it does not end before the leader has recovered.
+    pub(super) fn reassign_unattended(&mut self, target: &[BrokerId]) {
+        self.reassign(target);
+        self.is_told = false;
+    }
+
+    /// Gives up the records that only `broker` had. Another replica that `has_log` leads, now or when it returns. Without one the
+    /// partition starts empty on `heir`, which may be the next directory of `broker`.
+    pub(super) fn accept_loss(&mut self, broker: BrokerId, heir: BrokerId, has_log: impl Fn(BrokerId) -> bool, may_lead: impl Fn(BrokerId) -> bool) {
+        let mut survivors: Vec<BrokerId> = self.before.original().filter(|id| has_log(*id)).collect();
+        if survivors.is_empty() {
+            survivors.extend(self.before.adding().iter().copied().filter(|id| has_log(*id)));
+        }
+        if survivors.is_empty() {
+            let mut replicas: Vec<BrokerId> = self.before.original().collect();
+            let at = replicas.iter().position(|id| *id == broker).unwrap_or(0);
+            replicas[at] = heir;
+            (self.after.replicas, self.after.moving) = (replicas.into(), None);
+            survivors.push(heir);
+        }
+        // As an eligible leader, and not by an unclean election: that would hold up the move off a node that never returns.
+        self.heirs = survivors.iter().copied().find(|id| may_lead(*id)).map_or(survivors, |id| Vec::from([id]));
+        self.after.recovering = false;
+        self.elect_another(Policy::Clean, may_lead);
+    }
+
+    /// Returns the leader after this change.
+    pub(super) fn leader(&self) -> BrokerId {
+        self.after.leader
+    }
+
+    /// Returns the record of this change; none if nothing changed.
+    pub(super) fn into_record(self, log: LogId) -> Option<Record> {
+        let before = self.before;
+        self.finish().map(|after| Record::PartitionChange(before.change_to(&after, log.topic, log.partition)))
     }
 
     /// The move is called off: the partition is where it was. False, and nothing changes, if nobody there is in sync: their logs may lack
@@ -278,7 +317,7 @@ impl<'a> Edit<'a> {
             return Arc::default();
         }
         let was = |id: &BrokerId| self.before.in_sync.contains(id) || self.before.eligible_leaders.contains(id);
-        let is = |id: &BrokerId| was(id) && !self.after.in_sync.contains(id) && !self.lost.contains(id);
+        let is = |id: &BrokerId| !self.after.in_sync.contains(id) && (self.heirs.contains(id) || (was(id) && !self.lost.contains(id)));
         self.after.replicas.iter().copied().filter(is).collect()
     }
 }

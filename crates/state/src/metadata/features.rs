@@ -114,7 +114,11 @@ impl Controller {
             _ if update.level == current => Ok(None),
             _ if update.name == CHRONIK_VERSION && self.needs_more_than(update.level) => {
                 // In Kafka's words, of a downgrade of metadata.version.
-                Err(invalid(update, "Refusing to perform the requested downgrade because it might delete metadata information."))
+                Err(invalid(
+                    update,
+                    "Refusing to perform the requested downgrade because it might delete metadata information. A change of \
+                     the members or a rebalance has not ended: see chronik-server cluster list-nodes.",
+                ))
             }
             _ => Ok(Some(Record::FeatureLevel(FeatureLevelRecord { name: update.name.clone(), level: update.level }))),
         }

@@ -8,7 +8,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::ids::{BrokerId, LeaderEpoch, PartitionIndex, ProducerId, TopicId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::record::*;
 use crate::metadata::shared_map::SharedMap;
@@ -31,6 +31,8 @@ pub struct Image {
     next_producer_id: ProducerId,
     succession: Arc<[[u8; 16]]>,
     leader_starts: Arc<[LeaderStart]>,
+    rebalance: RebalanceRecord,
+    move_origins: SharedMap<LogId, Arc<[BrokerId]>>,
 }
 
 /// One creation of a topic.
@@ -173,6 +175,21 @@ impl Image {
         self.leader_starts.iter().copied().chain(latest).collect()
     }
 
+    /// Returns the state of the rebalance.
+    pub fn rebalance(&self) -> RebalanceRecord {
+        self.rebalance
+    }
+
+    /// Returns the replicas that a partition had before the cluster moved it by itself.
+    pub fn move_origin(&self, log: LogId) -> Option<&[BrokerId]> {
+        self.move_origins.get(&log).map(AsRef::as_ref)
+    }
+
+    /// Returns the same for all such partitions.
+    pub fn move_origins(&self) -> impl Iterator<Item = (LogId, &[BrokerId])> {
+        self.move_origins.iter().map(|(log, replicas)| (*log, replicas.as_ref()))
+    }
+
     /// An existing name that differs from `name` at most in '.' for '_' (metric names cannot tell them apart).
     pub fn colliding_topic(&self, name: &str) -> Option<&str> {
         let names = self.collisions.get(unified(name).as_str())?;
@@ -192,6 +209,10 @@ impl Image {
             Record::RemoveTopic(record) => self.apply_remove_topic(record),
             Record::Config(record) => self.apply_config(record),
             Record::ProducerIds(record) => self.next_producer_id = self.next_producer_id.max(record.next),
+            Record::UnregisterBroker(id) => _ = Arc::make_mut(&mut self.brokers).remove(id),
+            Record::Rebalance(record) => self.rebalance = *record,
+            Record::MoveOrigin(record) if record.replicas.is_empty() => _ = self.move_origins.remove(&record.log),
+            Record::MoveOrigin(record) => _ = self.move_origins.insert(record.log, record.replicas.as_slice().into()),
             Record::Succession(record) => {
                 self.succession = record.leaders.as_slice().into();
                 self.leader_starts = record.starts.as_slice().into();
@@ -219,6 +240,9 @@ impl Image {
             push_configs(&mut records, &resource, configs);
         }
         self.topics().for_each(|topic| topic.push_records(&mut records));
+        records.extend((self.rebalance != RebalanceRecord::default()).then_some(Record::Rebalance(self.rebalance)));
+        let origin = |(log, replicas): (LogId, &[BrokerId])| MoveOriginRecord { log, replicas: replicas.to_vec() };
+        records.extend(self.move_origins().map(origin).map(Record::MoveOrigin));
         if self.next_producer_id > 0 {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: self.next_producer_id }));
         }

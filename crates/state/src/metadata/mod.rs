@@ -15,6 +15,7 @@ pub mod elect;
 mod features;
 pub mod hearing;
 mod image;
+pub mod members;
 mod placement;
 mod producer_ids;
 mod reassign;

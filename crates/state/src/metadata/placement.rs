@@ -18,7 +18,11 @@ pub(crate) fn place(
     replication_factor: usize,
 ) -> Result<Vec<Vec<BrokerId>>, String> {
     let active = by_turns(image);
-    let fenced: Vec<BrokerId> = image.brokers().filter(|broker| !broker.may_lead()).map(|broker| broker.id).collect();
+    let fenced: Vec<BrokerId> = image
+        .brokers()
+        .filter(|broker| !broker.may_lead() && broker.takes_replicas())
+        .map(|broker| broker.id)
+        .collect();
     let registered = active.len() + fenced.len();
     if active.is_empty() {
         return Err("All brokers are currently fenced.".into());
@@ -47,6 +51,7 @@ fn by_turns(image: &Image) -> Vec<(Rack<'_>, BrokerId)> {
     let mut seen: BTreeMap<Rack<'_>, usize> = BTreeMap::new();
     let mut brokers: Vec<_> = image
         .active_brokers()
+        .filter(|broker| broker.takes_replicas())
         .map(|broker| {
             let rack = broker.rack.as_deref().ok_or(broker.id);
             let turn = seen.entry(rack).or_default();

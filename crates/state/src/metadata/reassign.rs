@@ -5,10 +5,10 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::ids::{BrokerId, PartitionIndex};
+use crate::ids::{BrokerId, LogId, PartitionIndex};
 use crate::metadata::elect::{Edit, Policy};
 use crate::metadata::image::Partition;
-use crate::metadata::record::Record;
+use crate::metadata::record::{MoveOriginRecord, Record};
 use crate::metadata::{Controller, Decision, MetadataError};
 
 /// Where a partition is to be.
@@ -32,6 +32,12 @@ impl Controller {
         let mut records = Vec::new();
         let reassign = |wanted: &Reassignment| {
             if let Some(record) = decided.reassign(wanted)? {
+                // The operator's assignment replaces the one that the cluster would move it back to.
+                if let Record::PartitionChange(change) = &record {
+                    let log = LogId { topic: change.topic_id, partition: change.partition };
+                    let forgotten = Record::MoveOrigin(MoveOriginRecord { log, replicas: Vec::new() });
+                    records.extend(self.image.move_origin(log).map(|_| forgotten));
+                }
                 decided.apply(&record);
                 records.push(record);
             }

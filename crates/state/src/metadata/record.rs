@@ -6,7 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::ids::{BrokerId, LeaderEpoch, Offset, PartitionIndex, ProducerId, TopicId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, PartitionIndex, ProducerId, TopicId};
 use crate::rule::{Rule, upheld};
 
 /// No broker leads the partition.
@@ -35,6 +35,12 @@ pub enum Record {
     ProducerIds(ProducerIdsRecord),
     /// Who has led where one node leads everything, and which brokers are left.
     Succession(SuccessionRecord),
+    /// A node has left the cluster.
+    UnregisterBroker(BrokerId),
+    /// A rebalance starts or ends, or moves get another throttle.
+    Rebalance(RebalanceRecord),
+    /// The cluster moves a partition by itself.
+    MoveOrigin(MoveOriginRecord),
 }
 
 impl Record {
@@ -91,6 +97,43 @@ pub struct BrokerRecord {
     pub let_in_epoch: i64,
     /// What its own configuration says of `min.insync.replicas`; 0 for nothing.
     pub min_in_sync_replicas: i32,
+    /// The change of its membership that is under way.
+    pub transition: Option<Transition>,
+}
+
+/// A change of one node's membership (see [`members`](super::members)).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Transition {
+    /// It was added and has not been unfenced yet.
+    Joining,
+    /// Its directory was retired, and the new one is not in sync yet.
+    Replacing,
+    /// It is being removed. With `fewer_copies`, replicas are dropped for which too few nodes remain.
+    Leaving { fewer_copies: bool },
+    /// It has been fenced for so long that its replicas are restored on other nodes.
+    Away,
+    /// It gets back the replicas that it lost while it was leaving or away.
+    Returning,
+}
+
+/// See [`Record::Rebalance`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RebalanceRecord {
+    /// A rebalance is under way.
+    pub is_active: bool,
+    /// Partitions with fewer replicas get this many.
+    pub copies: u16,
+    /// The rate at which each node sends moving replicas, in the place of its configured one.
+    pub throttle_bytes_per_second: Option<u64>,
+}
+
+/// See [`Record::MoveOrigin`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MoveOriginRecord {
+    /// The partition.
+    pub log: LogId,
+    /// Its replicas before the first move, for a node that returns. Empty when they are no longer needed.
+    pub replicas: Vec<BrokerId>,
 }
 
 /// Topics that were confirmed before they were on the disk, until the metadata log said otherwise.
@@ -125,6 +168,25 @@ impl Unsynced {
 }
 
 impl BrokerRecord {
+    /// Returns the record of a node of which no process has registered yet.
+    pub fn unregistered(id: BrokerId, directory_id: [u8; 16], endpoints: Vec<Endpoint>, rack: Option<String>) -> Self {
+        BrokerRecord {
+            id,
+            incarnation_id: [0; 16],
+            epoch: -1,
+            directory_id,
+            endpoints,
+            rack,
+            fenced: true,
+            shutting_down: false,
+            confirms_unsynced: false,
+            unsynced: None,
+            let_in_epoch: 0,
+            min_in_sync_replicas: 0,
+            transition: None,
+        }
+    }
+
     /// May it lead, and be in sync?
     pub fn may_lead(&self) -> bool {
         !self.fenced && (!self.shutting_down || !upheld(Rule::WhoLeavesIsNotInSync))

@@ -20,23 +20,6 @@ pub enum ElectionType {
 }
 
 impl Controller {
-    /// Lets the preferred replicas lead again where they could and another does: after a restart others lead in their place (Kafka's
-    /// `auto.leader.rebalance.enable`), but for those that are not heard (`hearing.rs`). Answers how many do from now on.
-    pub fn rebalance_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
-        let may_lead = |id: BrokerId| self.image.is_active(id) && !unheard.contains(&id);
-        let mut records = Vec::new();
-        for topic in self.image.topics() {
-            for (index, partition) in topic.partitions.iter() {
-                let mut edit = Edit::of(partition);
-                edit.elect_preferred(may_lead);
-                let elected = edit.finish().map(|after| Record::PartitionChange(partition.change_to(&after, topic.id, *index)));
-                records.extend(elected);
-            }
-        }
-        let reply = records.len();
-        Decision { records, reply }
-    }
-
     /// Does a broker that shuts down lead nothing any more that another could? What has no other replica in sync cannot be handed over.
     pub fn may_stop(&self, broker: BrokerId) -> bool {
         let could_be_led = |partition: &Partition| {

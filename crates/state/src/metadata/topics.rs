@@ -207,6 +207,9 @@ impl Controller {
                 format!("The manual partition assignment includes broker {id}, but no such broker is registered.")
             }
             (_, Some(id)) => format!("The manual partition assignment includes the broker {id} more than once."),
+            _ if let Some(id) = sorted.iter().find(|id| self.image.broker(**id).is_some_and(|broker| !broker.takes_replicas())) => {
+                format!("The manual partition assignment includes broker {id}, which is being removed or has not joined yet.")
+            }
             _ if replication_factor.is_some_and(|factor| factor != sorted.len()) => format!(
                 "The manual partition assignment includes a partition with {} replica(s), but this is not consistent \
                  with previous partitions, which have {} replica(s).",

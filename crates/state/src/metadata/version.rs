@@ -5,6 +5,7 @@
 //!   level 0 (absent)   what the released version reads: records, frames and files alike
 //!   level 1            room for later fields and frames
 //!   level 2            references in the write-ahead log
+//!   level 3            nodes join and leave
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -12,7 +13,7 @@ use alloc::format;
 
 use crate::ids::BrokerId;
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::{Controller, Image, MetadataError};
+use crate::metadata::{Controller, Image, MetadataError, members};
 
 /// The feature's name.
 pub const CHRONIK_VERSION: &str = "chronik.version";
@@ -30,7 +31,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 2 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 3 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -63,6 +64,8 @@ impl Record {
     /// The lowest level of `chronik.version` at which it may be written. A kind or a field that the released version does not know has one above 0.
     pub fn level(&self) -> i16 {
         match self {
+            Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
+            Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::Cluster(_)
             | Record::FeatureLevel(_)
             | Record::Broker(_)
@@ -149,6 +152,7 @@ mod tests {
             confirms_unsynced: false,
             unsynced: None,
             let_in_epoch: 0,
+            transition: None,
             min_in_sync_replicas: 0,
         })
     }

@@ -1,11 +1,9 @@
-//! How a cluster begins: once, when every node that the file names has answered and none of them belongs to a cluster yet.
+//! A data directory becomes a member of a cluster, in one of three ways:
 //!
-//! All of them, because the Raft group begins with members that have promised nothing: if some could found it without the others,
-//! a node that lost its disk could found it a second time, and what was acknowledged before would be gone. A member is a
-//! directory, not a node: whoever comes back with an empty one is not known, and has to be added.
-//!
-//! And all of them have to mean the same nodes. One whose file names fewer would found a smaller cluster with those, into which the
-//! others would follow: an answer of a node with other [[peers]] counts for nothing.
+//! - All nodes of `[[peers]]` are empty, and create a cluster. Every one of them has to answer, with the same list. If a
+//!   part were enough, nodes that lost their disks could create the cluster a second time, without its records.
+//! - The directory is empty, and an existing cluster admits it, because `add-node` or `replace-node` reserved its number.
+//! - The directory belongs to a single node, and all its peers are empty. It becomes the first member, and admits them.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,18 +17,19 @@ use chronik_log::snapshot::SnapshotError;
 use chronik_log::vote::{self, Vote, VoteError};
 use chronik_log::{Identity, IdentityError, Storage};
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Record};
+use chronik_state::metadata::{LevelRange, members};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 use tracing::{info, warn};
 
+use super::Member;
 use super::links::{client, endpoint};
+use super::members::report::ENDPOINTS;
 use super::messages::*;
 use super::service::{self, Peer};
 use super::waiting::Waiting;
-use super::{Member, RAFT_ENDPOINT};
-use crate::replication::ENDPOINT as WAL_ENDPOINT;
 use crate::config::{self, ClusterConfig, Config, HostPort};
 use crate::dns;
 use crate::metadata::{directory_id, raft_id};
@@ -43,7 +42,7 @@ const ANSWER_WITHIN: Duration = Duration::from_millis(1000);
 
 /// Why a cluster was not founded.
 #[derive(Debug, Error)]
-pub enum FoundingError {
+pub enum BootstrapError {
     /// What the disk said.
     #[error("{0}")]
     Identity(#[from] IdentityError),
@@ -62,7 +61,7 @@ pub enum FoundingError {
 }
 
 /// What a node of a cluster knows of it before it opens its log.
-pub(crate) struct Founded {
+pub(crate) struct Bootstrapped {
     pub(crate) cluster_id: String,
     /// The others, where the metadata does not tell yet.
     pub(crate) members: BTreeMap<u64, Member>,
@@ -86,32 +85,42 @@ pub(super) fn introduction(config: &Config, directory_id: [u8; 16]) -> Introduct
     }
 }
 
-/// Founds the cluster, or finds that it has been founded with this directory as a member. Returns at once where that was done
-/// at an earlier start.
-pub(crate) async fn found(
+/// Returns once the directory is a member of a cluster; with `is_single`, once it may become the first member of one.
+pub(crate) async fn bootstrap(
     storage: &Storage,
     config: &Config,
     cluster: &ClusterConfig,
     identity: &Identity,
+    is_single: bool,
     listener: &TcpListener,
-) -> Result<Founded, FoundingError> {
+) -> Result<Bootstrapped, BootstrapError> {
     let disk = storage.disk();
-    if has_founded(disk, &config.data_dir)? {
-        return Ok(Founded { cluster_id: identity.cluster_id.clone(), members: BTreeMap::new() });
+    let as_it_is = Bootstrapped { cluster_id: identity.cluster_id.clone(), members: BTreeMap::new() };
+    if !is_single && has_founded(disk, &config.data_dir)? {
+        return Ok(as_it_is);
+    }
+    if is_single && identity.cluster_id.is_empty() {
+        return Err(BootstrapError::Foreign(format!(
+            "{} belongs to a follower that has never had a leader\n\nIt holds no records.\n\nFix: give this node an empty data directory",
+            config.data_dir.display()
+        )));
+    }
+    if !is_single {
+        check_empty(storage, config)?;
     }
     let own = introduction(config, directory_id(&identity.directory_id));
-    check_empty(storage, config)?;
-    let listener = listener.try_clone().map_err(FoundingError::Service)?;
+    let listener = listener.try_clone().map_err(BootstrapError::Service)?;
     let (stop, stopped) = oneshot::channel::<()>();
-    let greeter = Greeter { own: own.clone() };
+    let greeter = Greeter { own: own.clone(), cluster_id: is_single.then(|| identity.cluster_id.clone()) };
     let serving = tokio::spawn(async move {
         let stopped = async {
             let _ = stopped.await;
         };
         service::serve(greeter, listener, stopped).await
     });
-    let introduced = gather(cluster, &own).await;
-    let founded = match introduced.iter().find(|answer| !answer.cluster_id.is_empty()) {
+    let introduced = gather(cluster, &own, is_single).await;
+    let founded = match introduced.iter().find(|answer| answer.knows_you) {
+        _ if is_single => check_peers_of_single(&introduced, config).map(|()| as_it_is),
         Some(member) => join(disk, config, identity, &introduced, member),
         None => begin(disk, config, identity, &introduced),
     };
@@ -121,12 +130,33 @@ pub(crate) async fn found(
     founded
 }
 
+/// The topics of two directories cannot be merged, and each of them would lead a cluster of its own.
+fn check_peers_of_single(introduced: &[IntroduceResponse], config: &Config) -> Result<(), BootstrapError> {
+    for (answer, peer) in introduced.iter().filter_map(|answer| Some((answer, answer.from.as_ref()?))) {
+        let id = peer.node_id;
+        let (why, fix) = if !answer.cluster_id.is_empty() {
+            let fix =
+                "give this node an empty data directory, or start it without peers. Only one node can bring its data";
+            (format!("Node {id} holds the data of cluster {}.", answer.cluster_id), fix)
+        } else if !Levels::said(peer.levels).contains(LevelRange::OURS.max) {
+            (format!("Node {id} runs an earlier version of chronik-server."), "run the same version on all nodes")
+        } else {
+            continue;
+        };
+        return Err(BootstrapError::Foreign(format!(
+            "{} belongs to a single node, which cannot form a cluster with these peers\n\n{why} Nothing was changed.\n\nFix: {fix}",
+            config.data_dir.display()
+        )));
+    }
+    Ok(())
+}
+
 /// A cluster begins with empty directories: what is in one already would be shadowed by what the others say.
-fn check_empty(storage: &Storage, config: &Config) -> Result<(), FoundingError> {
+fn check_empty(storage: &Storage, config: &Config) -> Result<(), BootstrapError> {
     if storage.log_ids().is_empty() {
         return Ok(());
     }
-    Err(FoundingError::Foreign(format!(
+    Err(BootstrapError::Foreign(format!(
         "{} contains a log, but no snapshot of a cluster's metadata: it belongs to a single node, or its directory \
          `metadata` is missing\n\n\
          A cluster can be created only from empty data directories, and a member without its snapshot no longer \
@@ -138,7 +168,8 @@ fn check_empty(storage: &Storage, config: &Config) -> Result<(), FoundingError> 
 }
 
 /// Asks everybody until all have answered, or one knows that this directory belongs to its cluster.
-async fn gather(cluster: &ClusterConfig, own: &Introduction) -> Vec<IntroduceResponse> {
+async fn gather(cluster: &ClusterConfig, own: &Introduction, has_data: bool) -> Vec<IntroduceResponse> {
+    let request = IntroduceRequest { version: VERSION, from: Some(own.clone()), has_data, is_forwarded: false };
     let mut answers: BTreeMap<i32, IntroduceResponse> = BTreeMap::new();
     let mut waiting = Waiting::since(Instant::now());
     // Each by the number that the configuration gives it.
@@ -149,15 +180,20 @@ async fn gather(cluster: &ClusterConfig, own: &Introduction) -> Vec<IntroduceRes
             let answer = if peer.id == own.node_id {
                 Some(IntroduceResponse { version: VERSION, from: Some(own.clone()), ..IntroduceResponse::default() })
             } else {
-                ask(cluster, peer, own).await
+                ask(cluster, peer, &request).await
             };
             let said = answer.as_ref().and_then(|answer| answer.from.as_ref()).map(|from| from.node_id);
             let (host, port, id) = (&peer.raft.host, peer.raft.port, peer.id);
             let stranger = said.filter(|said| *said != id).map(|other| {
-                format!("the node at {host}:{port} has the node ID {other}, but the configuration of this node \
-                         expects {id}: correct the [[peers]] of one of them")
+                format!(
+                    "the node at {host}:{port} has the node ID {other}, but the configuration of this node \
+                         expects {id}: correct the [[peers]] of one of them"
+                )
             });
-            let other_version = answer.as_ref().and_then(|answer| not_understood(answer.version)).map(|text| format!("node {id} at {host}:{port}: {text}"));
+            let other_version = answer
+                .as_ref()
+                .and_then(|answer| not_understood(answer.version))
+                .map(|text| format!("node {id} at {host}:{port}: {text}"));
             let is_understood = other_version.is_none();
             let differs = answer.as_ref().and_then(|answer| disagreement(answer, own)).map(<[i32]>::to_vec);
             let other_list = differs.as_ref().map(|theirs| {
@@ -168,7 +204,8 @@ async fn gather(cluster: &ClusterConfig, own: &Introduction) -> Vec<IntroduceRes
                     own.peers
                 )
             });
-            let mut is_due = |text: &String| misled.entry(id).or_insert_with(|| Waiting::since(begun)).is_due(text, Instant::now());
+            let mut is_due =
+                |text: &String| misled.entry(id).or_insert_with(|| Waiting::since(begun)).is_due(text, Instant::now());
             if let Some(text) = other_version.or(stranger).or(other_list).filter(|text| is_due(text)) {
                 warn!("{text}");
             }
@@ -179,36 +216,33 @@ async fn gather(cluster: &ClusterConfig, own: &Introduction) -> Vec<IntroduceRes
         }
         let founded = answers.values().any(|answer| !answer.cluster_id.is_empty());
         let known = answers.values().any(|answer| answer.knows_you);
-        if known || (!founded && answers.len() == cluster.peers.len()) {
+        if known || (founded && has_data) || (!founded && answers.len() == cluster.peers.len()) {
             return answers.into_values().collect();
         }
         let missing: Vec<_> = cluster.peers.iter().map(|peer| peer.id).filter(|id| !answers.contains_key(id)).collect();
-        if waiting.is_due(&format!("{founded} {missing:?}"), Instant::now()) {
-            match founded {
-                true => {
-                    let knows_number = answers.values().find_map(|answer| answer.knows_your_number);
-                    warn!("the cluster already exists, but does not know this data directory: {}", unknown_directory(own.node_id, knows_number));
-                }
-                false => info!("waiting for nodes {missing:?}: the first start of a cluster needs all of its nodes"),
+        // Nodes of earlier versions give no reason and no index.
+        let newest =
+            answers.values().filter(|answer| !answer.cluster_id.is_empty()).max_by_key(|answer| answer.applied_index);
+        let is_refused = newest.is_some_and(|answer| answer.refusal.is_some());
+        let text = match newest {
+            Some(IntroduceResponse { refusal: Some(refusal), .. }) => {
+                format!("the cluster already exists, but does not know this data directory: {refusal}")
             }
+            Some(answer) if !Levels::said(answer.from.as_ref().and_then(|from| from.levels)).contains(members::LEVEL) => {
+                "the cluster already exists, but does not know this data directory, and its version cannot add or replace \
+                 nodes: start this node with the directory of its last run, or upgrade the other nodes".to_owned()
+            }
+            Some(answer) if answer.applied_index > 0 || missing.is_empty() => {
+                "waiting for the metadata leader to admit this data directory".to_owned()
+            }
+            _ => format!("waiting for nodes {missing:?}: the first start of a cluster needs all of its nodes"),
+        };
+        match waiting.is_due(&text, Instant::now()) {
+            true if is_refused => warn!("{text}"),
+            true => info!("{text}"),
+            false => {}
         }
         sleep(PAUSE).await;
-    }
-}
-
-/// Advice to the operator about a directory that is no member's. `knows_number`: whether the cluster has a node of that number.
-fn unknown_directory(id: i32, knows_number: Option<bool>) -> String {
-    match knows_number {
-        Some(false) => format!(
-            "the cluster has no node {id}, and nodes cannot be added to an existing cluster. Stop this node, and \
-             remove it from the [[peers]] of the other nodes if they list it"
-        ),
-        _ => format!(
-            "the cluster knows node {id} with another data directory. If node {id} runs on another machine, correct \
-             `node_id` here. If node {id} is this one, start it with the data directory of its last run. If that \
-             directory is lost, node {id} cannot rejoin the cluster: the other nodes continue without it, and \
-             kafka-reassign-partitions.sh moves its replicas to them"
-        ),
     }
 }
 
@@ -219,10 +253,10 @@ fn disagreement<'a>(answer: &'a IntroduceResponse, own: &Introduction) -> Option
 }
 
 /// The answer of a peer, wherever it is; or of whoever is where the list has it.
-async fn ask(cluster: &ClusterConfig, peer: &config::Peer, own: &Introduction) -> Option<IntroduceResponse> {
+async fn ask(cluster: &ClusterConfig, peer: &config::Peer, request: &IntroduceRequest) -> Option<IntroduceResponse> {
     let mut stranger = None;
     for place in dns::places(cluster.dns.as_ref(), peer.id, dns::RAFT, std::slice::from_ref(&peer.raft)).await {
-        match ask_at(&place, own).await {
+        match ask_at(&place, request).await {
             Some(answer) if answer.from.as_ref().is_some_and(|from| from.node_id == peer.id) => return Some(answer),
             answer if place == peer.raft => stranger = answer,
             _ => {}
@@ -231,14 +265,18 @@ async fn ask(cluster: &ClusterConfig, peer: &config::Peer, own: &Introduction) -
     stranger
 }
 
-async fn ask_at(address: &HostPort, own: &Introduction) -> Option<IntroduceResponse> {
+async fn ask_at(address: &HostPort, request: &IntroduceRequest) -> Option<IntroduceResponse> {
     let channel = endpoint(address)?.timeout(ANSWER_WITHIN).connect().await.ok()?;
-    let request = IntroduceRequest { version: VERSION, from: Some(own.clone()) };
-    client(channel).introduce(request).await.ok().map(Response::into_inner)
+    client(channel).introduce(request.clone()).await.ok().map(Response::into_inner)
 }
 
 /// The first start of everybody. Each node comes to the same founding state by itself.
-fn begin(disk: &dyn Disk, config: &Config, identity: &Identity, introduced: &[IntroduceResponse]) -> Result<Founded, FoundingError> {
+fn begin(
+    disk: &dyn Disk,
+    config: &Config,
+    identity: &Identity,
+    introduced: &[IntroduceResponse],
+) -> Result<Bootstrapped, BootstrapError> {
     let nodes: Vec<(&Introduction, [u8; 16])> = introductions(introduced).collect();
     // Ids that nobody chose make one that nobody chose.
     let mut mixed = nodes.iter().fold([0; 16], |mixed: [u8; 16], (_, id)| std::array::from_fn(|at| mixed[at] ^ id[at]));
@@ -251,7 +289,14 @@ fn begin(disk: &dyn Disk, config: &Config, identity: &Identity, introduced: &[In
         // Tools would take it for an option.
         cluster_id.replace_range(..1, "A");
     }
-    let brokers = nodes.iter().map(|(node, directory_id)| Record::Broker(broker(node, *directory_id)));
+    let brokers = nodes.iter().map(|(node, directory_id)| {
+        Record::Broker(BrokerRecord::unregistered(
+            node.node_id,
+            *directory_id,
+            endpoints(node).unwrap_or_default(),
+            None,
+        ))
+    });
     let named = Record::Cluster(ClusterRecord { cluster_id: cluster_id.clone() });
     let finalized = (level > 0).then(|| Record::of_version(level));
     let records: Vec<Record> = [named].into_iter().chain(finalized).chain(brokers).collect();
@@ -263,23 +308,23 @@ fn begin(disk: &dyn Disk, config: &Config, identity: &Identity, introduced: &[In
     write_founding(disk, &config.data_dir, &records, founding)?;
     let ids: Vec<_> = nodes.iter().map(|(node, _)| node.node_id).collect();
     info!(cluster_id, nodes = ?ids, "cluster created");
-    Ok(Founded { cluster_id, members: members(introduced) })
+    Ok(Bootstrapped { cluster_id, members: members(introduced) })
 }
 
-/// The others have founded it with this directory among its members: what has happened since comes from them.
+/// The cluster counts this directory as a member, and its leader sends a snapshot.
 fn join(
     disk: &dyn Disk,
     config: &Config,
     identity: &Identity,
     introduced: &[IntroduceResponse],
     member: &IntroduceResponse,
-) -> Result<Founded, FoundingError> {
+) -> Result<Bootstrapped, BootstrapError> {
     let cluster_id = member.cluster_id.clone();
     identity.join(disk, &config.data_dir, &cluster_id)?;
     vote::write(disk, &config.data_dir, Vote::default())?;
     write_founding(disk, &config.data_dir, &[], |_| SavedSnapshot::default())?;
-    info!(cluster_id, "joined the cluster, which the other nodes have just created");
-    Ok(Founded { cluster_id, members: members(introduced) })
+    info!(cluster_id, "joined the cluster: the metadata comes from its leader");
+    Ok(Bootstrapped { cluster_id, members: members(introduced) })
 }
 
 fn introductions(introduced: &[IntroduceResponse]) -> impl Iterator<Item = (&Introduction, [u8; 16])> {
@@ -300,42 +345,42 @@ fn members(introduced: &[IntroduceResponse]) -> BTreeMap<u64, Member> {
 
 /// Where a node is, as the metadata has it; nothing if it did not say so.
 pub(super) fn endpoints(node: &Introduction) -> Option<Vec<Endpoint>> {
-    let named = [("PLAINTEXT", &node.kafka), (WAL_ENDPOINT, &node.wal), (RAFT_ENDPOINT, &node.raft)];
+    let named = ENDPOINTS.into_iter().zip([&node.kafka, &node.wal, &node.raft]);
     let endpoint = |(name, address): (&str, &Option<Address>)| {
         let address = address.as_ref()?;
         let port = u16::try_from(address.port).ok()?;
         Some(Endpoint { name: name.to_owned(), host: address.host.clone(), port, security_protocol: 0 })
     };
-    named.into_iter().map(endpoint).collect()
+    named.map(endpoint).collect()
 }
 
-/// A broker that has not registered yet: where it will be.
-fn broker(node: &Introduction, directory_id: [u8; 16]) -> BrokerRecord {
-    BrokerRecord {
-        id: node.node_id,
-        incarnation_id: [0; 16],
-        epoch: -1,
-        directory_id,
-        endpoints: endpoints(node).unwrap_or_default(),
-        rack: None,
-        fenced: true,
-        shutting_down: false,
-        confirms_unsynced: false,
-        unsynced: None,
-        let_in_epoch: 0,
-        min_in_sync_replicas: 0,
-    }
+/// Returns the same for an entry of `[[peers]]`.
+pub(crate) fn peer_endpoints(peer: &config::Peer) -> Vec<Endpoint> {
+    let endpoint = |(name, HostPort { host, port }): (&str, &HostPort)| Endpoint {
+        name: name.to_owned(),
+        host: host.clone(),
+        port: *port,
+        security_protocol: 0,
+    };
+    ENDPOINTS.into_iter().zip([&peer.kafka, &peer.wal, &peer.raft]).map(endpoint).collect()
 }
 
-/// Answers who this node is, before it belongs to a cluster.
+/// Introduces this node to others before it is a member.
 struct Greeter {
     own: Introduction,
+    /// Of a single node. It keeps the others from creating a new cluster with this directory.
+    cluster_id: Option<String>,
 }
 
 #[async_trait]
 impl Peer for Greeter {
     async fn introduce(&self, _: Request<IntroduceRequest>) -> Result<Response<IntroduceResponse>, Status> {
-        Ok(Response::new(IntroduceResponse { version: VERSION, from: Some(self.own.clone()), ..IntroduceResponse::default() }))
+        Ok(Response::new(IntroduceResponse {
+            version: VERSION,
+            from: Some(self.own.clone()),
+            cluster_id: self.cluster_id.clone().unwrap_or_default(),
+            ..IntroduceResponse::default()
+        }))
     }
 
     async fn raft(&self, _: Request<Streaming<RaftRequest>>) -> Result<Response<RaftResponse>, Status> {
@@ -354,7 +399,10 @@ impl Peer for Greeter {
         Err(too_early())
     }
 
-    async fn alter_partitions(&self, _: Request<AlterPartitionsRequest>) -> Result<Response<AlterPartitionsResponse>, Status> {
+    async fn alter_partitions(
+        &self,
+        _: Request<AlterPartitionsRequest>,
+    ) -> Result<Response<AlterPartitionsResponse>, Status> {
         Err(too_early())
     }
 
@@ -366,6 +414,10 @@ impl Peer for Greeter {
     }
 
     async fn forward(&self, _: Request<ForwardRequest>) -> Result<Response<ForwardResponse>, Status> {
+        Err(too_early())
+    }
+
+    async fn replica_sizes(&self, _: Request<ReplicaSizesRequest>) -> Result<Response<ReplicaSizesResponse>, Status> {
         Err(too_early())
     }
 

@@ -1,0 +1,32 @@
+//! UnregisterBroker (key 64): removes a dead node, as `cluster remove-node --force` does. Version 0.
+//!
+//! Unlike Kafka, the cluster first restores the replicas of the node elsewhere; until then the node is listed as fenced.
+//! Errors: BROKER_ID_NOT_REGISTERED, NOT_CONTROLLER, and INVALID_REQUEST if the node runs or copies would be lost.
+//!
+//! KIP-631.
+
+use chronik_wire::members::{Action, Cause, MemberCommand};
+use chronik_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use chronik_wire::{ErrorCode, message};
+
+use crate::cluster::members::commands;
+use crate::dispatch::table::serves;
+use crate::dispatch::{BadRequest, Reply, Request};
+
+serves!(UnregisterBroker);
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let node_id = request.decode::<UnregisterBrokerRequest>()?.broker_id;
+    let command = MemberCommand { action: Action::RemoveNode.into(), node_id, force: true, ..MemberCommand::default() };
+    let Some(refusal) = commands::execute(request.node(), command).await.refusal else {
+        return request.reply(&message!(UnregisterBrokerResponse { error_message: None }));
+    };
+    let is_registered = request.node().metadata.image().broker(node_id).is_some();
+    let (error, fix) = match refusal.cause() {
+        Cause::Unavailable => (ErrorCode::NotController, "Fix"),
+        _ if !is_registered => (ErrorCode::BrokerIdNotRegistered, "Fix"),
+        _ => (ErrorCode::InvalidRequest, "Fix, with chronik-server cluster remove-node"),
+    };
+    let text = format!("{}: {}. {fix}: {}", refusal.what, refusal.why, refusal.fix);
+    request.reply(&message!(UnregisterBrokerResponse { error_code: error.code(), error_message: Some(text.into()) }))
+}

@@ -1,0 +1,302 @@
+//! The commands of an operator: their checks, and the records that start the work. Repeating a command changes nothing.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{LEVEL, NO_DIRECTORY, Plan, Refusal, RefusalKind, Sizes, plan};
+use crate::health::bytes_text;
+use crate::ids::{BrokerId, LogId};
+use crate::metadata::elect::Edit;
+use crate::metadata::record::{BrokerRecord, Endpoint, RebalanceRecord, Record, Transition};
+use crate::metadata::{CHRONIK_VERSION, Controller, Decision, Image, Partition};
+use crate::rule::{Rule, upheld};
+
+/// A change of the members, or of the places of their replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Command {
+    /// Reserves a number and addresses for a node with an empty directory.
+    AddNode { id: BrokerId, endpoints: Vec<Endpoint>, rack: Option<String> },
+    /// Moves everything off a node and unregisters it. `force`: the node is dead, and its directory is retired.
+    RemoveNode { id: BrokerId, force: bool, fewer_copies: bool, accept_data_loss: bool },
+    /// Moves the replicas back to a node that is being removed.
+    CancelRemoval { id: BrokerId },
+    /// Retires the directory of a dead node, so that an empty one can take its number.
+    ReplaceNode { id: BrokerId, accept_data_loss: bool },
+    /// Evens out replicas, leaders and disk use. Partitions with fewer than `copies` replicas get more.
+    Rebalance { copies: u16 },
+    /// Ends a rebalance. Finished moves stay.
+    CancelRebalance,
+}
+
+type Outcome = Result<Vec<Record>, Refusal>;
+
+impl Controller {
+    /// Decides upon a command. `throttle_bytes_per_second` holds until the work ends. `heard`: the nodes whose
+    /// registered directory has contacted the metadata leader lately, fenced or not.
+    pub fn change_members(
+        &self,
+        command: &Command,
+        throttle_bytes_per_second: Option<u64>,
+        heard: &[BrokerId],
+    ) -> Decision<Result<(), Refusal>> {
+        let image = &self.image;
+        let mut rebalance = image.rebalance();
+        rebalance.throttle_bytes_per_second = throttle_bytes_per_second.or(rebalance.throttle_bytes_per_second);
+        let outcome = check_level(image).and_then(|()| match *command {
+            Command::AddNode { id, ref endpoints, ref rack } => super::join::add_node(image, id, endpoints, rack),
+            Command::RemoveNode { id, force, fewer_copies, accept_data_loss } => {
+                let broker = member(image, id)?;
+                let forced = force.then_some(Force { heard, accept_data_loss });
+                remove_node(image, broker, fewer_copies, forced)
+            }
+            Command::CancelRemoval { id } => cancel_removal(member(image, id)?),
+            Command::ReplaceNode { id, accept_data_loss } => {
+                replace_node(image, member(image, id)?, Force { heard, accept_data_loss })
+            }
+            Command::Rebalance { copies } => start_rebalance(image, copies, &mut rebalance),
+            Command::CancelRebalance => cancel_rebalance(image, &mut rebalance),
+        });
+        match outcome {
+            Ok(mut records) => {
+                records.extend((rebalance != image.rebalance()).then_some(Record::Rebalance(rebalance)));
+                Decision { records, reply: Ok(()) }
+            }
+            Err(refusal) => Decision { records: Vec::new(), reply: Err(refusal) },
+        }
+    }
+
+    /// Returns the moves that a command leads to. Its time grows with all partitions, so it runs beside the leader.
+    ///
+    /// # Errors
+    /// The refusal of [`Controller::change_members`], or that the running nodes have no room for the replicas.
+    pub fn preflight(&self, command: &Command, heard: &[BrokerId], sizes: &Sizes) -> Result<Plan, Refusal> {
+        let decision = self.change_members(command, None, heard);
+        decision.reply?;
+        let mut image = self.image.clone();
+        decision.records.iter().for_each(|record| image.apply(record));
+        let plan = plan(&image, sizes);
+        let what = match command {
+            _ if plan.stranded_replicas == 0 || decision.records.is_empty() => return Ok(plan),
+            Command::RemoveNode { id, .. } => format!("node {id} cannot be removed"),
+            Command::Rebalance { copies } => format!("the partitions cannot get {copies} copies"),
+            _ => return Ok(plan),
+        };
+        let (replicas, bytes) = (plan.stranded_replicas, bytes_text(plan.stranded_bytes));
+        Err(Refusal::new(
+            what,
+            format!("{replicas} replicas with {bytes} have no running node with enough free disk space to go to"),
+            "start the nodes that are down, free disk space, or add a node: chronik-server cluster add-node",
+        ))
+    }
+}
+
+/// The facts that allow retiring a directory.
+#[derive(Clone, Copy)]
+struct Force<'a> {
+    heard: &'a [BrokerId],
+    accept_data_loss: bool,
+}
+
+impl Force<'_> {
+    fn lives(&self, broker: &BrokerRecord) -> bool {
+        broker.raft_id().is_some() && (!broker.fenced || self.heard.contains(&broker.id))
+    }
+}
+
+fn check_level(image: &Image) -> Result<(), Refusal> {
+    match image.chronik_version() {
+        LEVEL.. => Ok(()),
+        level => Err(Refusal::new(
+            "the cluster cannot change its members or rebalance yet",
+            format!("that needs {CHRONIK_VERSION} {LEVEL}, and the cluster has finalized level {level}"),
+            format!("upgrade all nodes, then run kafka-features.sh upgrade --feature {CHRONIK_VERSION}={LEVEL}"),
+        )),
+    }
+}
+
+fn member(image: &Image, id: BrokerId) -> Result<&BrokerRecord, Refusal> {
+    image.broker(id).map(AsRef::as_ref).ok_or_else(|| {
+        let ids: Vec<BrokerId> = image.brokers().map(|broker| broker.id).collect();
+        let refusal = Refusal::new(
+            format!("the cluster has no node {id}"),
+            format!("its nodes are {ids:?}"),
+            "take the number from: chronik-server cluster list-nodes",
+        );
+        Refusal { kind: RefusalKind::UnknownNode, ..refusal }
+    })
+}
+
+fn remove_node(image: &Image, broker: &BrokerRecord, fewer_copies: bool, forced: Option<Force<'_>>) -> Outcome {
+    let id = broker.id;
+    let what = format!("node {id} cannot be removed");
+    if forced.is_some_and(|force| force.lives(broker)) && upheld(Rule::OnlyDeadNodesAreRetired) {
+        let fix = format!("remove it without --force, or stop it first: chronik-server cluster remove-node {id}");
+        return Err(Refusal::new(format!("{what} by force"), "it is running, or was a few seconds ago", fix));
+    }
+    let fewer_copies = fewer_copies || broker.transition == Some(Transition::Leaving { fewer_copies: true });
+    let leaving = Transition::Leaving { fewer_copies };
+    let forced = forced.filter(|_| broker.raft_id().is_some());
+    if !broker.is_leaving() {
+        if forced.is_none() && broker.raft_id().is_some() {
+            check_orderly_removal(image, broker, &what)?;
+        }
+        check_remaining_nodes(image, id, fewer_copies, &what)?;
+    }
+    match forced {
+        Some(force) => retire(image, broker, leaving, force.accept_data_loss),
+        None if broker.transition == Some(leaving) => Ok(Vec::new()),
+        // The loss of its records was accepted when its directory was retired.
+        None if broker.raft_id().is_none() => retire(image, broker, leaving, true),
+        None => Ok(Vec::from([broker.with_transition(Some(leaving))])),
+    }
+}
+
+fn check_orderly_removal(image: &Image, broker: &BrokerRecord, what: &str) -> Result<(), Refusal> {
+    let id = broker.id;
+    if broker.fenced {
+        let fix = format!("start it, or if it is gone for good: chronik-server cluster remove-node {id} --force");
+        return Err(Refusal::new(what, "it is down", fix));
+    }
+    check_no_removal(image, what)?;
+    let others = || image.brokers().filter(|other| other.id != id && other.raft_id().is_some());
+    let down: Vec<BrokerId> = others().filter(|other| other.fenced).map(|other| other.id).collect();
+    let count = others().count();
+    if count > 0 && 2 * down.len() >= count {
+        let why = format!("nodes {down:?} are down, so the {count} remaining nodes would have no majority");
+        return Err(Refusal::new(what, why, "first start these nodes, replace them, or remove them with --force"));
+    }
+    Ok(())
+}
+
+fn check_no_removal(image: &Image, what: &str) -> Result<(), Refusal> {
+    let Some(id) = image.brokers().find(|broker| broker.is_leaving()).map(|broker| broker.id) else { return Ok(()) };
+    let fix = format!("wait for it with chronik-server cluster remove-node {id}, or end it with --cancel");
+    Err(Refusal::new(what, format!("the removal of node {id} is under way"), fix))
+}
+
+fn check_remaining_nodes(image: &Image, id: BrokerId, fewer_copies: bool, what: &str) -> Result<(), Refusal> {
+    let remaining = || image.brokers().filter(|other| other.id != id && other.takes_replicas());
+    if !remaining().any(|other| other.may_lead()) {
+        let why = "it is the last voter: no other running node stays in the cluster to lead the metadata";
+        return Err(Refusal::new(what, why, "first add a node and start it: chronik-server cluster add-node"));
+    }
+    let nodes = remaining().count();
+    let held = image.partitions().filter(|(_, partition)| partition.target().any(|replica| replica == id));
+    let short: Vec<usize> = held.map(|(_, held)| held.target().count()).filter(|copies| *copies > nodes).collect();
+    match short.iter().max() {
+        Some(copies) if !fewer_copies && upheld(Rule::RemovalKeepsCopies) => Err(Refusal::new(
+            what,
+            format!(
+                "{} of its partitions have up to {copies} copies, and only {nodes} nodes would remain",
+                short.len()
+            ),
+            format!("first add a node, or accept {nodes} copies with --fewer-copies"),
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn cancel_removal(broker: &BrokerRecord) -> Outcome {
+    let id = broker.id;
+    let what = format!("the removal of node {id} cannot be cancelled");
+    match broker.transition {
+        Some(Transition::Returning) => Ok(Vec::new()),
+        _ if !broker.is_leaving() => {
+            Err(Refusal::new(what, "the node is not being removed", "check: chronik-server cluster list-nodes"))
+        }
+        _ if broker.raft_id().is_none() => Err(Refusal::new(
+            what,
+            "it was forced, so the cluster has given up the data directory of the node",
+            format!("keep the number for an empty directory: chronik-server cluster replace-node {id}"),
+        )),
+        _ => Ok(Vec::from([broker.with_transition(Some(Transition::Returning))])),
+    }
+}
+
+fn replace_node(image: &Image, broker: &BrokerRecord, force: Force<'_>) -> Outcome {
+    let is_new = matches!(broker.transition, Some(Transition::Joining | Transition::Replacing));
+    if is_new && (broker.raft_id().is_none() || force.lives(broker)) {
+        return Ok(Vec::new());
+    }
+    if force.lives(broker) && upheld(Rule::OnlyDeadNodesAreRetired) {
+        return Err(Refusal::new(
+            format!("node {} cannot be replaced", broker.id),
+            "it is running with its registered data directory, or was a few seconds ago",
+            "stop it, and run this command again",
+        ));
+    }
+    let transition = broker.transition.filter(|_| is_new).unwrap_or(Transition::Replacing);
+    retire(image, broker, transition, force.accept_data_loss)
+}
+
+/// Gives up the directory of a node. It is no voter and no eligible leader any more, and it never registers again.
+fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, accept_data_loss: bool) -> Outcome {
+    let id = broker.id;
+    let held = || image.partitions().filter(|(_, partition)| partition.replicas.contains(&id));
+    let depends = |held: &Partition| held.in_sync.iter().chain(&*held.eligible_leaders).all(|other| *other == id);
+    let partitions: Vec<LogId> = held().filter(|(_, partition)| depends(partition)).map(|(log, _)| log).collect();
+    if !partitions.is_empty() && !accept_data_loss && upheld(Rule::DataLossNeedsConsent) {
+        let refusal = Refusal::new(
+            format!("giving up the data directory of node {id} loses records"),
+            format!("for {} partitions no other node is known to have all acknowledged records", partitions.len()),
+            format!("start node {id} with its data directory, or give up these records with --accept-data-loss"),
+        );
+        return Err(Refusal { kind: RefusalKind::DataLoss, partitions, ..refusal });
+    }
+    let retired = BrokerRecord {
+        // No process has this epoch, so requests and connections of the old one are refused.
+        epoch: broker.epoch + 1,
+        transition: Some(transition),
+        ..BrokerRecord::unregistered(id, NO_DIRECTORY, broker.endpoints.clone(), broker.rack.clone())
+    };
+    // These nodes start the partitions anew that have no other copy at all.
+    let heirs = image.active_brokers().filter(|other| retired.is_leaving() && other.id != id && other.takes_replicas());
+    let heirs: Vec<BrokerId> = heirs.map(|other| other.id).collect();
+    let mut heirs = heirs.iter().copied().cycle();
+    let may_lead = |other: BrokerId| other != id && image.is_active(other);
+    let has_log = |other: BrokerId| other != id && image.broker(other).is_some_and(|other| other.raft_id().is_some());
+    let mut records = Vec::from([Record::Broker(retired)]);
+    for (log, partition) in held() {
+        let mut edit = Edit::of(partition);
+        edit.restart(id, !upheld(Rule::RetiredDirectoryIsNotEligible), may_lead);
+        if partition.removing() == [id] {
+            // After an unclean election, the move has waited for the records on this directory.
+            edit.recovered();
+        }
+        if depends(partition) {
+            edit.accept_loss(id, heirs.next().unwrap_or(id), has_log, may_lead);
+        }
+        records.extend(edit.into_record(log));
+    }
+    Ok(records)
+}
+
+fn start_rebalance(image: &Image, copies: u16, rebalance: &mut RebalanceRecord) -> Outcome {
+    check_no_removal(image, "the cluster cannot rebalance now")?;
+    let nodes = image.brokers().filter(|broker| broker.takes_replicas()).count();
+    if usize::from(copies) > nodes {
+        return Err(Refusal::new(
+            format!("the partitions cannot get {copies} copies"),
+            format!("only {nodes} nodes have joined the cluster"),
+            "first add nodes and start them, or ask for fewer copies",
+        ));
+    }
+    (rebalance.is_active, rebalance.copies) = (true, rebalance.copies.max(copies));
+    Ok(Vec::new())
+}
+
+fn cancel_rebalance(image: &Image, rebalance: &mut RebalanceRecord) -> Outcome {
+    if !rebalance.is_active {
+        check_no_removal(image, "there is no rebalance to cancel")?;
+        return Ok(Vec::new());
+    }
+    (rebalance.is_active, rebalance.copies) = (false, 0);
+    let is_settled = |id: &BrokerId| image.broker(*id).is_some_and(|broker| broker.transition.is_none());
+    let call_off = |(log, partition): (LogId, &Partition)| {
+        let mut edit = Edit::of(partition);
+        let is_optional = partition.adding().iter().chain(partition.removing()).all(is_settled);
+        (is_optional && edit.call_off_move()).then(|| edit.into_record(log))?
+    };
+    Ok(image.own_moves().filter_map(call_off).collect())
+}

@@ -1,0 +1,94 @@
+//! Keeps the leaderships even without moving a replica. No election here lets a node lead more than twice the average.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::ids::BrokerId;
+use crate::metadata::elect::Edit;
+use crate::metadata::{Controller, Decision, Image, Partition};
+
+/// The number of partitions that each node leads, for the nodes that may get more.
+struct Leaderships {
+    by_node: BTreeMap<BrokerId, usize>,
+    /// Twice the average, rounded up.
+    limit: usize,
+}
+
+impl Leaderships {
+    fn of(image: &Image, unheard: &[BrokerId]) -> Self {
+        let nodes = image.active_brokers().filter(|broker| !broker.is_leaving() && !unheard.contains(&broker.id));
+        let mut by_node: BTreeMap<BrokerId, usize> = nodes.map(|broker| (broker.id, 0)).collect();
+        for (_, partition) in image.partitions() {
+            by_node.entry(partition.leader).and_modify(|count| *count += 1);
+        }
+        Leaderships { limit: (2 * image.partition_count()).div_ceil(by_node.len().max(1)), by_node }
+    }
+
+    fn has_room(&self, id: BrokerId) -> bool {
+        self.by_node.get(&id).is_some_and(|count| *count < self.limit)
+    }
+
+    fn is_overloaded(&self, id: BrokerId) -> bool {
+        self.by_node.get(&id).is_some_and(|count| *count > self.limit)
+    }
+
+    /// Returns the in-sync replica that leads least.
+    fn successor(&self, partition: &Partition) -> Option<BrokerId> {
+        let in_sync = partition.in_sync.iter().filter_map(|id| Some((*self.by_node.get(id)?, *id)));
+        in_sync.min().map(|(_, id)| id)
+    }
+
+    /// Lets `elect` change each partition. The reply is the number of changes.
+    fn elect(mut self, image: &Image, elect: &dyn Fn(&Self, &Partition, &mut Edit<'_>)) -> Decision<usize> {
+        let mut records = Vec::new();
+        for (log, partition) in image.partitions() {
+            let mut edit = Edit::of(partition);
+            elect(&self, partition, &mut edit);
+            if edit.leader() != partition.leader {
+                self.by_node.entry(partition.leader).and_modify(|count| *count -= 1);
+                self.by_node.entry(edit.leader()).and_modify(|count| *count += 1);
+                records.extend(edit.into_record(log));
+            }
+        }
+        Decision { reply: records.len(), records }
+    }
+}
+
+impl Image {
+    /// Returns the nodes that lead more than twice the average number of partitions.
+    pub fn overloaded_leaders(&self) -> Vec<BrokerId> {
+        let leaderships = Leaderships::of(self, &[]);
+        leaderships.by_node.keys().copied().filter(|id| leaderships.is_overloaded(*id)).collect()
+    }
+}
+
+impl Controller {
+    /// Elects the preferred replicas that are in sync (Kafka's `auto.leader.rebalance.enable`), except nodes that leave
+    /// or are not heard (`hearing.rs`). The reply is the number of new leaders.
+    pub fn rebalance_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
+        Leaderships::of(&self.image, unheard)
+            .elect(&self.image, &|led, _, edit| edit.elect_preferred(|id| led.has_room(id)))
+    }
+
+    /// Moves leaderships off the [`Image::overloaded_leaders`]. The reply is the number of new leaders.
+    pub fn shed_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
+        let preferred = self.rebalance_leaders(unheard);
+        if preferred.reply > 0 {
+            return preferred;
+        }
+        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, partition, edit| {
+            if led.is_overloaded(partition.leader) {
+                edit.hand_over(|id| led.successor(partition) == Some(id) && led.has_room(id));
+            }
+        })
+    }
+
+    /// Moves leaderships off the nodes that leave.
+    pub(super) fn drain_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
+        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, partition, edit| {
+            if self.image.broker(partition.leader).is_some_and(|leader| leader.is_leaving()) {
+                edit.hand_over(|id| led.successor(partition) == Some(id));
+            }
+        })
+    }
+}

@@ -1,0 +1,222 @@
+//! A rebalance. Each goal keeps the ones before it, and a replica moves only for a goal that is not met:
+//!
+//! 1. The replicas of a partition are in different racks.
+//! 2. The numbers of replicas per node differ by at most one, for each topic and for all together.
+//! 3. The bytes per node differ by at most a fifth of their mean.
+//! 4. The numbers of preferred leaders are even. This copies nothing.
+
+use alloc::collections::BTreeSet;
+use alloc::vec;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::ops::Range;
+
+use super::layout::Layout;
+
+/// Replicas among which the one with the best size is chosen.
+const CANDIDATES_MAX: usize = 32;
+/// Disks that differ by less are even.
+const DISK_GAP_BYTES_MIN: u64 = 64 << 20;
+/// Replicas of two nodes that are considered for an exchange.
+const EXCHANGES_MAX: usize = 256;
+/// Passes over the disks and over the leaders.
+const PASSES_MAX: usize = 16;
+
+pub(super) fn rebalance(layout: &mut Layout<'_>) {
+    spread_over_racks(layout);
+    let nodes = layout.receivers().len().max(1);
+    let mean = Mean {
+        replicas: layout.receivers().map(|node| layout.nodes[node].held.len()).sum::<usize>() / nodes,
+        bytes: layout.receivers().map(|node| layout.nodes[node].bytes).sum::<u64>() / nodes as u64,
+    };
+    let mut counts = vec![0; layout.nodes.len()];
+    for scope in layout.topics.clone().into_iter().chain(core::iter::once(0..layout.partitions.len())) {
+        even_counts(layout, scope, mean, &mut counts);
+    }
+    for _ in 0..PASSES_MAX {
+        if !even_disks(layout, (mean.bytes / 5).max(DISK_GAP_BYTES_MIN)) {
+            break;
+        }
+    }
+    for _ in 0..PASSES_MAX {
+        if !even_leaders(layout) {
+            break;
+        }
+    }
+}
+
+/// The share of one node.
+#[derive(Clone, Copy)]
+struct Mean {
+    replicas: usize,
+    bytes: u64,
+}
+
+fn spread_over_racks(layout: &mut Layout<'_>) {
+    for partition in 0..layout.partitions.len() {
+        for at in (0..layout.partitions[partition].replicas.len()).rev() {
+            let node = layout.partitions[partition].replicas[at];
+            let from = Some(node);
+            let shared = layout.in_rack(partition, node, from);
+            if shared > layout.in_rack_min(partition, from)
+                && layout.is_movable(partition)
+                && let Some(to) = layout.destination(partition, from)
+                && layout.in_rack(partition, to, from) < shared
+            {
+                layout.shift(partition, from, Some(to));
+            }
+        }
+    }
+}
+
+fn may_shift(layout: &Layout<'_>, partition: usize, from: usize, to: usize) -> bool {
+    layout.accepts(to, partition)
+        && layout.is_movable(partition)
+        && layout.in_rack(partition, to, Some(from)) <= layout.in_rack(partition, from, Some(from))
+}
+
+/// Returns whether a topic stays even when one of its replicas moves.
+fn has_more_of(layout: &Layout<'_>, topic: usize, from: usize, to: usize) -> bool {
+    let count = |node: usize| layout.nodes[node].held.range(layout.topics[topic].clone()).count();
+    count(from) > count(to)
+}
+
+/// Evens out the replicas of one topic, or of all. `counts` is all zeros before and after.
+fn even_counts(layout: &mut Layout<'_>, scope: Range<usize>, mean: Mean, counts: &mut [usize]) {
+    let mut sources = Vec::new();
+    for node in layout.partitions[scope.clone()].iter().flat_map(|placed| &placed.replicas) {
+        counts[*node] += 1;
+        sources.extend((counts[*node] == 2 && layout.nodes[*node].receives).then_some(*node));
+    }
+    // Continues after the last choice, so that replicas which cannot move are not looked at again and again.
+    let mut cursor = scope.start;
+    let fullness = |layout: &Layout<'_>, node: usize| (layout.nodes[node].held.len(), layout.nodes[node].bytes);
+    while let Some(from) = sources.iter().copied().max_by_key(|node| (counts[*node], fullness(layout, *node))) {
+        let mut emptier: Vec<usize> = layout.receivers().filter(|to| counts[*to] + 2 <= counts[from]).collect();
+        if emptier.is_empty() {
+            break;
+        }
+        emptier.sort_by_key(|to| counts[*to]);
+        // The emptiest node stands for its rack, unless its disk is full.
+        let mut racks = BTreeSet::new();
+        emptier.retain(|to| layout.has_free_space(*to) && racks.insert(layout.nodes[*to].rack));
+        match emptier.into_iter().find_map(|to| Some((choose(layout, &scope, cursor, (from, to), mean)?, to))) {
+            Some((partition, to)) => {
+                layout.shift(partition, Some(from), Some(to));
+                (counts[from], counts[to], cursor) = (counts[from] - 1, counts[to] + 1, partition);
+            }
+            None => sources.retain(|node| *node != from),
+        }
+    }
+    layout.partitions[scope].iter().flat_map(|placed| &placed.replicas).for_each(|node| counts[*node] = 0);
+}
+
+/// Chooses the replica whose size takes `to` closest to its share of the bytes. One that moves anyway costs nothing.
+fn choose(
+    layout: &Layout<'_>,
+    scope: &Range<usize>,
+    cursor: usize,
+    (from, to): (usize, usize),
+    mean: Mean,
+) -> Option<usize> {
+    let (held, receiver) = (&layout.nodes[from].held, &layout.nodes[to]);
+    let wanted_bytes =
+        mean.bytes.saturating_sub(receiver.bytes) / mean.replicas.saturating_sub(receiver.held.len()).max(1) as u64;
+    let mut last = None;
+    let mut keeps_topic_even = |topic: usize| {
+        last = last.filter(|(known, _)| *known == topic);
+        last.get_or_insert_with(|| (topic, layout.topics[topic] == *scope || has_more_of(layout, topic, from, to))).1
+    };
+    let in_turn = held.range(cursor..scope.end).chain(held.range(scope.start..cursor)).copied();
+    let candidates =
+        in_turn.filter(|at| may_shift(layout, *at, from, to) && keeps_topic_even(layout.partitions[*at].topic));
+    candidates.take(CANDIDATES_MAX).min_by_key(|at| {
+        let copies = layout.is_stored(from, *at) && !layout.is_stored(to, *at);
+        (copies, layout.partitions[*at].bytes.abs_diff(wanted_bytes))
+    })
+}
+
+/// Lets each full node exchange replicas with the emptiest one, and with the emptiest of its rack. False if none did.
+fn even_disks(layout: &mut Layout<'_>, gap_bytes_max: u64) -> bool {
+    let mut fullest: Vec<usize> = layout.receivers().collect();
+    fullest.sort_by_key(|node| Reverse(layout.nodes[*node].bytes));
+    let mut has_changed = false;
+    for full in fullest {
+        for rack in [None, Some(layout.nodes[full].rack)] {
+            let partners = layout.receivers().filter(|node| rack.is_none_or(|rack| layout.nodes[*node].rack == rack));
+            if let Some(empty) = partners.min_by_key(|node| layout.nodes[*node].bytes) {
+                has_changed |= exchange(layout, full, empty, gap_bytes_max);
+            }
+        }
+    }
+    has_changed
+}
+
+fn exchange(layout: &mut Layout<'_>, full: usize, empty: usize, gap_bytes_max: u64) -> bool {
+    let gap_bytes = |layout: &Layout<'_>| layout.nodes[full].bytes.saturating_sub(layout.nodes[empty].bytes);
+    if gap_bytes(layout) <= gap_bytes_max {
+        return false;
+    }
+    let by_size = |from: usize, to: usize| {
+        let mut held: Vec<usize> = layout.nodes[from].held.iter().copied().collect();
+        held.retain(|partition| may_shift(layout, *partition, from, to));
+        held.sort_by_key(|partition| layout.partitions[*partition].bytes);
+        held
+    };
+    let (larger, smaller) = (by_size(full, empty), by_size(empty, full));
+    let mut has_changed = false;
+    for large in larger.into_iter().rev().take(EXCHANGES_MAX) {
+        let (gap, given) = (gap_bytes(layout), &layout.partitions[large]);
+        if gap <= gap_bytes_max {
+            break;
+        }
+        let may_leave_topic = has_more_of(layout, given.topic, full, empty);
+        let fits = |small: &usize| {
+            let taken = &layout.partitions[*small];
+            let keeps_topics =
+                || taken.topic == given.topic || (may_leave_topic && has_more_of(layout, taken.topic, empty, full));
+            given.bytes - taken.bytes <= gap / 4 * 3 && may_shift(layout, *small, empty, full) && keeps_topics()
+        };
+        // An exchange of similar sizes copies much and gains little.
+        let mut worthwhile =
+            smaller.iter().copied().take_while(|small| layout.partitions[*small].bytes < given.bytes / 2);
+        if let Some(small) = worthwhile.find(fits).filter(|_| may_shift(layout, large, full, empty)) {
+            layout.shift(large, Some(full), Some(empty));
+            layout.shift(small, Some(empty), Some(full));
+            has_changed = true;
+        }
+    }
+    has_changed
+}
+
+/// Puts other replicas first where that evens out the leaders of their topic, or of all topics. False if none does.
+fn even_leaders(layout: &mut Layout<'_>) -> bool {
+    let (mut in_all, mut in_topic) = (vec![0usize; layout.nodes.len()], vec![0usize; layout.nodes.len()]);
+    layout.partitions.iter().filter_map(|placed| placed.replicas.first()).for_each(|node| in_all[*node] += 1);
+    let mut has_changed = false;
+    for topic in layout.topics.clone() {
+        layout.partitions[topic.clone()]
+            .iter()
+            .filter_map(|placed| placed.replicas.first())
+            .for_each(|node| in_topic[*node] += 1);
+        for partition in topic.clone() {
+            let replicas = &layout.partitions[partition].replicas;
+            let Some(at) = (1..replicas.len()).min_by_key(|at| (in_topic[replicas[*at]], in_all[replicas[*at]])) else {
+                continue;
+            };
+            let (from, to) = (replicas[0], replicas[at]);
+            if (in_topic[from], in_all[from]) > (in_topic[to] + 1, in_all[to] + 1) && layout.is_movable(partition) {
+                layout.partitions[partition].replicas.swap(0, at);
+                for counts in [&mut in_all, &mut in_topic] {
+                    (counts[from], counts[to]) = (counts[from] - 1, counts[to] + 1);
+                }
+                has_changed = true;
+            }
+        }
+        layout.partitions[topic]
+            .iter()
+            .filter_map(|placed| placed.replicas.first())
+            .for_each(|node| in_topic[*node] = 0);
+    }
+    has_changed
+}

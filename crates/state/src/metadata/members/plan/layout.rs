@@ -1,0 +1,177 @@
+//! The places of all replicas while a plan is made. Nodes and partitions are named by their positions here.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use super::{PlannedMove, Sizes};
+use crate::ids::{BrokerId, LogId};
+use crate::metadata::record::{BrokerRecord, NO_LEADER, Transition};
+use crate::metadata::{Image, Partition};
+
+pub(super) struct Layout<'a> {
+    /// By ascending number.
+    pub(super) nodes: Vec<Node<'a>>,
+    pub(super) partitions: Vec<Placed<'a>>,
+    /// The partitions of each topic.
+    pub(super) topics: Vec<Range<usize>>,
+    /// The nodes that receive replicas, by their number of replicas and then their bytes.
+    by_load: BTreeSet<(usize, u64, usize)>,
+    /// The number of racks among these nodes.
+    racks: usize,
+}
+
+pub(super) struct Node<'a> {
+    pub(super) record: &'a BrokerRecord,
+    /// A node without a rack is alone in one.
+    pub(super) rack: usize,
+    /// It runs and stays.
+    pub(super) receives: bool,
+    pub(super) held: BTreeSet<usize>,
+    pub(super) bytes: u64,
+    /// Does not grow when a replica leaves, since that may happen last.
+    free_bytes: u64,
+}
+
+pub(super) struct Placed<'a> {
+    pub(super) log: LogId,
+    pub(super) agreed: &'a Partition,
+    pub(super) topic: usize,
+    pub(super) replicas: Vec<usize>,
+    pub(super) bytes: u64,
+    /// An operator moves it, or it has no leader to copy from.
+    is_pinned: bool,
+}
+
+impl<'a> Layout<'a> {
+    pub(super) fn of(image: &'a Image, sizes: &Sizes) -> Self {
+        let mut racks = BTreeMap::new();
+        let nodes = image.brokers().enumerate().map(|(at, record)| Node {
+            record,
+            rack: record.rack.as_deref().map_or(at, |rack| *racks.entry(rack).or_insert(at)),
+            receives: record.may_lead() && record.takes_replicas() && record.transition != Some(Transition::Away),
+            held: BTreeSet::new(),
+            bytes: 0,
+            free_bytes: sizes.free_bytes.get(&record.id).copied().unwrap_or(u64::MAX),
+        });
+        let partitions = Vec::with_capacity(image.partition_count());
+        let mut layout =
+            Layout { nodes: nodes.collect(), partitions, topics: Vec::new(), by_load: BTreeSet::new(), racks: 0 };
+        for (at, (log, agreed)) in image.partitions().enumerate() {
+            match layout.topics.last_mut() {
+                Some(topic) if log.partition > 0 => topic.end += 1,
+                _ => layout.topics.push(at..at + 1),
+            }
+            let replicas: Vec<usize> = agreed.target().filter_map(|id| layout.node(id)).collect();
+            let bytes = sizes.partition_bytes.get(&log).copied().unwrap_or(0);
+            for node in &replicas {
+                let node = &mut layout.nodes[*node];
+                node.held.insert(at);
+                node.bytes += bytes;
+                if agreed.adding().contains(&node.record.id) && !agreed.in_sync.contains(&node.record.id) {
+                    node.free_bytes = node.free_bytes.saturating_sub(bytes);
+                }
+            }
+            let is_pinned = agreed.leader == NO_LEADER || (agreed.moving.is_some() && image.move_origin(log).is_none());
+            layout.partitions.push(Placed { log, agreed, topic: layout.topics.len() - 1, replicas, bytes, is_pinned });
+        }
+        layout.by_load =
+            (0..layout.nodes.len()).filter(|at| layout.nodes[*at].receives).map(|at| layout.load(at)).collect();
+        layout.racks = layout.receivers().map(|at| layout.nodes[at].rack).collect::<BTreeSet<_>>().len();
+        layout
+    }
+
+    pub(super) fn node(&self, id: BrokerId) -> Option<usize> {
+        self.nodes.binary_search_by_key(&id, |node| node.record.id).ok()
+    }
+
+    /// Returns the nodes that receive replicas, the emptiest first.
+    pub(super) fn receivers(&self) -> impl DoubleEndedIterator<Item = usize> + ExactSizeIterator {
+        self.by_load.iter().map(|(_, _, node)| *node)
+    }
+
+    /// Returns whether a rebalance may move the partition. A move ends only when all its nodes run.
+    pub(super) fn is_movable(&self, partition: usize) -> bool {
+        let placed = &self.partitions[partition];
+        !placed.is_pinned && placed.replicas.iter().all(|node| self.nodes[*node].receives)
+    }
+
+    /// Returns whether the node can get a replica of the partition.
+    pub(super) fn accepts(&self, node: usize, partition: usize) -> bool {
+        let has_room =
+            self.is_stored(node, partition) || self.nodes[node].free_bytes > self.partitions[partition].bytes;
+        self.nodes[node].receives && has_room && !self.partitions[partition].replicas.contains(&node)
+    }
+
+    pub(super) fn has_free_space(&self, node: usize) -> bool {
+        self.nodes[node].free_bytes > 0
+    }
+
+    /// Returns whether the node has a replica of the partition before this plan.
+    pub(super) fn is_stored(&self, node: usize, partition: usize) -> bool {
+        self.partitions[partition].agreed.replicas.contains(&self.nodes[node].record.id)
+    }
+
+    /// Counts the replicas in the rack of `node`, except the one on `without`.
+    pub(super) fn in_rack(&self, partition: usize, node: usize, without: Option<usize>) -> usize {
+        let others = self.partitions[partition].replicas.iter().filter(|other| Some(**other) != without);
+        others.filter(|other| self.nodes[**other].rack == self.nodes[node].rack).count()
+    }
+
+    /// Returns the fewest replicas that a further one, or the successor of `from`, can hope to share a rack with.
+    pub(super) fn in_rack_min(&self, partition: usize, from: Option<usize>) -> usize {
+        let others = self.partitions[partition].replicas.iter().filter(|node| Some(**node) != from);
+        others.filter(|node| self.nodes[**node].receives).count() / self.racks.max(1)
+    }
+
+    /// Returns the best node for a further replica, or for the one on `from`: by rack, then by load.
+    pub(super) fn destination(&self, partition: usize, from: Option<usize>) -> Option<usize> {
+        let stored = self.partitions[partition].agreed.removing().iter().filter_map(|id| self.node(*id));
+        let good_enough = self.in_rack_min(partition, from);
+        let mut best = None;
+        for node in stored.chain(self.receivers()).filter(|node| self.accepts(*node, partition)) {
+            let shared = self.in_rack(partition, node, from);
+            if shared <= good_enough {
+                return Some(node);
+            }
+            best = best.filter(|(fewest, _)| *fewest <= shared).or(Some((shared, node)));
+        }
+        best.map(|(_, node)| node)
+    }
+
+    /// Moves a replica. Without `from` it is a further one, and without `to` it is dropped.
+    pub(super) fn shift(&mut self, partition: usize, from: Option<usize>, to: Option<usize>) {
+        let Placed { replicas, bytes, .. } = &mut self.partitions[partition];
+        let at = replicas.iter().position(|node| Some(*node) == from);
+        replicas.splice(at.map_or(replicas.len()..replicas.len(), |at| at..at + 1), to);
+        let bytes = *bytes;
+        for at in from.into_iter().chain(to) {
+            let receives = self.by_load.remove(&self.load(at));
+            let copied_bytes = if self.is_stored(at, partition) { 0 } else { bytes };
+            let node = &mut self.nodes[at];
+            if Some(at) == to {
+                node.held.insert(partition);
+                (node.bytes, node.free_bytes) = (node.bytes + bytes, node.free_bytes - copied_bytes);
+            } else {
+                node.held.remove(&partition);
+                (node.bytes, node.free_bytes) = (node.bytes - bytes, node.free_bytes + copied_bytes);
+            }
+            self.by_load.extend(receives.then_some(self.load(at)));
+        }
+    }
+
+    /// Returns the differences to the image.
+    pub(super) fn moves(&self) -> Vec<PlannedMove> {
+        let planned = |placed: &Placed<'_>| {
+            let to = || placed.replicas.iter().map(|node| self.nodes[*node].record.id);
+            let Placed { log, bytes, agreed, .. } = *placed;
+            let differs = !placed.replicas.is_empty() && !agreed.target().eq(to());
+            differs.then(|| PlannedMove { log, from: agreed.target().collect(), to: to().collect(), bytes })
+        };
+        self.partitions.iter().filter_map(planned).collect()
+    }
+
+    fn load(&self, node: usize) -> (usize, u64, usize) {
+        (self.nodes[node].held.len(), self.nodes[node].bytes, node)
+    }
+}

@@ -1,0 +1,74 @@
+//! Tells an operator how far the changes of the members are.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::Plan;
+use super::reconciler::lags;
+use crate::health::bytes_text;
+use crate::ids::{BrokerId, LogId};
+use crate::metadata::record::{NO_LEADER, Transition};
+use crate::metadata::{Image, Partition};
+
+/// The work that is left.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// Partitions that have arrived at their new places.
+    pub partitions_done: usize,
+    /// Partitions that move, wait for their move, or are copied to a replaced node.
+    pub partitions_left: usize,
+    pub bytes_left: u64,
+    /// Conditions that hold up the work, each as a sentence.
+    pub obstacles: Vec<String>,
+}
+
+/// Adds up the moves under way and those of the `remaining` plan. `replica_bytes` returns the size of one replica.
+pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(LogId, BrokerId) -> u64) -> Progress {
+    let moving = image.own_moves().count();
+    let mut progress = Progress { partitions_done: image.move_origins().count() - moving, ..Progress::default() };
+    let is_replaced =
+        |id: &BrokerId| image.broker(*id).is_some_and(|node| node.transition == Some(Transition::Replacing));
+    let missing_bytes = |log: LogId, partition: &Partition, id: BrokerId| {
+        replica_bytes(log, partition.leader).saturating_sub(replica_bytes(log, id))
+    };
+    let (mut down, mut leaderless) = (BTreeSet::new(), 0);
+    for (log, partition) in image.partitions() {
+        let is_copied = |id: &BrokerId| lags(partition, *id) && (partition.adding().contains(id) || is_replaced(id));
+        if partition.moving.is_none() && !partition.replicas.iter().any(is_copied) {
+            continue;
+        }
+        progress.partitions_left += 1;
+        progress.bytes_left +=
+            partition.target().filter(is_copied).map(|id| missing_bytes(log, partition, id)).sum::<u64>();
+        leaderless += usize::from(partition.leader == NO_LEADER);
+        down.extend(partition.target().filter(|id| partition.moving.is_some() && !image.is_active(*id)));
+    }
+    if let Some(plan) = remaining {
+        progress.partitions_left += plan.moves.len();
+        progress.bytes_left += plan.bytes();
+        down.extend(&plan.waits_for);
+        if plan.stranded_replicas > 0 {
+            let (replicas, bytes) = (plan.stranded_replicas, bytes_text(plan.stranded_bytes));
+            let text = format!(
+                "{replicas} replicas with {bytes} have no running node with room: free disk space or add a node"
+            );
+            progress.obstacles.push(text);
+        }
+    }
+    for node in image.brokers().filter(|node| !node.is_leaving()) {
+        let id = node.id;
+        if node.raft_id().is_none() {
+            progress.obstacles.push(format!("node {id} has not started yet: start it with an empty data directory"));
+        } else if down.contains(&id) && !is_replaced(&id) {
+            progress.obstacles.push(format!("node {id} is down: start it, replace it, or remove it with --force"));
+        }
+    }
+    if leaderless > 0 {
+        progress
+            .obstacles
+            .push(format!("{leaderless} moving partitions have no leader: see chronik-server cluster status"));
+    }
+    progress
+}

@@ -1,0 +1,291 @@
+//! Takes the next small step of all changes that the image describes.
+//!
+//! The plan and the timers are not stored. A new metadata leader plans again from the image, and each step is one entry
+//! of the metadata log, so a stop or a crash can interrupt the work at any point.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{LEVEL, Plan, PlannedMove};
+use crate::ids::{BrokerId, LogId};
+use crate::metadata::elect::Edit;
+use crate::metadata::record::{BrokerRecord, MoveOriginRecord, NO_LEADER, RebalanceRecord, Record, Transition};
+use crate::metadata::{Controller, Decision, Image, Partition};
+use crate::rule::{Rule, upheld};
+
+/// A node receives at most so many replicas at a time.
+const INCOMING_REPLICAS_MAX: usize = 32;
+/// A node starts to receive no further replica while those on their way have this size.
+const INCOMING_BYTES_MAX: u64 = 256 << 20;
+/// Records of moves in one step.
+const STEP_RECORDS_MAX: usize = 2000;
+/// Work that a plan has left undone is planned again after this time: a disk may have more room by then. Planning
+/// takes longer with more partitions, so every ten of them add a millisecond.
+const REPLAN_AFTER_MS: i64 = 5000;
+
+/// The times for which a node may be fenced without consequences.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timeouts {
+    /// Until an observer takes its vote.
+    pub replace_voter_ms: i64,
+    /// Until its replicas are restored on other nodes; none for never.
+    pub restore_copies_ms: Option<i64>,
+}
+
+/// The result of a step that belongs in the log of the node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Milestone {
+    Joined(BrokerId),
+    Replaced(BrokerId),
+    Removed(BrokerId),
+    /// Its replicas are restored on other nodes from now on.
+    Away(BrokerId),
+    /// It is back, and so will its replicas be.
+    Returning(BrokerId),
+    Returned(BrokerId),
+    /// A rebalance has ended, with the topics that it moved.
+    Rebalanced(Vec<Arc<str>>),
+}
+
+/// The state of one node. Every node calls [`Reconciler::observe`], and the metadata leader also the rest.
+#[derive(Debug)]
+pub struct Reconciler {
+    timeouts: Timeouts,
+    /// A replacement changes the directory, and starts the time again.
+    fenced_since_ms: BTreeMap<BrokerId, (Option<u64>, i64)>,
+    execution: Option<Execution>,
+}
+
+#[derive(Debug)]
+struct Execution {
+    /// The plan without its moves.
+    plan: Plan,
+    planned_at_ms: i64,
+    waiting: VecDeque<PlannedMove>,
+    /// A partition has changed since the plan was made, so that its move was dropped.
+    is_incomplete: bool,
+}
+
+type Step = Decision<Option<Milestone>>;
+
+impl Reconciler {
+    pub fn new(timeouts: Timeouts) -> Self {
+        Reconciler { timeouts, fenced_since_ms: BTreeMap::new(), execution: None }
+    }
+
+    /// Notes since when nodes are fenced. `now_ms` is of a monotonic clock.
+    pub fn observe(&mut self, image: &Image, now_ms: i64) {
+        let since = |broker: &Arc<BrokerRecord>| {
+            let known = self.fenced_since_ms.get(&broker.id).filter(|(directory, _)| *directory == broker.raft_id());
+            (broker.id, known.copied().unwrap_or((broker.raft_id(), now_ms)))
+        };
+        self.fenced_since_ms = image.brokers().filter(|broker| broker.fenced).map(since).collect();
+    }
+
+    /// Returns the nodes whose votes go to observers.
+    pub fn gone(&self, now_ms: i64) -> Vec<BrokerId> {
+        let fenced = self.fenced_since_ms.keys().copied();
+        fenced.filter(|id| self.is_fenced_for(*id, self.timeouts.replace_voter_ms, now_ms)).collect()
+    }
+
+    /// Returns whether the caller has to make a [`plan`](super::plan()) before the next step.
+    pub fn needs_plan(&self, image: &Image, now_ms: i64) -> bool {
+        let has_work = image.rebalance().is_active || image.brokers().any(|broker| moves_replicas(broker));
+        has_work
+            && self.current(image).is_none_or(|execution| {
+                let is_old = now_ms - execution.planned_at_ms >= REPLAN_AFTER_MS + image.partition_count() as i64 / 10;
+                // A complete rebalance is not planned twice: with growing partitions it might never end.
+                let is_final = image.rebalance().is_active && execution.completes_rebalance();
+                is_old && !is_final && (execution.waiting.is_empty() || image.own_moves().next().is_none())
+            })
+    }
+
+    /// Carries out this plan from now on.
+    pub fn set_plan(&mut self, mut plan: Plan, now_ms: i64) {
+        let waiting = core::mem::take(&mut plan.moves).into();
+        self.execution = Some(Execution { plan, planned_at_ms: now_ms, waiting, is_incomplete: false });
+    }
+
+    /// Drops the plan, because this node does not lead the metadata or a step was not committed.
+    pub fn forget_plan(&mut self) {
+        self.execution = None;
+    }
+
+    /// Returns the part of the plan that has not been started, if the plan still fits the image.
+    pub fn remaining(&self, image: &Image) -> Option<Plan> {
+        let execution = self.current(image)?;
+        Some(Plan { moves: execution.waiting.iter().cloned().collect(), ..execution.plan.clone() })
+    }
+
+    /// Decides the next step. `voters`: the Raft ids that vote, or none while a change of the Raft group is pending.
+    pub fn step(&mut self, controller: &Controller, voters: Option<&[u64]>, unheard: &[BrokerId], now_ms: i64) -> Step {
+        let image = controller.image();
+        let plain = |records| Decision { records, reply: None };
+        if image.chronik_version() < LEVEL {
+            return plain(Vec::new());
+        }
+        self.observe(image, now_ms);
+        if let Some(step) = image.brokers().find_map(|broker| self.advance(image, broker, voters, now_ms)) {
+            return with_preferred_leaders(controller, step, unheard);
+        }
+        if image.active_brokers().any(|broker| broker.is_leaving()) {
+            let drained = controller.drain_leaders(unheard);
+            if drained.reply > 0 {
+                return plain(drained.records);
+            }
+        }
+        if let Some(execution) = self.execution.as_mut().filter(|execution| execution.plan.fits(image)) {
+            if !execution.waiting.is_empty() {
+                return plain(execution.start_moves(image));
+            }
+            if image.rebalance().is_active && execution.completes_rebalance() && image.own_moves().next().is_none() {
+                self.execution = None;
+                return with_preferred_leaders(controller, end_rebalance(image), unheard);
+            }
+        } else {
+            self.execution = None;
+        }
+        plain(clean_up(image))
+    }
+
+    fn current(&self, image: &Image) -> Option<&Execution> {
+        self.execution.as_ref().filter(|execution| execution.plan.fits(image))
+    }
+
+    fn is_fenced_for(&self, id: BrokerId, duration_ms: i64, now_ms: i64) -> bool {
+        self.fenced_since_ms.get(&id).is_some_and(|(_, since_ms)| now_ms - since_ms >= duration_ms)
+    }
+
+    /// Returns the step that takes a node to its next transition, if that is due.
+    fn advance(&self, image: &Image, broker: &BrokerRecord, voters: Option<&[u64]>, now_ms: i64) -> Option<Step> {
+        let id = broker.id;
+        let rebalance = Record::Rebalance(RebalanceRecord { is_active: true, ..image.rebalance() });
+        let is_overdue =
+            broker.fenced && self.timeouts.restore_copies_ms.is_some_and(|ms| self.is_fenced_for(id, ms, now_ms));
+        let (records, milestone) = match broker.transition {
+            Some(Transition::Joining) if broker.may_lead() => {
+                (Vec::from([broker.with_transition(None), rebalance]), Milestone::Joined(id))
+            }
+            Some(Transition::Replacing) if broker.may_lead() && !image.partitions().any(|(_, held)| lags(held, id)) => {
+                (Vec::from([broker.with_transition(None), rebalance]), Milestone::Replaced(id))
+            }
+            Some(Transition::Leaving { .. }) => {
+                // Other nodes find a voter by its broker record, and may need its vote.
+                let votes = voters.is_none_or(|voters| broker.raft_id().is_some_and(|own| voters.contains(&own)));
+                if (votes && upheld(Rule::UnregisteredAfterItsVote))
+                    || (image.has_replicas_on(id) && upheld(Rule::UnregisteredAfterItsReplicas))
+                {
+                    return None;
+                }
+                (Vec::from([Record::UnregisterBroker(id), rebalance]), Milestone::Removed(id))
+            }
+            Some(Transition::Away) if broker.may_lead() => {
+                (Vec::from([broker.with_transition(Some(Transition::Returning))]), Milestone::Returning(id))
+            }
+            None | Some(Transition::Returning | Transition::Replacing) if is_overdue => {
+                (Vec::from([broker.with_transition(Some(Transition::Away))]), Milestone::Away(id))
+            }
+            Some(Transition::Returning) if broker.may_lead() => {
+                let is_started = self.current(image).is_some_and(|plan| plan.waiting.is_empty() && !plan.is_incomplete);
+                if !is_started || image.own_moves().any(|(_, moved)| moved.replicas.contains(&id)) {
+                    return None;
+                }
+                (Vec::from([broker.with_transition(None)]), Milestone::Returned(id))
+            }
+            _ => return None,
+        };
+        Some(Decision { records, reply: Some(milestone) })
+    }
+}
+
+impl Execution {
+    fn completes_rebalance(&self) -> bool {
+        self.plan.waits_for.is_empty() && self.plan.stranded_replicas == 0 && !self.is_incomplete
+    }
+
+    fn start_moves(&mut self, image: &Image) -> Vec<Record> {
+        let mut incoming: BTreeMap<BrokerId, (usize, u64)> = BTreeMap::new();
+        let count = |incoming: &mut BTreeMap<BrokerId, (usize, u64)>, id: BrokerId, bytes: u64| {
+            let (replicas, total_bytes) = incoming.entry(id).or_default();
+            (*replicas, *total_bytes) = (*replicas + 1, *total_bytes + bytes);
+        };
+        for (log, partition) in image.own_moves() {
+            let bytes = self.plan.bytes_in_flight.get(&log).copied().unwrap_or(0);
+            partition
+                .adding()
+                .iter()
+                .filter(|id| lags(partition, **id))
+                .for_each(|id| count(&mut incoming, *id, bytes));
+        }
+        let mut records = Vec::new();
+        self.waiting.retain(|planned| {
+            let is_full =
+                |(replicas, bytes): &(usize, u64)| *replicas >= INCOMING_REPLICAS_MAX || *bytes >= INCOMING_BYTES_MAX;
+            if records.len() >= STEP_RECORDS_MAX || planned.added().any(|id| incoming.get(&id).is_some_and(is_full)) {
+                return true;
+            }
+            let log = planned.log;
+            let Some(partition) = image.partition(log.topic, log.partition) else { return false };
+            if !partition.target().eq(planned.from.iter().copied()) && upheld(Rule::StalePlansAreDropped) {
+                self.is_incomplete = true;
+                return false;
+            }
+            planned.added().for_each(|id| count(&mut incoming, id, planned.bytes));
+            self.plan.bytes_in_flight.insert(log, planned.bytes);
+            if image.move_origin(log).is_none() {
+                records.push(Record::MoveOrigin(MoveOriginRecord { log, replicas: planned.from.clone() }));
+            }
+            let mut edit = Edit::of(partition);
+            let has_log = |id: &BrokerId| image.broker(*id).is_some_and(|node| node.raft_id().is_some());
+            match partition.replicas.iter().any(|id| !planned.to.contains(id) && has_log(id)) {
+                true => edit.reassign_unattended(&planned.to),
+                false => edit.reassign(&planned.to),
+            }
+            records.extend(edit.into_record(log));
+            false
+        });
+        records
+    }
+}
+
+/// Returns whether a replica is catching up with a leader.
+pub(super) fn lags(partition: &Partition, id: BrokerId) -> bool {
+    partition.leader != NO_LEADER && partition.replicas.contains(&id) && !partition.in_sync.contains(&id)
+}
+
+fn moves_replicas(broker: &BrokerRecord) -> bool {
+    matches!(broker.transition, Some(Transition::Leaving { .. } | Transition::Away | Transition::Returning))
+}
+
+/// Elects the preferred replicas in a step after which all replicas are in their places.
+fn with_preferred_leaders(controller: &Controller, mut step: Step, unheard: &[BrokerId]) -> Step {
+    if matches!(step.reply, Some(Milestone::Returned(_) | Milestone::Rebalanced(_))) {
+        step.records.extend(controller.rebalance_leaders(unheard).records);
+    }
+    step
+}
+
+fn end_rebalance(image: &Image) -> Step {
+    let topics = image.move_origins().filter_map(|(log, _)| image.topic_by_id(log.topic));
+    let mut names: Vec<Arc<str>> = topics.map(|topic| Arc::clone(&topic.name)).collect();
+    names.dedup();
+    let ended = RebalanceRecord { is_active: false, copies: 0, ..image.rebalance() };
+    Decision { records: Vec::from([Record::Rebalance(ended)]), reply: Some(Milestone::Rebalanced(names)) }
+}
+
+/// Forgets the origins and the throttle of finished work. Then the image fits a lower `chronik.version` again.
+fn clean_up(image: &Image) -> Vec<Record> {
+    if image.rebalance().is_active {
+        return Vec::new();
+    }
+    let may_return = |id: &BrokerId| image.broker(*id).is_some_and(|broker| moves_replicas(broker));
+    let moves = |log: LogId| image.partition(log.topic, log.partition).is_some_and(|held| held.moving.is_some());
+    let finished = image.move_origins().filter(|(log, origin)| !origin.iter().any(may_return) && !moves(*log));
+    let forget = |(log, _)| Record::MoveOrigin(MoveOriginRecord { log, replicas: Vec::new() });
+    let mut records: Vec<Record> = finished.take(STEP_RECORDS_MAX).map(forget).collect();
+    if !image.has_member_changes() && image.rebalance() != RebalanceRecord::default() {
+        records.push(Record::Rebalance(RebalanceRecord::default()));
+    }
+    records
+}
