@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::path::Path;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use chronik_state::ids::{LogId, Offset, TopicId};
@@ -40,6 +41,8 @@ pub(crate) struct Damages {
     segments: Mutex<BTreeMap<(LogId, Offset), bool>>,
     /// The file does not say what is known.
     is_unsaved: AtomicBool,
+    /// Called after a segment is added.
+    waker: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 impl Damages {
@@ -49,6 +52,11 @@ impl Damages {
         let mut segments = self.segments.lock();
         segments.extend(found.into_iter().map(|key| (key, false)));
         self.count.store(segments.len(), Ordering::Release);
+    }
+
+    /// Sets the function that [`Damages::note`] calls for each new segment. Only the first call has an effect.
+    pub(crate) fn wake_with(&self, wake: impl Fn() + Send + Sync + 'static) {
+        self.waker.get_or_init(|| Box::new(wake));
     }
 
     /// Notes a damaged segment. True if that is news.
@@ -63,6 +71,10 @@ impl Damages {
         }
         segments.insert((log, base), false);
         self.changed(segments.len());
+        drop(segments);
+        if let Some(wake) = self.waker.get() {
+            wake();
+        }
         true
     }
 
@@ -182,6 +194,16 @@ mod tests {
     use crate::disk::RealDisk;
 
     const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 3 };
+
+    #[test]
+    fn only_new_damage_calls_the_waker() {
+        let (damages, (wake, woken)) = (Damages::default(), std::sync::mpsc::channel());
+        damages.wake_with(move || wake.send(()).unwrap());
+        for (base, calls) in [(5, 1), (5, 0), (9, 1)] {
+            damages.note(LOG, base);
+            assert_eq!(woken.try_iter().count(), calls, "segment {base}");
+        }
+    }
 
     #[test]
     fn the_list_outlives_the_process_and_a_damaged_list_is_empty() {

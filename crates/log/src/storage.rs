@@ -353,6 +353,12 @@ impl Storage {
         self.shared.damages.all()
     }
 
+    /// Sets the function that is called when a segment is added to [`Storage::damaged_segments`]. It runs on the thread
+    /// that found the damage and must not block. Only the first call has an effect.
+    pub fn wake_on_damage_with(&self, wake: impl Fn() + Send + Sync + 'static) {
+        self.shared.damages.wake_with(wake);
+    }
+
     /// Notes a segment in which damage was found.
     pub fn note_damaged(&self, log: LogId, base: Offset) {
         self.shared.damages.note(log, base);

@@ -25,6 +25,7 @@ use chronik_log::{Checked, DamagedSegment, MendError, PartitionLog, Place};
 use chronik_state::ids::{BrokerId, LogId, Offset};
 use chronik_state::metadata::{Image, Partition};
 use chronik_state::partition::damage::waits_for_mending;
+use tokio::sync::Notify;
 use tracing::{debug, error, info, warn};
 
 use crate::cluster::Cluster;
@@ -33,7 +34,7 @@ use crate::start;
 use peer::Answer;
 use scrub::Scrub;
 
-/// How often it is looked for damage that was found.
+/// How often known damage is looked at. Without any, the thread sleeps until damage is found or the scrub is due.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// Until a replica that could not answer is asked again.
 const AGAIN: Duration = Duration::from_secs(1);
@@ -69,13 +70,20 @@ async fn run(node: &Node) {
 
 async fn work(node: &Node) {
     let (mut repair, mut scrub) = (Repair::default(), Scrub::new(node));
-    let mut pause = LOOK_EVERY;
+    let damage_found = Arc::new(Notify::new());
+    let waker = Arc::clone(&damage_found);
+    node.storage.wake_on_damage_with(move || waker.notify_one());
+    // The first look covers damage that was known before the waker was set.
+    let mut look_at = Some(Instant::now() + LOOK_EVERY);
     loop {
-        let look_at = Instant::now() + pause;
-        let next = scrub.next_at().map_or(look_at, |scrub_at| scrub_at.min(look_at));
-        tokio::time::sleep_until(next.into()).await;
+        match (look_at, scrub.next_at()) {
+            (Some(at), scrub_at) => tokio::time::sleep_until(at.min(scrub_at.unwrap_or(at)).into()).await,
+            (None, Some(scrub_at)) => _ = tokio::time::timeout_at(scrub_at.into(), damage_found.notified()).await,
+            (None, None) => damage_found.notified().await,
+        }
         scrub.step(node);
-        pause = if repair.look(node).await { STEP_PAUSE } else { LOOK_EVERY };
+        let pause = if repair.look(node).await { STEP_PAUSE } else { LOOK_EVERY };
+        look_at = (!repair.is_idle()).then(|| Instant::now() + pause);
     }
 }
 
@@ -106,10 +114,14 @@ struct Repair {
 }
 
 impl Repair {
+    fn is_idle(&self) -> bool {
+        self.attempts.is_empty() && self.waiting.is_empty()
+    }
+
     /// Goes on with all that is damaged. True if there is more to do at once.
     async fn look(&mut self, node: &Node) -> bool {
         let damaged = node.storage.damaged_segments();
-        if damaged.is_empty() && self.attempts.is_empty() && self.waiting.is_empty() {
+        if damaged.is_empty() && self.is_idle() {
             return false;
         }
         let (now, known) = (Instant::now(), self.attempts.len());
