@@ -29,6 +29,8 @@ const TOLERANCE: f64 = 0.1;
 const ROUNDS_SHORT: usize = 11;
 const ROUNDS_RECOVERY: usize = 5;
 const ROUNDS_LONG: usize = 3;
+/// Enough for an interval that shows a difference of a few percent; even, so that each program runs first equally often.
+const ROUNDS_PRODUCE: usize = 16;
 const SINGLE_RECORDS: usize = 1_000;
 const FETCHED_RECORDS: usize = 500_000;
 const RECORDS_BEFORE_KILL: usize = 290_000;
@@ -141,7 +143,7 @@ fn one_record(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
 }
 
 fn produced(lab: &mut Lab, outcome: &mut Outcome) -> Result<()> {
-    let measured = turns(lab, PROGRAMS, ROUNDS_LONG, |lab, peer, round| {
+    let measured = turns(lab, PROGRAMS, ROUNDS_PRODUCE, |lab, peer, round| {
         Disk::under(&lab.directory)?.wait_until_idle()?;
         let [cpu, _, rate, _] = produce::one(lab, peer, round)?;
         Ok([rate, cpu])
