@@ -343,7 +343,11 @@ impl CreationPart<'_, '_> {
     fn placed_replicas(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
         let settings = &self.controller.settings;
         let replication_factor = match topic.replication_factor {
-            -1 => settings.default_replication_factor,
+            // The configuration of a cluster that has shrunk may still ask for more copies than it has nodes.
+            -1 => {
+                let staying = self.controller.image.brokers().filter(|broker| !broker.is_leaving());
+                staying.take(settings.default_replication_factor as usize).count().max(1) as i16
+            }
             given @ 1.. => given,
             _ => {
                 let text = "Replication factor must be larger than 0, or -1 to use the default value.";
