@@ -130,6 +130,7 @@ fn with_origin(value: Json, origin: &Origin) -> Json {
         Origin::File { file, line } => ("file", json!(format!("{file}:{line}"))),
         Origin::Variable(name) => ("env", json!(name)),
         Origin::Flag(flag) => ("flag", json!(flag)),
+        Origin::Detected(reason) => ("detected", json!(reason)),
     };
     json!({ "value": value, "origin": layer, "place": place })
 }

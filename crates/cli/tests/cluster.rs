@@ -1,6 +1,8 @@
 //! The configuration of a node of a cluster: what it comes to, and what is refused.
 
 mod common;
+#[path = "cluster/members.rs"]
+mod members;
 
 use common::{Run, Workplace};
 use serde_json::{Value, json};
@@ -170,12 +172,6 @@ why   your config has node_id = 4, but the peers list only contains [1, 2, 3]
 fix   add a [[peers]] entry with id = 4, or correct node_id
 "],
     );
-}
-
-#[test]
-fn a_node_of_a_cluster_has_no_number_by_default() {
-    let texts = ["error[CHK0203]: `node_id` is not set, so this node could be any of [1, 2, 3]", "set CHRONIK_NODE_ID=N"];
-    refused(&three(""), &texts);
 }
 
 #[test]

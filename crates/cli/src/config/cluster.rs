@@ -6,7 +6,7 @@ use chronik_broker::{ClusterConfig, Dns, HostPort, Peer, SnapshotCompression};
 
 use super::addresses::{self, Resolve};
 use super::peers::{self, SERVICES};
-use super::{one_leader, place_of};
+use super::{one_leader, place_of, shared};
 use super::problem::{Code, Problem};
 use super::schema::{self, KEYS, Key};
 use super::settings::{Origin, Settings};
@@ -28,7 +28,7 @@ pub(super) fn config(
         problems.extend(replicas(settings, 1 + one_leader::followers(settings).len()));
         return None;
     };
-    problems.extend(peers::check(listed, settings.entry(&schema::NODE_ID)));
+    problems.extend(peers::check(listed, settings));
     problems.extend(replicas(settings, listed.len()));
     problems.extend(intervals(settings));
     problems.extend(other_than_listed(settings));
@@ -59,6 +59,11 @@ pub(super) fn config(
         leadership_transfer_timeout_ms: unsigned(settings, &schema::LEADERSHIP_TRANSFER_TIMEOUT),
         fetch_from_followers: settings.entry(&schema::FETCH_FROM_FOLLOWERS).value == Some(Value::Boolean(true)),
         discovery_interval_ms: unsigned(settings, &schema::DISCOVERY_INTERVAL) * 1000,
+        voters_max: unsigned(settings, &schema::VOTERS) as usize,
+        restore_copies_after_ms: settings.delay_ms(&schema::RESTORE_COPIES_AFTER),
+        move_bytes_per_second: settings.bytes(&schema::MOVE_THROTTLE),
+        finalize_after_ms: settings.delay_ms(&schema::FINALIZE_AFTER),
+        shared_settings: shared::as_toml(settings),
         ..ClusterConfig::new(nodes(settings, listed)?, wal_listen?, raft_listen?)
     })
 }
@@ -185,7 +190,9 @@ fn replicas(settings: &Settings, nodes: usize) -> Vec<Problem> {
     // To a leader with followers it means nothing, whatever it is, and that is said with what is wrong with them.
     let has_followers = settings.peers.is_none() && nodes > 1;
     let factor = given(settings, &schema::REPLICATION_FACTOR).filter(|_| !has_followers);
-    if let Some(factor) = factor.filter(|factor| *factor > nodes as i64) {
+    // The list of a member does not say how many nodes its cluster has.
+    let is_member = settings.member_of.is_some();
+    if let Some(factor) = factor.filter(|factor| *factor > nodes as i64 && !is_member) {
         let (counted, fix) = match &settings.peers {
             Some(_) => {
                 (format!("the peers list has {nodes}"), "lower it, or add a [[peers]] entry for each further node")
@@ -204,7 +211,8 @@ fn replicas(settings: &Settings, nodes: usize) -> Vec<Problem> {
     }
     // Every follower has everything.
     let all = settings.peers.is_none().then_some(nodes as i64);
-    let factor = all.or(replication(settings).0).unwrap_or(1);
+    let of_member = is_member.then(|| factor.unwrap_or(REPLICATION_FACTOR));
+    let factor = all.or(of_member).or(replication(settings).0).unwrap_or(1);
     if let Some(in_sync) = given(settings, &schema::MIN_INSYNC_REPLICAS).filter(|in_sync| *in_sync > factor) {
         problems.push(
             Problem::error(
@@ -314,6 +322,10 @@ mod tests {
         SocketAddr::from(([0, 0, 0, 0], port))
     }
 
+    fn without_shared_settings(cluster: Option<ClusterConfig>) -> Option<ClusterConfig> {
+        cluster.map(|cluster| ClusterConfig { shared_settings: String::new(), ..cluster })
+    }
+
     /// The nodes are listed in another order than that of their numbers.
     const PEERS: &str = "
 [[peers]]
@@ -371,7 +383,7 @@ raft = \"[::1]:13\"
             // What the file does not say.
             ..ClusterConfig::new(Vec::new(), listens(0), listens(0))
         };
-        assert_eq!(checked.broker.cluster, Some(cluster));
+        assert_eq!(without_shared_settings(checked.broker.cluster), Some(cluster));
         assert_eq!(checked.broker.listen, ["[::]:21".parse::<SocketAddr>().unwrap()]);
         assert_eq!(checked.broker.kafka["default.replication.factor"], "2");
         assert_eq!(checked.broker.kafka["min.insync.replicas"], "2");
@@ -431,6 +443,6 @@ raft = \"[::1]:13\"
         let again = check_text(&checked.values.iter().map(line).collect::<String>());
         assert!(again.is_valid, "{:?}", again.problems);
         assert_eq!(again.values, checked.values);
-        assert_eq!(again.broker.cluster, checked.broker.cluster);
+        assert_eq!(without_shared_settings(again.broker.cluster), without_shared_settings(checked.broker.cluster));
     }
 }

@@ -231,7 +231,7 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
             }
         }
         (
-            Kind::Path | Kind::Text | Kind::Bytes { .. } | Kind::Duration { .. } | Kind::Choice(_) | Kind::Address,
+            Kind::Path | Kind::Text | Kind::Bytes { .. } | Kind::Duration { .. } | Kind::Delay | Kind::Choice(_) | Kind::Address,
             DeValue::String(text),
         ) => {
             if text.is_empty() {
@@ -257,7 +257,9 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
             Kind::addresses(texts.iter().map(String::as_str))
         }
         // With its prefix: of 0x1B the digits alone would be a byte.
-        (Kind::Bytes { .. } | Kind::Duration { .. }, DeValue::Integer(number)) => kind.parse(&number.to_string(), false),
+        (Kind::Bytes { .. } | Kind::Duration { .. } | Kind::Delay, DeValue::Integer(number)) => {
+            kind.parse(&number.to_string(), false)
+        }
         _ => Err(wrong_type(kind, value)),
     }
 }
@@ -271,6 +273,7 @@ fn wrong_type(kind: Kind, value: &DeValue<'_>) -> Mismatch {
         (Kind::Integer { .. }, _) => "write a whole number".to_owned(),
         (Kind::Bytes { .. }, _) => "write a size with its unit in quotes, for example \"64MiB\"".to_owned(),
         (Kind::Duration { .. }, _) => "write a time with its unit in quotes, for example \"10s\"".to_owned(),
+        (Kind::Delay, _) => "write \"never\", or a time with its unit in quotes, for example \"30m\"".to_owned(),
         (Kind::Address, _) => "write host:port in quotes, for example \"0.0.0.0:9092\"".to_owned(),
         (Kind::Addresses, _) => "write them as a list, for example [\"node2.example.com:9291\"]".to_owned(),
         (Kind::Path | Kind::Text | Kind::Choice(_), _) => "write it in quotes".to_owned(),

@@ -9,9 +9,11 @@ mod flags;
 mod foreign;
 pub(crate) mod http;
 mod look_alike;
+mod members_note;
 mod node;
 mod old_names;
 mod one_leader;
+mod own_id;
 pub(crate) mod peers;
 pub(crate) mod problem;
 mod raft_peers;
@@ -21,15 +23,20 @@ mod proofs;
 mod reference;
 pub(crate) mod schema;
 pub(crate) mod settings;
+mod shared;
 pub(crate) mod value;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use chronik_log::Identity;
+use chronik_log::disk::RealDisk;
+
 use crate::arguments::{NodeArguments, OldFlags};
 
 pub(crate) use environment::{names as variable_names, of_process as variables_of_process};
 pub(crate) use addresses::is_wildcard;
+pub(crate) use members_note::members_note;
 use problem::{Code, Place, Problem, Severity};
 use schema::KEYS;
 use settings::{Assignment, Origin, Settings};
@@ -46,6 +53,14 @@ pub(crate) struct Loaded {
     pub(crate) file: Option<PathBuf>,
 }
 
+impl Loaded {
+    /// Says how the node found its ID, if `node_id` is not set in a cluster.
+    pub(crate) fn detected_id(&self) -> Option<String> {
+        let Origin::Detected(reason) = &self.settings.entry(&schema::NODE_ID).origin else { return None };
+        Some(format!("`node_id` is not set, and this is node {}: {reason}", self.broker.node_id))
+    }
+}
+
 /// Reads and checks everything. The error holds all problems, warnings among them, at least one of them an error.
 pub(crate) fn load(
     arguments: &NodeArguments,
@@ -53,7 +68,7 @@ pub(crate) fn load(
     variables: &[(String, String)],
 ) -> Result<Loaded, Vec<Problem>> {
     let (layers, file) = layers(arguments, old, variables);
-    let (mut settings, mut problems) = lay(layers);
+    let (mut settings, mut problems) = lay_on_this_machine(layers);
     developers_log_filter(&mut settings, variables);
     let broker = node::config(&mut settings, &mut problems, addresses::resolve);
     let http = http::config(&mut settings, &node::listens(&broker), &mut problems, addresses::resolve);
@@ -106,6 +121,35 @@ fn layers(arguments: &NodeArguments, old: &OldFlags, variables: &[(String, Strin
     let file = flags.config.clone().or(environment.config.clone());
     let from_file = file.as_deref().map(Layer::of_file).unwrap_or_default();
     (vec![from_file, environment, flags], file)
+}
+
+/// Returns the values that the layers give to `key`, lowest first.
+fn given<'a>(layers: &'a [Layer], key: &schema::Key) -> Vec<&'a Value> {
+    let assignments = layers.iter().flat_map(|layer| &layer.assignments);
+    assignments.filter(|assignment| assignment.key.path() == key.path()).map(|assignment| &assignment.value).collect()
+}
+
+/// Like [`lay`], and adds what the data directory and the addresses of this machine say about a node with peers.
+fn lay_on_this_machine(mut layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
+    let Some(peers) = layers.iter().rev().find_map(|layer| layer.peers.as_deref()) else { return lay(layers) };
+    let directory = given(&layers, &schema::DATA_DIR).pop().map(Value::to_string);
+    let directory = directory.as_deref().or(schema::DATA_DIR.default).unwrap_or_default();
+    // The start reports a directory that cannot be read.
+    let identity = Identity::read_any(&RealDisk, Path::new(directory)).ok().flatten();
+    let has_errors = layers.iter().flat_map(|layer| &layer.problems).any(|problem| problem.severity == Severity::Error);
+    let detects_node_id = given(&layers, &schema::NODE_ID).is_empty();
+    if detects_node_id && !has_errors {
+        let detected = own_id::detect(peers, identity.as_ref().map(|identity| identity.node_id), &layers);
+        layers.push(match detected {
+            Ok(assignment) => Layer { assignments: vec![assignment], ..Layer::default() },
+            Err(problem) => Layer { problems: vec![problem], ..Layer::default() },
+        });
+    }
+    let (mut settings, problems) = lay(layers);
+    let member = identity.filter(|identity| !identity.founded_alone && !identity.cluster_id.is_empty());
+    settings.member_of = member.map(|identity| identity.cluster_id);
+    settings.detects_node_id = detects_node_id;
+    (settings, problems)
 }
 
 /// Lays them over the defaults, lowest first.
@@ -168,15 +212,7 @@ pub fn check_text(text: &str) -> Checked {
     let may_stand = |key: &&&schema::Key| settings.peers.is_some() || !key.only_in_cluster;
     let values = KEYS.iter().filter(may_stand).filter_map(|key| {
         let value = settings.entry(key).value.as_ref()?;
-        let written = match value {
-            Value::Boolean(_) | Value::Integer(_) => value.to_string(),
-            Value::Addresses(addresses) => {
-                let quoted = addresses.iter().map(|address| toml::Value::String(address.to_string()));
-                toml::Value::Array(quoted.collect()).to_string()
-            }
-            _ => toml::Value::String(value.to_string()).to_string(),
-        };
-        Some((key.table, key.name, written))
+        Some((key.table, key.name, value.as_toml()))
     });
     let peers = settings.peers.iter().map(|peers| ("", peers::TABLE, peers::written(peers)));
     Checked {
@@ -258,6 +294,7 @@ fn place_of(origin: &Origin, value: &str) -> Place {
         Origin::File { file, line } => Place::Given(format!("{file}:{line}: {value}")),
         Origin::Variable(name) => Place::variable(name, value),
         Origin::Flag(flag) => Place::flag(flag, value),
+        Origin::Detected(reason) => Place::Given(format!("{reason}: {value}")),
     }
 }
 

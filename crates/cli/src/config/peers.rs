@@ -6,7 +6,7 @@ use super::addresses::is_wildcard;
 use super::place_of;
 use super::problem::{Code, Place, Problem};
 use super::schema::{self, Key};
-use super::settings::{Assignment, Entry, Origin};
+use super::settings::{Assignment, Entry, Origin, Settings};
 use super::value::{self, Address, Kind, Value};
 
 /// The list's name in the file.
@@ -18,7 +18,7 @@ pub(crate) const ID: Field = Field { name: "id", kind: Kind::Integer { min: 1, m
 /// What a node listens for, in the order of the variable.
 pub(crate) const SERVICES: [&str; 3] = ["kafka", "wal", "raft"];
 /// Where the file says the same of the node itself, by [`SERVICES`].
-const LISTEN: [&Key; 3] = [&schema::LISTEN_KAFKA, &schema::LISTEN_WAL, &schema::LISTEN_RAFT];
+pub(super) const LISTEN: [&Key; 3] = [&schema::LISTEN_KAFKA, &schema::LISTEN_WAL, &schema::LISTEN_RAFT];
 const ADVERTISE: [&Key; 3] = [&schema::ADVERTISE_KAFKA, &schema::ADVERTISE_WAL, &schema::ADVERTISE_RAFT];
 /// Every address of this machine, by [`SERVICES`]: clients are heard on IPv6 too.
 const ALL_ADDRESSES: [&str; 3] = ["::", "0.0.0.0", "0.0.0.0"];
@@ -124,10 +124,10 @@ pub(crate) fn written(peers: &[Peer]) -> String {
 }
 
 /// Everything that is wrong with the list as a whole, for the node that has this number.
-pub(super) fn check(peers: &[Peer], node_id: &Entry) -> Vec<Problem> {
+pub(super) fn check(peers: &[Peer], settings: &Settings) -> Vec<Problem> {
     let mut problems = check_list(peers);
-    problems.extend(alone(peers));
-    problems.extend(not_listed(peers, node_id));
+    problems.extend(alone(peers).filter(|_| settings.member_of.is_none()));
+    problems.extend(not_listed(peers, settings.entry(&schema::NODE_ID)).filter(|_| !settings.detects_node_id));
     problems
 }
 
@@ -139,13 +139,13 @@ pub(super) fn check_list(peers: &[Peer]) -> Vec<Problem> {
     problems
 }
 
-/// A cluster of one could not grow, and its data would not be those of a node on its own.
+/// A cluster can shrink to one node, but a new list of one is most likely incomplete.
 fn alone(peers: &[Peer]) -> Option<Problem> {
     let [Peer { id: Some(id), .. }] = peers else { return None };
     Some(
         Problem::error(Code::BrokenPeers, "the peers list has only one node")
             .at(id.place.clone())
-            .why("a cluster has at least two nodes, and a single node needs no list")
+            .why("a new cluster has at least two nodes, and a single node needs no list")
             .fix("remove the list to run a single node, or add the other nodes"),
     )
 }

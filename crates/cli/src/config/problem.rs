@@ -142,7 +142,7 @@ impl Code {
             Code::Contradiction => "two settings contradict each other",
             Code::Cluster => "a setting applies only to the nodes of a cluster, and no peers are listed",
             Code::NotInThisBuild => "this build does not support the requested function",
-            Code::NodeNotListed => "`node_id` is not in the peers list, or is not set",
+            Code::NodeNotListed => "`node_id` is not in the peers list, or is not set and cannot be detected",
             Code::DuplicateNode => "two peers have the same ID",
             Code::PortConflict => "two services of a node use the same port",
             Code::SharedAddress => "two peers have the same address",

@@ -14,6 +14,8 @@ const START: &str = "crates/cli/tests/start.rs";
 const RAFT: (&str, &str) = ("crates/consensus/src/tests.rs", "a_leader_says_as_much_and_as_often_as_it_was_set");
 const SNAPSHOTS: &str = "crates/broker/src/metadata/snapshot.rs";
 const MACHINES: &str = "tests/e2e/cases/cluster_machines.py";
+const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
+const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
 const HTTP: &str = "crates/cli/tests/http.rs";
 
 #[rustfmt::skip]
@@ -34,6 +36,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("node.advertise.wal", (CLUSTER, "what_a_node_says_of_itself_to_others_is_what_the_list_says")),
     ("node.advertise.raft", (CLUSTER, "what_a_node_says_of_itself_to_others_is_what_the_list_says")),
     ("raft.election_timeout_ms", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
+    ("raft.voters", (AUTOMATIC, "an_observer_takes_the_vote_of_a_dead_voter")),
     ("raft.heartbeat_interval_ms", RAFT),
     ("raft.snapshot_max_log_size_mb", (SNAPSHOTS, "snapshots_are_due_when_entries_and_bytes_have_come_together")),
     ("raft.snapshot_min_interval_entries", (SNAPSHOTS, "snapshots_are_due_when_entries_and_bytes_have_come_together")),
@@ -47,6 +50,9 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("replication.leadership_transfer_timeout_ms", (OPERATOR, "a_node_that_stops_hands_on_what_it_leads_as_it_was_told")),
     ("replication.fetch_from_followers", ("crates/broker/src/replication/tests/reading.rs", "where_followers_are_not_read_nobody_is_sent_there")),
     ("replication.discovery_interval_secs", ("crates/broker/src/replication/tests/mod.rs", "a_node_that_does_not_know_where_another_is_looks_again")),
+    ("replication.restore_copies_after", (AUTOMATIC, "copies_of_an_absent_node_are_restored_and_return_with_it")),
+    ("replication.move_throttle", (MEMBERS, "moves_keep_to_the_configured_throttle")),
+    ("cluster.finalize_after", ("tests/e2e/cases/released_version.py", "finalize_after_raises_the_level_when_all_nodes_have_been_new_for_that_time")),
     ("cluster.discovery.mode", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_service", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_server", ("crates/cli/src/config/cluster.rs", "dns_is_asked_where_it_is_wanted")),

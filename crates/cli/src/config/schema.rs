@@ -41,8 +41,8 @@ pub(crate) const NODE_ID: Key = Key {
     default: Some("1"),
     about: "The ID of this node, which clients see as broker ID. It is written to the data directory at the first \
             start and cannot change afterwards. If the key is not set, a single node uses the ID in its data \
-            directory, and a new follower of one leader chooses a random ID above 1000. In a cluster the key is \
-            required and has no default: it says which of the peers this node is.",
+            directory, and a new follower of one leader chooses a random ID above 1000. A node of a cluster uses \
+            the ID in its data directory, or else that of the peer whose `raft` address belongs to this machine.",
     ..key("", "node_id")
 };
 pub(crate) const DATA_DIR: Key = Key {
@@ -70,7 +70,8 @@ pub(crate) const REPLICATION_FACTOR: Key = Key {
     kind: Kind::Integer { min: 1, max: i16::MAX as i64, unit: NO_UNIT },
     unset: "3, or the number of nodes if there are fewer",
     about: "Number of replicas of each partition, for topics that are created without a replication factor and for \
-            internal topics. Kafka's `default.replication.factor`.",
+            internal topics. In a cluster that has shrunk below this number, they get one replica on each node. \
+            Kafka's `default.replication.factor`.",
     ..key("", "replication_factor")
 };
 pub(crate) const MIN_INSYNC_REPLICAS: Key = Key {
@@ -180,6 +181,13 @@ pub(crate) const ADVERTISE_RAFT: Key = Key {
     about: "Address to which other nodes connect for metadata. Must equal this node's `raft` address in the peers list.",
     ..key("node.advertise", "raft")
 };
+pub(crate) const VOTERS: Key = Key {
+    kind: Kind::Integer { min: 1, max: 99, unit: NO_UNIT },
+    default: Some("5"),
+    about: "Maximum number of nodes that vote in the metadata Raft group. Further nodes are observers, which replace \
+            voters that are gone. The configuration of the metadata leader applies.",
+    ..cluster_key("raft", "voters")
+};
 pub(crate) const ELECTION_TIMEOUT: Key = Key {
     kind: Kind::Integer { min: 50, max: 60_000, unit: MS },
     default: Some("1000"),
@@ -283,6 +291,27 @@ pub(crate) const DISCOVERY_INTERVAL: Key = Key {
     about: "Leaders learn about new followers from metadata changes. At this interval they also check for followers that they missed.",
     ..cluster_key("replication", "discovery_interval_secs")
 };
+pub(crate) const RESTORE_COPIES_AFTER: Key = Key {
+    kind: Kind::Delay,
+    default: Some("30m"),
+    about: "Time after which the replicas of a node that is down are restored on other nodes, if there are enough \
+            nodes. The configuration of the metadata leader applies.",
+    ..cluster_key("replication", "restore_copies_after")
+};
+pub(crate) const MOVE_THROTTLE: Key = Key {
+    kind: Kind::Bytes { min: 1 << 10, max: 1024 * GIB },
+    default: Some("64MiB"),
+    about: "Bytes per second that this node sends for replicas that the cluster moves when it adds or removes a \
+            node, rebalances or restores replicas. `cluster rebalance --throttle` overrides it.",
+    ..cluster_key("replication", "move_throttle")
+};
+pub(crate) const FINALIZE_AFTER: Key = Key {
+    kind: Kind::Delay,
+    default: Some("never"),
+    about: "Time for which all nodes must support a higher `chronik.version` before the cluster finalizes it. After \
+            that, nodes cannot return to the earlier release. The configuration of the metadata leader applies.",
+    ..cluster_key("cluster", "finalize_after")
+};
 pub(crate) const DISCOVERY_MODE: Key = Key {
     kind: Kind::Choice(&["static", "dns"]),
     default: Some("static"),
@@ -383,6 +412,7 @@ pub(crate) static KEYS: &[&Key] = &[
     &ADVERTISE_KAFKA,
     &ADVERTISE_WAL,
     &ADVERTISE_RAFT,
+    &VOTERS,
     &ELECTION_TIMEOUT,
     &HEARTBEAT_INTERVAL,
     &SNAPSHOT_LOG_SIZE,
@@ -399,6 +429,9 @@ pub(crate) static KEYS: &[&Key] = &[
     &LEADERSHIP_TRANSFER_TIMEOUT,
     &FETCH_FROM_FOLLOWERS,
     &DISCOVERY_INTERVAL,
+    &RESTORE_COPIES_AFTER,
+    &MOVE_THROTTLE,
+    &FINALIZE_AFTER,
     &DISCOVERY_MODE,
     &DNS_SERVICE,
     &DNS_SERVER,

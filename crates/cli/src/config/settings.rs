@@ -19,9 +19,14 @@ pub(crate) struct Assignment {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
     Default,
-    File { file: String, line: usize },
+    File {
+        file: String,
+        line: usize,
+    },
     Variable(String),
     Flag(String),
+    /// Found on this machine; the text says how.
+    Detected(String),
 }
 
 /// The value of every key, and who is in the cluster.
@@ -31,6 +36,10 @@ pub(crate) struct Settings {
     entries: BTreeMap<(&'static str, &'static str), Entry>,
     /// The nodes of the cluster, this one among them; none for a single node.
     pub(crate) peers: Option<Vec<Peer>>,
+    /// The ID of the cluster that the data directory has joined. Its members may differ from `peers` by now.
+    pub(crate) member_of: Option<String>,
+    /// Whether `node_id` was left to detection, which reports its own errors.
+    pub(crate) detects_node_id: bool,
 }
 
 /// A key's value and where it comes from. No value: see `unset` in the schema.
@@ -47,7 +56,7 @@ impl Settings {
             let parse = |text| key.kind.parse(text, false).expect("the schema's defaults are values of their kind");
             ((key.table, key.name), Entry { value: key.default.map(parse), origin: Origin::Default })
         };
-        Settings { entries: KEYS.iter().map(entry).collect(), peers: None }
+        Settings { entries: KEYS.iter().map(entry).collect(), peers: None, member_of: None, detects_node_id: false }
     }
 
     /// Lays `assignment` over what the layers below said. An address that leaves out a part keeps that of below.
@@ -125,6 +134,14 @@ impl Settings {
         }
     }
 
+    /// Returns none for `never`.
+    pub(crate) fn delay_ms(&self, key: &Key) -> Option<u64> {
+        match self.entry(key).value {
+            Some(Value::Duration { ms }) => Some(ms),
+            _ => None,
+        }
+    }
+
     pub(crate) fn address(&self, key: &Key) -> Option<&Address> {
         match &self.entry(key).value {
             Some(Value::Address(address)) => Some(address),
@@ -139,7 +156,7 @@ impl Origin {
     pub(crate) fn name(&self) -> String {
         match self {
             Origin::Flag(name) | Origin::Variable(name) => name.clone(),
-            Origin::File { .. } | Origin::Default => self.to_string(),
+            Origin::File { .. } | Origin::Default | Origin::Detected(_) => self.to_string(),
         }
     }
 }
@@ -151,6 +168,7 @@ impl fmt::Display for Origin {
             Origin::File { file, line } => write!(f, "file {file}:{line}"),
             Origin::Variable(name) => write!(f, "env {name}"),
             Origin::Flag(flag) => write!(f, "flag {flag}"),
+            Origin::Detected(reason) => write!(f, "detected: {reason}"),
         }
     }
 }

@@ -5,6 +5,11 @@ use std::num::IntErrorKind;
 
 use super::look_alike;
 
+/// The value of a [`Kind::Delay`] that disables its action.
+const NEVER: &str = "never";
+/// The other values of a [`Kind::Delay`].
+const DELAY: Kind = Kind::Duration { min_ms: 1000, max_ms: 365 * 86_400_000 };
+
 /// What a key accepts. The text form is the same in the file, in a variable and in a flag.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Kind {
@@ -27,6 +32,8 @@ pub(crate) enum Kind {
         min_ms: u64,
         max_ms: u64,
     },
+    /// The time after which something happens, or `"never"`.
+    Delay,
     Choice(&'static [&'static str]),
     /// `host:port`; flags and short variables may leave out the port.
     Address,
@@ -107,6 +114,10 @@ impl Kind {
             },
             Kind::Bytes { min, max } => parse_bytes(text, min, max),
             Kind::Duration { min_ms, max_ms } => parse_duration(text, min_ms, max_ms),
+            Kind::Delay if text == NEVER => Ok(Value::Text(NEVER.to_owned())),
+            Kind::Delay => DELAY
+                .parse_plain(text, false)
+                .map_err(|wrong| Mismatch { fix: format!("{}\nto disable it, write \"{NEVER}\"", wrong.fix), ..wrong }),
             Kind::Choice(choices) => parse_choice(text, choices),
             Kind::Address => Address::parse(text, port_optional).map(Value::Address),
             Kind::Addresses => Kind::addresses(listed(text)),
@@ -146,6 +157,7 @@ impl Kind {
             Kind::Integer { unit, .. } => format!("whole number, {unit}"),
             Kind::Bytes { .. } => "size with its unit".to_owned(),
             Kind::Duration { .. } => "time with its unit".to_owned(),
+            Kind::Delay => format!("\"{NEVER}\" or time with its unit"),
             Kind::Choice(choices) => {
                 let quoted: Vec<_> = choices.iter().map(|choice| format!("\"{choice}\"")).collect();
                 match quoted.split_last().expect("there is a choice") {
@@ -166,6 +178,7 @@ impl Kind {
             Kind::Integer { min, max, .. } => format!("{min} to {max}"),
             Kind::Bytes { min, max } => format!("{} to {}", bytes_text(min), bytes_text(max)),
             Kind::Duration { min_ms, max_ms } => format!("{} to {}", duration_text(min_ms), duration_text(max_ms)),
+            Kind::Delay => DELAY.bounds(),
             _ => String::new(),
         }
     }
@@ -178,6 +191,18 @@ pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
 }
 
 impl Value {
+    /// Returns the value as it is written in a file.
+    pub(crate) fn as_toml(&self) -> String {
+        match self {
+            Value::Boolean(_) | Value::Integer(_) => self.to_string(),
+            Value::Addresses(addresses) => {
+                let quoted = addresses.iter().map(|address| toml::Value::String(address.to_string()));
+                toml::Value::Array(quoted.collect()).to_string()
+            }
+            _ => toml::Value::String(self.to_string()).to_string(),
+        }
+    }
+
     /// Whether both say something about the same: all values but addresses of which each has another part.
     pub(crate) fn overlaps(&self, other: &Value) -> bool {
         match (self, other) {

@@ -51,6 +51,9 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
     }
     let mut config = loaded.broker.clone();
     let log_level = logging::begin(&loaded.settings);
+    if let Some(text) = loaded.detected_id() {
+        info!("{text}");
+    }
     let shares = descriptors::raise_limit(&loaded.settings);
     config.connections_max = shares.connections;
     config.segment_descriptors_max = shares.segments;
