@@ -1,5 +1,7 @@
-# Number of nodes. It cannot change after the installation: this version cannot add nodes to a cluster.
+# Number of nodes. `helm upgrade` with another number adds or removes nodes and moves their data. `kubectl scale` does not.
 replicas: 3
+# Allows lowering `replicas` below three, or below the replication factor of a topic.
+acceptFewerCopies: false
 
 image:
   # An image built with the Dockerfile of the source tree, in a registry that the Kubernetes cluster can reach.

@@ -4,11 +4,14 @@ import json
 import urllib.error
 import urllib.request
 
+from confluent_kafka import KafkaException
 from harness.containers import ROOT, Container, Containers, Image, PublishedPort, documents
 from harness.context import equal, eventually
+from harness.flow import read_all
+from harness.installation import Installation
 from harness.kubernetes import Kubernetes
 from harness.machines import OWN_ADDRESS
-from harness.manifests import CHART, Release, helm
+from harness.manifests import CHART, Refused, Release, helm
 from harness.names import Names
 from harness.registry import case
 
@@ -80,17 +83,112 @@ def chart_is_valid(cx):
     equal(release.container("prod-0").volume, image.volume, "where the image has its data")
 
 
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def chart_grows_and_shrinks(cx):
+    installation = Installation(cx)
+    template = installation.release.set["spec"]["template"]
+    topic, records = fill(cx, installation)
+
+    installation.upgrade("replicas=4")
+    equal(installation.release.set["spec"]["template"], template, "a changed template would restart the pods")
+    wait_for_copies(cx, installation, topic, 3)
+
+    installation.upgrade("replicas=3")
+    equal(installation.release.set["spec"]["template"], template, "a changed template would restart the pods")
+    # An upgrade that failed after its Job runs the Job again.
+    installation.run_hooks(installation.release, "pre-upgrade")
+    wait_for_copies(cx, installation, topic, 3)
+    equal(sorted(read_all(cx, topic, 4)), records, "records")
+
+    assert "kubectl delete pvc --namespace data data-prod-3" in refusal(lambda: installation.render("replicas=4"))
+    installation.delete_volume("prod-3")
+    installation.upgrade("replicas=4")
+    wait_for_copies(cx, installation, topic, 3)
+
+
+@case(only_chronik=True, timeout_s=300)
+def chart_grows_from_one_node_and_returns(cx):
+    installation = Installation(cx, "replicas=1")
+    single = installation.release.container("prod-0")
+    topic, records = fill(cx, installation)
+
+    grown = installation.render("replicas=3")
+    installation.run_hooks(grown, "pre-upgrade")
+    installation.apply(grown)
+    # The kubelet restarts the container with its old command and the updated file.
+    installation.wait_until_stopped("prod-0")
+    single.files = grown.container("prod-0").files
+    installation.start("prod-0", single)
+    installation.run_hooks(grown, "post-upgrade")
+    installation.replace("prod-0")
+    wait_for_copies(cx, installation, topic, 3)
+
+    installation.upgrade("replicas=1", "acceptFewerCopies=true")
+    wait_for_copies(cx, installation, topic, 1)
+    installation.replace("prod-0")
+    wait_for_copies(cx, installation, topic, 1)
+    equal(sorted(read_all(cx, topic, 4)), records, "records")
+
+
 @case(only_chronik=True)
-def chart_keeps_the_number_of_nodes(cx):
-    """Nodes cannot be added or removed yet: an upgrade with another number would leave nodes that belong to no cluster."""
+def chart_checks_a_change_of_replicas(cx):
     release = Release("prod", "data")
     kubernetes = Kubernetes(release.objects, release.namespace)
-    upgrade = ["template", "prod", CHART, "--namespace", release.namespace, "--is-upgrade", "--dry-run=server"]
-    upgrade += ["--disable-openapi-validation", "--kube-apiserver", kubernetes.address]
-    code, output = helm(*upgrade, "--set", "replicas=3", "--set", "image.tag=next")
-    equal(code, 0, output)
-    code, output = helm(*upgrade, "--set", "replicas=5")
-    assert code != 0 and "replicas is 5, but release prod was installed with 3 nodes" in output, output
+
+    def upgrade(*values):
+        return Release("prod", "data", *values, upgrades=kubernetes)
+
+    equal(upgrade("image.tag=next").of_kind("Job"), [], "Jobs of an upgrade that keeps the number")
+    (job,) = upgrade("replicas=5").of_kind("Job")
+    selector = release.named("Service", "prod")["spec"]["selector"]
+    assert not selector.items() <= job["spec"]["template"]["metadata"]["labels"].items(), "clients would reach the Job"
+    assert "set acceptFewerCopies=true" in refusal(lambda: upgrade("replicas=2"))
+    # Charts before 0.5.0 did not write this annotation.
+    del release.set["metadata"]["annotations"]["chronik/mode"]
+    equal(upgrade().set["metadata"]["annotations"]["chronik/mode"], "cluster")
+    assert "Upgrade with replicas=3, finalize" in refusal(lambda: upgrade("replicas=5"))
+
+
+def refusal(render):
+    """Returns the error of a rendering that must fail."""
+    try:
+        render()
+    except Refused as refused:
+        return str(refused)
+    raise AssertionError("the chart was rendered")
+
+
+def fill(cx, installation):
+    """Waits for the pods, and fills a new topic of four partitions. Returns its name and its records."""
+    for pod in installation.release.pods():
+        wait_until_ready(url(installation.release, pod, "readiness"))
+    topic, producer = cx.topic(partitions=4), cx.producer(enable_idempotence=True)
+    for number in range(200):
+        producer.produce(topic, str(number), partition=number % 4)
+    producer.flush(60)
+    records = sorted(read_all(cx, topic, 4))
+    equal(len(records), 200, "records")
+    return topic, records
+
+
+def wait_for_copies(cx, installation, topic, copies):
+    """Waits until the cluster is healthy, and the topic is in sync on exactly the nodes of the release."""
+    release, admin = installation.release, cx.admin()
+    nodes = set(range(1, len(release.pods()) + 1))
+
+    def is_settled():
+        try:
+            partitions = admin.list_topics(topic, timeout=5).topics[topic].partitions.values()
+        except KafkaException:
+            return False
+        is_whole = all(len(partition.replicas) == len(partition.isrs) == copies for partition in partitions)
+        return is_whole and {node for partition in partitions for node in partition.replicas} == nodes
+
+    for pod in release.pods():
+        wait_until_ready(url(release, pod, "readiness"))
+    eventually(is_settled, f"{topic} has {copies} copies on nodes {nodes}", timeout_s=90)
+    health = f"http://{release.pods()[0]}:{release.port('http')}/clusterz"
+    eventually(lambda: status(health) == 200, "the cluster is healthy", timeout_s=60)
 
 
 def compose(cx, file):

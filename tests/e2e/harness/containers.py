@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import socket
+import subprocess
 import threading
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -22,8 +23,8 @@ mkdir -p "$root"
 mount -t tmpfs tmpfs "$root"
 for directory in usr proc dev; do mkdir "$root/$directory"; mount --rbind "/$directory" "$root/$directory"; done
 for directory in bin lib lib64 sbin; do [ ! -L "/$directory" ] || cp -P "/$directory" "$root/"; done
-mkdir -p "$root/opt" "$root/tmp" "$root$volume"
-cp -r "$0/etc" "$root/"
+mkdir -p "$root/etc" "$root/opt" "$root/tmp" "$root$volume"
+mount --bind "$0/etc" "$root/etc"
 cp /etc/resolv.conf /etc/nsswitch.conf "$root/etc/"
 touch "$root/opt/chronik-server"
 mount --bind "$server" "$root/opt/chronik-server"
@@ -64,14 +65,22 @@ class Containers(Machines):
         directory = self.directory / name
         for path in ("etc", "volume"):
             (directory / path).mkdir(parents=True, exist_ok=True)
-        for path, text in {"/etc/hosts": f"127.0.0.1 localhost\n{hosts}", **container.files}.items():
-            assert path.startswith("/etc/"), f"{path}: configuration lies in /etc"
-            target = directory / path.removeprefix("/")
-            target.parent.mkdir(parents=True, exist_ok=True)
-            target.write_text(text)
+        self.write_files(name, {"/etc/hosts": f"127.0.0.1 localhost\n{hosts}", **container.files})
+        # The interface of an earlier run stays while its connections close.
+        port = f"port-{self.addresses[name].rpartition('.')[2]}"
+        subprocess.run(["ip", "link", "delete", port], check=False, capture_output=True)
         mode = "read-only" if container.read_only else "writable"
         enter = ["sh", "-ec", ENTER, directory, os.environ["E2E_SERVER"], container.volume, mode, *container.command]
         self.switch_on(name, enter, {**container.environment, "PATH": PATH})
+
+    def write_files(self, name, files):
+        """Replaces files of a container atomically, also while it runs."""
+        for path, text in files.items():
+            assert path.startswith("/etc/"), f"{path}: configuration lies in /etc"
+            target = self.directory / name / path.removeprefix("/")
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.with_suffix(".new").write_text(text)
+            target.with_suffix(".new").replace(target)
 
 
 class Image:

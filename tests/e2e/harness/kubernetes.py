@@ -1,17 +1,21 @@
-"""As much of Kubernetes' API as helm asks when it renders a chart: one StatefulSet, which the release has installed."""
+"""As much of Kubernetes' API as helm asks when it renders a chart: the installed StatefulSet and its volume claims."""
 
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 VERSION = {"major": "1", "minor": "34", "gitVersion": "v1.34.0"}
+CLAIM = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
 
 
 class Kubernetes:
     """The API of a cluster that knows the kinds of `objects`, and runs the StatefulSet among them; `address` is its URL."""
 
-    def __init__(self, objects, namespace):
-        answers = {"/version": VERSION, "/api": {"kind": "APIVersions", "versions": ["v1"]}, **kinds(objects)}
+    def __init__(self, objects, namespace, claims=()):
+        answers = {"/version": VERSION, "/api": {"kind": "APIVersions", "versions": ["v1"]}, **kinds([*objects, CLAIM])}
+        for name in claims:
+            path = f"/api/v1/namespaces/{namespace}/persistentvolumeclaims/{name}"
+            answers[path] = {**CLAIM, "metadata": {"name": name}}
         (running,) = [found for found in objects if found["kind"] == "StatefulSet"]
         answers[f"/apis/apps/v1/namespaces/{namespace}/statefulsets/{running['metadata']['name']}"] = running
 

@@ -44,7 +44,8 @@ class Machines:
         for name in ("hosts", "resolv.conf"):
             run("mount", "--bind", self.etc / name, f"/etc/{name}")
         run("ip", "link", "set", "lo", "up")
-        run("ip", "link", "add", BRIDGE, "type", "bridge")
+        # Without an address of its own, a bridge changes it as machines come and go.
+        run("ip", "link", "add", BRIDGE, "address", "02:00:00:00:00:01", "type", "bridge")
         run("ip", "address", "add", f"{OWN_ADDRESS}/24", "dev", BRIDGE)
         run("ip", "link", "set", BRIDGE, "up")
 

@@ -3,7 +3,7 @@
 import os
 import subprocess
 
-from harness.containers import ROOT, Container, documents
+from harness.containers import ROOT, Container, Image, documents
 
 CHART = ROOT / "packaging/helm/chronik"
 
@@ -15,14 +15,22 @@ def helm(*arguments):
     return done.returncode, done.stdout + done.stderr
 
 
-class Release:
-    """The chart, rendered for one release."""
+class Refused(Exception):
+    """The chart does not render with these values."""
 
-    def __init__(self, name, namespace, *values, domain="cluster.local"):
+
+class Release:
+    """The chart, rendered for one release. `upgrades` is the `Kubernetes` in which the release is installed."""
+
+    def __init__(self, name, namespace, *values, domain="cluster.local", upgrades=None):
         self.namespace, self.domain = namespace, domain
         settings = [word for value in values for word in ("--set", value)]
+        if upgrades:
+            settings += ["--is-upgrade", "--dry-run=server", "--disable-openapi-validation"]
+            settings += ["--kube-apiserver", upgrades.address]
         code, output = helm("template", name, CHART, "--namespace", namespace, *settings)
-        assert code == 0, output
+        if code != 0:
+            raise Refused(output)
         self.objects = documents(output)
         (self.set,) = self.of_kind("StatefulSet")
 
@@ -50,12 +58,21 @@ class Release:
         (claim,) = self.set["spec"]["volumeClaimTemplates"]
         (data,) = [mount for mount in container["volumeMounts"] if mount["name"] == claim["metadata"]["name"]]
         return Container(
-            command=container["command"],
+            command=command_of(container),
             environment={variable["name"]: value_of(variable, pod) for variable in container["env"]},
             volume=data["mountPath"],
             files=files,
             read_only=container["securityContext"]["readOnlyRootFilesystem"],
         )
+
+    def jobs(self, hook):
+        """Returns the containers of the Jobs that helm runs at this hook."""
+        image, containers = Image(), []
+        for job in self.of_kind("Job"):
+            if job["metadata"]["annotations"]["helm.sh/hook"] == hook:
+                (container,) = job["spec"]["template"]["spec"]["containers"]
+                containers.append(Container(command_of(container), image.environment, image.volume, read_only=True))
+        return containers
 
     def port(self, name):
         """The number of a port of the container."""
@@ -84,6 +101,11 @@ class Release:
         hosts = {self.host(pod): address for pod, address in addresses.items()}
         services = {f"_{port['name']}._tcp.{name}": [(host, self.port(port["targetPort"])) for host in hosts] for port in spec["ports"]}
         return {name: next(iter(addresses.values())), **hosts}, services
+
+
+def command_of(container):
+    """Kubernetes reduces $$ to $."""
+    return [word.replace("$$", "$") for word in container["command"]]
 
 
 def value_of(variable, pod):

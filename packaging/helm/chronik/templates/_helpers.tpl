@@ -22,14 +22,38 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{ include "chronik.headless" . }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
-{{/* Fails unless `replicas` is the number of nodes that the release was installed with. */}}
-{{- define "chronik.check-replicas" -}}
-{{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
-{{- if $installed -}}
-{{- $annotations := $installed.metadata.annotations | default dict -}}
-{{- $nodes := get $annotations "chronik/nodes" | default $installed.spec.replicas | int -}}
-{{- if ne $nodes (int .Values.replicas) -}}
-{{- fail (printf "replicas is %d, but release %s was installed with %d nodes. This version cannot add or remove nodes of a cluster. Set replicas to %d, or install another release and copy the topics." (int .Values.replicas) .Release.Name $nodes $nodes) -}}
-{{- end -}}
-{{- end -}}
+{{/* Fields that the pods of nodes and of Jobs share. */}}
+{{- define "chronik.pod" -}}
+# The server does not use the Kubernetes API.
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 9092
+  runAsGroup: 9092
+  fsGroup: 9092
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- with .Values.imagePullSecrets }}
+imagePullSecrets:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations:
+  {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* Fields that their containers share. */}}
+{{- define "chronik.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 {{- end }}

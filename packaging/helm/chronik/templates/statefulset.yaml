@@ -6,8 +6,9 @@ metadata:
   labels:
     {{- include "chronik.labels" . | nindent 4 }}
   annotations:
-    # An upgrade fails if `replicas` differs from this number.
+    # An upgrade adds or removes nodes if `replicas` differs from this number.
     chronik/nodes: {{ .Values.replicas | quote }}
+    chronik/mode: {{ include "chronik.mode" . }}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ include "chronik.headless" . }}
@@ -23,35 +24,15 @@ spec:
       labels:
         {{- include "chronik.selector" . | nindent 8 }}
       annotations:
-        # A change of the configuration restarts the nodes one by one.
-        chronik/configuration: {{ include (print $.Template.BasePath "/configmap.yaml") . | sha256sum }}
+        # A change of the configuration restarts the nodes one by one. Peers after the third do not count: the cluster stores its
+        # members itself, and the default number of copies follows the list only up to three.
+        chronik/configuration: {{ include "chronik.configuration" (list . (min .Values.replicas 3)) | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
     spec:
-      # The server does not use the Kubernetes API.
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "chronik.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 9092
-        runAsGroup: 9092
-        fsGroup: 9092
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
       affinity:
         {{- if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}
@@ -67,10 +48,19 @@ spec:
         {{- end }}
       containers:
         - name: chronik
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          {{- if eq (int .Values.replicas) 1 }}
-          command: [chronik-server, start, --config, /etc/chronik/chronik.toml]
+          {{- include "chronik.container" . | nindent 10 }}
+          {{- if eq (include "chronik.mode" .) "single" }}
+          # The node restarts when its file lists peers. The StatefulSet would replace this pod only after the new pods are ready, and
+          # they wait for this node. Kubernetes turns $$$$ into $$, the ID of the process that becomes the server.
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              has_peers() { grep -qF '[[peers]]' /etc/chronik/chronik.toml; }
+              if ! has_peers; then
+                (until has_peers; do sleep 2; done; kill $$$$) &
+              fi
+              exec chronik-server start --config /etc/chronik/chronik.toml
           {{- else }}
           # Pod numbers start at 0, node IDs at 1.
           command:
@@ -104,10 +94,6 @@ spec:
             timeoutSeconds: 5
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/chronik}
             - {name: configuration, mountPath: /etc/chronik, readOnly: true}

@@ -1,0 +1,37 @@
+{{/*
+The installed release as JSON. `nodes` is its number of nodes, and `mode` is "single" or "cluster". Charts before 0.5.0 recorded no
+mode. Without an installed release, `nodes` equals `replicas`.
+*/}}
+{{- define "chronik.installed" -}}
+{{- $installed := dict "nodes" .Values.replicas "mode" "" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
+{{- $annotations := .metadata.annotations | default dict -}}
+{{- $installed = dict "nodes" (get $annotations "chronik/nodes" | default .spec.replicas) "mode" (get $annotations "chronik/mode") -}}
+{{- end -}}
+{{- toJson $installed -}}
+{{- end }}
+
+{{/* "single" or "cluster". A cluster that shrinks to one node remains a cluster. */}}
+{{- define "chronik.mode" -}}
+{{- $installed := include "chronik.installed" . | fromJson -}}
+{{- or (gt (int .Values.replicas) 1) (eq $installed.mode "cluster") | ternary "cluster" "single" -}}
+{{- end }}
+
+{{/* Fails, before anything is changed, if the change of `replicas` could not be completed. */}}
+{{- define "chronik.check-replicas" -}}
+{{- $installed := include "chronik.installed" . | fromJson -}}
+{{- $before := int $installed.nodes -}}
+{{- $after := int .Values.replicas -}}
+{{- if and (ne $before $after) (not $installed.mode) -}}
+{{- fail (printf "replicas is %d, but the %d nodes of release %s were installed by a chart that cannot add or remove nodes. Upgrade with replicas=%d, finalize chronik.version, and then change replicas." $after $before .Release.Name $before) -}}
+{{- end -}}
+{{- if and (lt $after $before) (lt $after 3) (not .Values.acceptFewerCopies) -}}
+{{- fail (printf "replicas is %d: fewer than three nodes hold fewer copies of each partition, and stop working when one of them is down. Keep replicas=%d, or set acceptFewerCopies=true." $after $before) -}}
+{{- end -}}
+{{- range $ordinal := untilStep $before $after 1 -}}
+{{- $claim := printf "data-%s-%d" $.Release.Name $ordinal -}}
+{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim -}}
+{{- fail (printf "node %d needs an empty volume, but the volume of an earlier pod still exists. If `chronik-server cluster list-nodes` does not list that node, delete the volume: kubectl delete pvc --namespace %s %s" (add1 $ordinal) $.Release.Namespace $claim) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
