@@ -22,11 +22,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         return request.reply(&message!(UnregisterBrokerResponse { error_message: None }));
     };
     let is_registered = request.node().metadata.image().broker(node_id).is_some();
-    let (error, fix) = match refusal.cause() {
-        Cause::Unavailable => (ErrorCode::NotController, "Fix"),
-        _ if !is_registered => (ErrorCode::BrokerIdNotRegistered, "Fix"),
-        _ => (ErrorCode::InvalidRequest, "Fix, with chronik-server cluster remove-node"),
+    let text = |fix: &str| format!("{}: {}. {fix}: {}", refusal.what, refusal.why, refusal.fix);
+    let (error, text) = match refusal.cause() {
+        Cause::Unavailable => (ErrorCode::NotController, text("Fix")),
+        _ if is_registered => (ErrorCode::InvalidRequest, text("Fix, with chronik-server cluster remove-node")),
+        // In Kafka's words.
+        _ => (ErrorCode::BrokerIdNotRegistered, format!("Broker ID {node_id} is not currently registered")),
     };
-    let text = format!("{}: {}. {fix}: {}", refusal.what, refusal.why, refusal.fix);
     request.reply(&message!(UnregisterBrokerResponse { error_code: error.code(), error_message: Some(text.into()) }))
 }

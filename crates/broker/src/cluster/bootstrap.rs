@@ -135,8 +135,7 @@ fn check_peers_of_single(introduced: &[IntroduceResponse], config: &Config) -> R
     for (answer, peer) in introduced.iter().filter_map(|answer| Some((answer, answer.from.as_ref()?))) {
         let id = peer.node_id;
         let (why, fix) = if !answer.cluster_id.is_empty() {
-            let fix =
-                "give this node an empty data directory, or start it without peers. Only one node can bring its data";
+            let fix = "give this node an empty data directory, or start it without peers. Only one node can bring its data: of a leader and its followers, the leader";
             (format!("Node {id} holds the data of cluster {}.", answer.cluster_id), fix)
         } else if !Levels::said(peer.levels).contains(LevelRange::OURS.max) {
             (format!("Node {id} runs an earlier version of chronik-server."), "run the same version on all nodes")
@@ -265,7 +264,7 @@ async fn ask(cluster: &ClusterConfig, peer: &config::Peer, request: &IntroduceRe
     stranger
 }
 
-async fn ask_at(address: &HostPort, request: &IntroduceRequest) -> Option<IntroduceResponse> {
+pub(super) async fn ask_at(address: &HostPort, request: &IntroduceRequest) -> Option<IntroduceResponse> {
     let channel = endpoint(address)?.timeout(ANSWER_WITHIN).connect().await.ok()?;
     client(channel).introduce(request.clone()).await.ok().map(Response::into_inner)
 }

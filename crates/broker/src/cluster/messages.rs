@@ -505,4 +505,9 @@ pub(crate) struct TopicSizes {
     /// One for each partition.
     #[prost(uint64, repeated, tag = "3")]
     pub(crate) bytes: Vec<u64>,
+    /// One for each partition: the leader epoch of its last record, or −1.
+    #[prost(sint32, repeated, tag = "4")]
+    pub(crate) last_epochs: Vec<i32>,
+    #[prost(int64, repeated, tag = "5")]
+    pub(crate) end_offsets: Vec<i64>,
 }

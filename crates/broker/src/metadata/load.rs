@@ -43,6 +43,9 @@ pub enum LoadError {
     /// The snapshot cannot be written.
     #[error("{0}")]
     Snapshot(#[from] SnapshotError),
+    /// The directory is that of a read-only follower, and the configuration that of a cluster.
+    #[error("this data directory belongs to a read-only follower, which cannot become the first node of a cluster\n\nIt may lack records that its leader has acknowledged.\n\nFix: keep the data directory of the leader, and give this node an empty one. If the leader is lost, first start this node once as a single node")]
+    Follower,
     /// `node.properties` cannot be written.
     #[error("{0}")]
     Identity(#[from] chronik_log::IdentityError),
@@ -183,6 +186,12 @@ fn is_single(members: &Membership, own_id: u64, snapshot: &Image) -> bool {
 
 /// Makes a single node the first member of a cluster, and reserves the numbers of its peers. The snapshot completes that.
 fn grow(council: &mut Council, storage: &Storage, config: &Config, cluster: &ClusterConfig, identity: &Identity) -> Result<(), LoadError> {
+    council.member.campaign();
+    settle_alone(council)?;
+    if council.applied().succession().last().is_some_and(|leader| *leader != directory_id(&identity.directory_id)) {
+        storage.commit()?;
+        return Err(LoadError::Follower);
+    }
     lead_alone(council, config, identity)?;
     let peers: Vec<_> = cluster.peers.iter().map(|peer| (peer.id, peer_endpoints(peer))).collect();
     let controller = council.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
@@ -346,7 +355,7 @@ pub(crate) fn directory_id(text: &str) -> [u8; 16] {
 }
 
 /// Nothing of the metadata log is deleted by age or size; snapshots move its start.
-fn log_config() -> LogConfig {
+pub(crate) fn log_config() -> LogConfig {
     LogConfig { segment_bytes: 64 << 20, retention_ms: -1, retention_bytes: -1, delete: false, ..LogConfig::default() }
 }
 

@@ -31,7 +31,7 @@ use tokio::sync::{MutexGuard, oneshot, watch};
 use tracing::info;
 
 pub use load::LoadError;
-pub(crate) use load::{TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched};
+pub(crate) use load::{TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched, log_config};
 pub(crate) use producer_ids::NoProducerId;
 
 use crate::cluster::Cluster;

@@ -189,7 +189,9 @@ fn assign(
     let broker_id = node.config.node_id;
     // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
     let leader = if node.config.follows() && partition.leader == broker_id { NO_LEADER } else { partition.leader };
-    held.set_own_move(partition.moving.is_some() && image.move_origin(id).is_some());
+    // Below the minimum, producers wait for the new replica.
+    let is_throttled = || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
+    held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
     let was_replicated = held.is_replicated();
     held.assign(Assignment {
         broker_id,

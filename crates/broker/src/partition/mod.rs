@@ -19,10 +19,11 @@ mod waiters;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use chronik_log::batch::BatchView;
 use chronik_log::{Lsn, PartitionLog};
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
+use chronik_state::metadata::Move;
 use chronik_state::metadata::configs::{SyncPolicy, TopicSettings};
 use chronik_state::partition::leader::{Confirmation, Effects, Proposal, Rules};
 use chronik_state::partition::stream::BatchBounds;
@@ -46,8 +47,8 @@ pub(crate) struct Partition {
     role: Mutex<Role>,
     /// Exclusive end of what readers may see. A copy of the machine's, which owns it; written under the role's lock.
     high_watermark: AtomicI64,
-    /// The cluster moves it by itself, so followers outside the in-sync set are throttled.
-    is_own_move: AtomicBool,
+    /// The move whose new replicas are throttled, because the cluster has started it by itself.
+    throttled_move: ArcSwapOption<Move>,
     settings: ArcSwap<TopicSettings>,
     waiters: Waiters,
     /// Of a partition with several replicas: nobody else pays for it.
@@ -96,7 +97,7 @@ impl Partition {
         Arc::new(Partition {
             id,
             high_watermark: AtomicI64::new(log.high_watermark()),
-            is_own_move: AtomicBool::new(false),
+            throttled_move: ArcSwapOption::empty(),
             role: Mutex::new(Role::unassigned(log.log_end_offset())),
             log,
             settings: ArcSwap::new(settings),
@@ -106,8 +107,10 @@ impl Partition {
         })
     }
 
-    pub(crate) fn set_own_move(&self, is_own_move: bool) {
-        self.is_own_move.store(is_own_move, Ordering::Relaxed);
+    pub(crate) fn set_throttled_move(&self, moving: Option<Arc<Move>>) {
+        if *self.throttled_move.load() != moving {
+            self.throttled_move.store(moving);
+        }
     }
 
     /// The epoch of the leadership that this node knows of, whoever leads.

@@ -127,13 +127,9 @@ impl<'a> Edit<'a> {
         self.is_told = false;
     }
 
-    /// Gives up the records that only `broker` had. Another replica that `has_log` leads, now or when it returns. Without one the
-    /// partition starts empty on `heir`, which may be the next directory of `broker`.
-    pub(super) fn accept_loss(&mut self, broker: BrokerId, heir: BrokerId, has_log: impl Fn(BrokerId) -> bool, may_lead: impl Fn(BrokerId) -> bool) {
-        let mut survivors: Vec<BrokerId> = self.before.original().filter(|id| has_log(*id)).collect();
-        if survivors.is_empty() {
-            survivors.extend(self.before.adding().iter().copied().filter(|id| has_log(*id)));
-        }
+    /// Gives up the records that only `broker` had. The first of the `survivors` that runs leads, now or when it returns. Without
+    /// any, the partition starts empty on `heir`, which may be the next directory of `broker`.
+    pub(super) fn accept_loss(&mut self, broker: BrokerId, heir: BrokerId, mut survivors: Vec<BrokerId>, may_lead: impl Fn(BrokerId) -> bool) {
         if survivors.is_empty() {
             let mut replicas: Vec<BrokerId> = self.before.original().collect();
             let at = replicas.iter().position(|id| *id == broker).unwrap_or(0);
@@ -142,7 +138,7 @@ impl<'a> Edit<'a> {
             survivors.push(heir);
         }
         // As an eligible leader, and not by an unclean election: that would hold up the move off a node that never returns.
-        self.heirs = survivors.iter().copied().find(|id| may_lead(*id)).map_or(survivors, |id| Vec::from([id]));
+        self.heirs = survivors;
         self.after.recovering = false;
         self.elect_another(Policy::Clean, may_lead);
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_state::ids::BrokerId;
-use chronik_state::metadata::members::{Command, Refusal};
+use chronik_state::metadata::members::{Command, LogEnds, Refusal};
 use chronik_state::metadata::record::Endpoint;
 use chronik_state::metadata::{Controller, Decision, Image};
 use chronik_wire::members::{Action, Address, Addresses, Cause, MemberCommand, MemberRefusal, MemberReport};
@@ -63,9 +63,17 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
         let (checked, lately, sizes) = (command.clone(), heard(control, &image), Arc::clone(&answers));
         let preflight = on_another_thread(move || controller.preflight(&checked, &lately, &sizes.sizes()));
         plan = Some(preflight.await.map_err(explain)?);
+        let ends = match answers.missing(&image) {
+            _ if !request.accept_data_loss => LogEnds::new(),
+            None => answers.leaderless_ends(&image),
+            Some(id) => {
+                return Err(unavailable(SubmitError::Busy(format!("node {id} has not reported the ends of its logs"))));
+            }
+        };
         let decide = |controller: &Controller| {
             let lately = heard(control, controller.image());
-            let decided = controller.change_members(&command, request.throttle_bytes_per_second, &lately);
+            let decided =
+                controller.change_members_by_logs(&command, request.throttle_bytes_per_second, &lately, &ends);
             has_changed = !decided.records.is_empty();
             Decision { records: if request.dry_run { Vec::new() } else { decided.records }, reply: decided.reply }
         };
@@ -84,6 +92,11 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
         obstacles: refused_directories(control),
         ..MemberReport::default()
     };
+    let is_full = |id: &BrokerId| image.has_member_changes() && control.cluster().shortage(*id).is_some();
+    let full = image.brokers().filter(|broker| !broker.is_leaving()).map(|broker| broker.id).filter(is_full);
+    report
+        .obstacles
+        .extend(full.map(|id| format!("the disk of node {id} is too full to take records: free space there")));
     let (voters_max, lists_moves) = (control.config.voters_max, request.dry_run);
     Ok(on_another_thread(move || {
         report.nodes = report::nodes(&image, &quorum, voters_max);

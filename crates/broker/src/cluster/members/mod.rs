@@ -6,6 +6,7 @@ pub(super) mod reconcile;
 pub(super) mod removal;
 pub(crate) mod report;
 pub(super) mod sizes;
+mod superseded;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

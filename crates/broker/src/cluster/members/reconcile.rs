@@ -114,7 +114,7 @@ fn log_members(control: &Control, image: &Image, known: &mut Vec<BrokerId>, has_
     if listed != *known && !std::mem::replace(has_noted_peers, true) {
         info!(
             "note: [[peers]] lists nodes {listed:?}, and the cluster has nodes {known:?}. The cluster stores its members \
-             itself, so the configuration can stay as it is"
+             itself, so no restart is needed; update the list before this node ever starts with an empty data directory"
         );
     }
 }

@@ -19,6 +19,7 @@ pub(in crate::cluster) async fn watch(control: Rc<Control>) {
     let from = Some(introduction(&node.config, cluster.directory_id));
     let request = IntroduceRequest { version: VERSION, from, has_data: true, is_forwarded: false };
     for turn in 0.. {
+        super::superseded::ask_absent_members(&control, &request, turn);
         sleep(ASK_EVERY).await;
         let known = control.attend(|council| (council.applied().clone(), council.applied_index())).await;
         let Some((image, applied_index)) = known.filter(|(image, _)| image.cluster_id().is_some()) else { continue };

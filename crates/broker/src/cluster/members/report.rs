@@ -29,7 +29,7 @@ pub(crate) fn raft_role(broker: &BrokerRecord, quorum: &Membership, voters_max: 
     }
 }
 
-pub(super) fn nodes(image: &Image, quorum: &Membership, voters_max: usize) -> Vec<MemberNode> {
+pub(crate) fn nodes(image: &Image, quorum: &Membership, voters_max: usize) -> Vec<MemberNode> {
     let mut counts: FxHashMap<BrokerId, (u64, u64)> = FxHashMap::default();
     for (_, partition) in image.partitions() {
         partition.replicas.iter().for_each(|id| counts.entry(*id).or_default().0 += 1);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::metadata::Image;
-use chronik_state::metadata::members::Sizes;
+use chronik_state::metadata::members::{LogEnds, Sizes};
 use tokio::time::timeout;
 
 use crate::cluster::control::Control;
@@ -31,6 +31,9 @@ pub(in crate::cluster) async fn answer(node: &Node) -> ReplicaSizesResponse {
             let topic = topics.entry(log.topic).or_insert_with(new);
             topic.partitions.push(log.partition);
             topic.bytes.push(partition.log.size_bytes());
+            let end_offset = partition.log.log_end_offset();
+            topic.last_epochs.push(partition.log.epoch_at(end_offset - 1).unwrap_or(-1));
+            topic.end_offsets.push(end_offset);
         }
         turns.step().await;
     }
@@ -67,6 +70,20 @@ impl Answers {
             let logs = sizes.partitions.iter().map(move |partition| (LogId { topic, partition: *partition }, id));
             logs.zip(sizes.bytes.iter().copied())
         })
+    }
+
+    /// Returns the ends of the replicas of partitions that have no leader.
+    pub(super) fn leaderless_ends(&self, image: &Image) -> LogEnds {
+        let topics = self.0.iter().flat_map(|(_, answer)| &answer.topics);
+        let ends = topics.flat_map(|topic| topic.last_epochs.iter().copied().zip(topic.end_offsets.iter().copied()));
+        let is_led =
+            |log: &LogId| image.partition(log.topic, log.partition).is_none_or(|held| image.is_active(held.leader));
+        self.replicas().map(|(replica, _)| replica).zip(ends).filter(|((log, _), _)| !is_led(log)).collect()
+    }
+
+    /// Returns a running node that has not answered.
+    pub(super) fn missing(&self, image: &Image) -> Option<BrokerId> {
+        image.active_brokers().map(|broker| broker.id).find(|id| self.0.iter().all(|(answered, _)| answered != id))
     }
 
     /// Returns the input of a plan.

@@ -1,12 +1,13 @@
 //! The commands of an operator: their checks, and the records that start the work. Repeating a command changes nothing.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{LEVEL, NO_DIRECTORY, Plan, Refusal, RefusalKind, Sizes, plan};
 use crate::health::bytes_text;
-use crate::ids::{BrokerId, LogId};
+use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use crate::metadata::elect::Edit;
 use crate::metadata::record::{BrokerRecord, Endpoint, RebalanceRecord, Record, Transition};
 use crate::metadata::{CHRONIK_VERSION, Controller, Decision, Image, Partition};
@@ -29,6 +30,9 @@ pub enum Command {
     CancelRebalance,
 }
 
+/// The last leader epoch and the end offset of replicas on running nodes.
+pub type LogEnds = BTreeMap<(LogId, BrokerId), (LeaderEpoch, Offset)>;
+
 type Outcome = Result<Vec<Record>, Refusal>;
 
 impl Controller {
@@ -40,6 +44,17 @@ impl Controller {
         throttle_bytes_per_second: Option<u64>,
         heard: &[BrokerId],
     ) -> Decision<Result<(), Refusal>> {
+        self.change_members_by_logs(command, throttle_bytes_per_second, heard, &LogEnds::new())
+    }
+
+    /// The same, for a command that may give up records: `ends` says which of the other replicas has the most.
+    pub fn change_members_by_logs(
+        &self,
+        command: &Command,
+        throttle_bytes_per_second: Option<u64>,
+        heard: &[BrokerId],
+        ends: &LogEnds,
+    ) -> Decision<Result<(), Refusal>> {
         let image = &self.image;
         let mut rebalance = image.rebalance();
         rebalance.throttle_bytes_per_second = throttle_bytes_per_second.or(rebalance.throttle_bytes_per_second);
@@ -47,12 +62,12 @@ impl Controller {
             Command::AddNode { id, ref endpoints, ref rack } => super::join::add_node(image, id, endpoints, rack),
             Command::RemoveNode { id, force, fewer_copies, accept_data_loss } => {
                 let broker = member(image, id)?;
-                let forced = force.then_some(Force { heard, accept_data_loss });
+                let forced = force.then_some(Force { heard, ends, accept_data_loss });
                 remove_node(image, broker, fewer_copies, forced)
             }
             Command::CancelRemoval { id } => cancel_removal(member(image, id)?),
             Command::ReplaceNode { id, accept_data_loss } => {
-                replace_node(image, member(image, id)?, Force { heard, accept_data_loss })
+                replace_node(image, member(image, id)?, Force { heard, ends, accept_data_loss })
             }
             Command::Rebalance { copies } => start_rebalance(image, copies, &mut rebalance),
             Command::CancelRebalance => cancel_rebalance(image, &mut rebalance),
@@ -78,6 +93,8 @@ impl Controller {
         let plan = plan(&image, sizes);
         let what = match command {
             _ if plan.stranded_replicas == 0 || decision.records.is_empty() => return Ok(plan),
+            // The only place may be another dead node, whose own removal would be refused for this one.
+            Command::RemoveNode { force: true, fewer_copies: true, .. } => return Ok(plan),
             Command::RemoveNode { id, .. } => format!("node {id} cannot be removed"),
             Command::Rebalance { copies } => format!("the partitions cannot get {copies} copies"),
             _ => return Ok(plan),
@@ -95,6 +112,7 @@ impl Controller {
 #[derive(Clone, Copy)]
 struct Force<'a> {
     heard: &'a [BrokerId],
+    ends: &'a LogEnds,
     accept_data_loss: bool,
 }
 
@@ -144,10 +162,12 @@ fn remove_node(image: &Image, broker: &BrokerRecord, fewer_copies: bool, forced:
         check_remaining_nodes(image, id, fewer_copies, &what)?;
     }
     match forced {
-        Some(force) => retire(image, broker, leaving, force.accept_data_loss),
+        Some(force) => retire(image, broker, leaving, force),
         None if broker.transition == Some(leaving) => Ok(Vec::new()),
         // The loss of its records was accepted when its directory was retired.
-        None if broker.raft_id().is_none() => retire(image, broker, leaving, true),
+        None if broker.raft_id().is_none() => {
+            retire(image, broker, leaving, Force { heard: &[], ends: &LogEnds::new(), accept_data_loss: true })
+        }
         None => Ok(Vec::from([broker.with_transition(Some(leaving))])),
     }
 }
@@ -227,16 +247,20 @@ fn replace_node(image: &Image, broker: &BrokerRecord, force: Force<'_>) -> Outco
         ));
     }
     let transition = broker.transition.filter(|_| is_new).unwrap_or(Transition::Replacing);
-    retire(image, broker, transition, force.accept_data_loss)
+    retire(image, broker, transition, force)
 }
 
 /// Gives up the directory of a node. It is no voter and no eligible leader any more, and it never registers again.
-fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, accept_data_loss: bool) -> Outcome {
+fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: Force<'_>) -> Outcome {
     let id = broker.id;
     let held = || image.partitions().filter(|(_, partition)| partition.replicas.contains(&id));
-    let depends = |held: &Partition| held.in_sync.iter().chain(&*held.eligible_leaders).all(|other| *other == id);
+    let depends = |held: &Partition| match broker.raft_id() {
+        Some(_) => held.in_sync.iter().chain(&*held.eligible_leaders).all(|other| *other == id),
+        // It has no records, but was to start the partition empty.
+        None => *held.eligible_leaders == [id],
+    };
     let partitions: Vec<LogId> = held().filter(|(_, partition)| depends(partition)).map(|(log, _)| log).collect();
-    if !partitions.is_empty() && !accept_data_loss && upheld(Rule::DataLossNeedsConsent) {
+    if !partitions.is_empty() && !force.accept_data_loss && upheld(Rule::DataLossNeedsConsent) {
         let refusal = Refusal::new(
             format!("giving up the data directory of node {id} loses records"),
             format!("for {} partitions no other node is known to have all acknowledged records", partitions.len()),
@@ -255,7 +279,6 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, accept_d
     let heirs: Vec<BrokerId> = heirs.map(|other| other.id).collect();
     let mut heirs = heirs.iter().copied().cycle();
     let may_lead = |other: BrokerId| other != id && image.is_active(other);
-    let has_log = |other: BrokerId| other != id && image.broker(other).is_some_and(|other| other.raft_id().is_some());
     let mut records = Vec::from([Record::Broker(retired)]);
     for (log, partition) in held() {
         let mut edit = Edit::of(partition);
@@ -265,11 +288,34 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, accept_d
             edit.recovered();
         }
         if depends(partition) {
-            edit.accept_loss(id, heirs.next().unwrap_or(id), has_log, may_lead);
+            edit.accept_loss(
+                id,
+                heirs.next().unwrap_or(id),
+                survivors(image, id, log, partition, force.ends),
+                may_lead,
+            );
         }
         records.extend(edit.into_record(log));
     }
     Ok(records)
+}
+
+/// Returns the replicas that may lead without the records of `lost`: the longest log that runs, else those that are down.
+/// An empty replica comes last, since all others would truncate their logs to it.
+fn survivors(image: &Image, lost: BrokerId, log: LogId, partition: &Partition, ends: &LogEnds) -> Vec<BrokerId> {
+    let has_run = |id: &BrokerId| *id != lost && image.broker(*id).is_some_and(|other| other.let_in_epoch > 0);
+    let (running, mut down): (Vec<_>, Vec<_>) =
+        partition.replicas.iter().copied().filter(has_run).partition(|id| image.is_active(*id));
+    let is_original = |id: &BrokerId| !partition.adding().contains(id);
+    let may_have_records =
+        |id: &BrokerId| ends.get(&(log, *id)).map_or(is_original(id), |(_, end_offset)| *end_offset > 0);
+    if down.iter().any(is_original) {
+        down.retain(is_original);
+    }
+    match running.into_iter().max_by_key(|id| (may_have_records(id), ends.get(&(log, *id)))) {
+        Some(best) if may_have_records(&best) || down.is_empty() => Vec::from([best]),
+        _ => down,
+    }
 }
 
 fn start_rebalance(image: &Image, copies: u16, rebalance: &mut RebalanceRecord) -> Outcome {
@@ -296,7 +342,10 @@ fn cancel_rebalance(image: &Image, rebalance: &mut RebalanceRecord) -> Outcome {
     let call_off = |(log, partition): (LogId, &Partition)| {
         let mut edit = Edit::of(partition);
         let is_optional = partition.adding().iter().chain(partition.removing()).all(is_settled);
-        (is_optional && edit.call_off_move()).then(|| edit.into_record(log))?
+        // A new replica stays if the in-sync set needs it.
+        let is_safe =
+            partition.original().filter(|id| partition.in_sync.contains(id)).count() >= partition.required_in_sync();
+        (is_optional && is_safe && edit.call_off_move()).then(|| edit.into_record(log))?
     };
     Ok(image.own_moves().filter_map(call_off).collect())
 }

@@ -17,9 +17,10 @@ mod plan;
 mod progress;
 mod quorum;
 mod reconciler;
+pub mod recover;
 mod refusal;
 
-pub use command::Command;
+pub use command::{Command, LogEnds};
 pub use join::Applicant;
 pub use plan::{Plan, PlannedMove, Sizes, plan};
 pub use progress::{Progress, progress};

@@ -34,7 +34,9 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
         replica_bytes(log, partition.leader).saturating_sub(replica_bytes(log, id))
     };
     let (mut down, mut leaderless) = (BTreeSet::new(), 0);
-    for (log, partition) in image.partitions() {
+    // A planned move replaces the one that is under way, as after a cancelled removal.
+    let planned: BTreeSet<LogId> = remaining.iter().flat_map(|plan| &plan.moves).map(|planned| planned.log).collect();
+    for (log, partition) in image.partitions().filter(|(log, held)| held.moving.is_none() || !planned.contains(log)) {
         let is_copied = |id: &BrokerId| lags(partition, *id) && (partition.adding().contains(id) || is_replaced(id));
         if partition.moving.is_none() && !partition.replicas.iter().any(is_copied) {
             continue;
@@ -47,7 +49,11 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
     }
     if let Some(plan) = remaining {
         progress.partitions_left += plan.moves.len();
-        progress.bytes_left += plan.bytes();
+        for planned in &plan.moves {
+            let replicas = image.partition(planned.log.topic, planned.log.partition).map(|held| &held.replicas);
+            let is_new = |id: &BrokerId| replicas.is_none_or(|replicas| !replicas.contains(id));
+            progress.bytes_left += planned.bytes * planned.added().filter(is_new).count() as u64;
+        }
         down.extend(&plan.waits_for);
         if plan.stranded_replicas > 0 {
             let (replicas, bytes) = (plan.stranded_replicas, bytes_text(plan.stranded_bytes));
@@ -57,11 +63,16 @@ pub fn progress(image: &Image, remaining: Option<&Plan>, replica_bytes: &dyn Fn(
             progress.obstacles.push(text);
         }
     }
+    // Such a node keeps its vote while the others lack a majority.
+    let is_drained = image.brokers().any(|node| node.is_leaving() && !image.has_replicas_on(node.id));
     for node in image.brokers().filter(|node| !node.is_leaving()) {
         let id = node.id;
         if node.raft_id().is_none() {
             progress.obstacles.push(format!("node {id} has not started yet: start it with an empty data directory"));
-        } else if down.contains(&id) && !is_replaced(&id) {
+        } else if node.fenced && matches!(node.transition, Some(Transition::Joining | Transition::Replacing)) {
+            progress.obstacles.push(format!("node {id} is admitted but not ready: if that lasts, check its log"));
+        } else if down.contains(&id) || (node.fenced && (is_drained || node.transition == Some(Transition::Returning)))
+        {
             progress.obstacles.push(format!("node {id} is down: start it, replace it, or remove it with --force"));
         }
     }

@@ -19,7 +19,7 @@ const CANDIDATES_MAX: usize = 32;
 const DISK_GAP_BYTES_MIN: u64 = 64 << 20;
 /// Replicas of two nodes that are considered for an exchange.
 const EXCHANGES_MAX: usize = 256;
-/// Passes over the disks and over the leaders.
+/// Passes over the disks.
 const PASSES_MAX: usize = 16;
 
 pub(super) fn rebalance(layout: &mut Layout<'_>) {
@@ -38,11 +38,7 @@ pub(super) fn rebalance(layout: &mut Layout<'_>) {
             break;
         }
     }
-    for _ in 0..PASSES_MAX {
-        if !even_leaders(layout) {
-            break;
-        }
-    }
+    super::preferred::even_leaders(layout);
 }
 
 /// The share of one node.
@@ -77,8 +73,7 @@ fn may_shift(layout: &Layout<'_>, partition: usize, from: usize, to: usize) -> b
 
 /// Returns whether a topic stays even when one of its replicas moves.
 fn has_more_of(layout: &Layout<'_>, topic: usize, from: usize, to: usize) -> bool {
-    let count = |node: usize| layout.nodes[node].held.range(layout.topics[topic].clone()).count();
-    count(from) > count(to)
+    layout.of_topic(topic, from) > layout.of_topic(topic, to)
 }
 
 /// Evens out the replicas of one topic, or of all. `counts` is all zeros before and after.
@@ -185,38 +180,6 @@ fn exchange(layout: &mut Layout<'_>, full: usize, empty: usize, gap_bytes_max: u
             layout.shift(small, Some(empty), Some(full));
             has_changed = true;
         }
-    }
-    has_changed
-}
-
-/// Puts other replicas first where that evens out the leaders of their topic, or of all topics. False if none does.
-fn even_leaders(layout: &mut Layout<'_>) -> bool {
-    let (mut in_all, mut in_topic) = (vec![0usize; layout.nodes.len()], vec![0usize; layout.nodes.len()]);
-    layout.partitions.iter().filter_map(|placed| placed.replicas.first()).for_each(|node| in_all[*node] += 1);
-    let mut has_changed = false;
-    for topic in layout.topics.clone() {
-        layout.partitions[topic.clone()]
-            .iter()
-            .filter_map(|placed| placed.replicas.first())
-            .for_each(|node| in_topic[*node] += 1);
-        for partition in topic.clone() {
-            let replicas = &layout.partitions[partition].replicas;
-            let Some(at) = (1..replicas.len()).min_by_key(|at| (in_topic[replicas[*at]], in_all[replicas[*at]])) else {
-                continue;
-            };
-            let (from, to) = (replicas[0], replicas[at]);
-            if (in_topic[from], in_all[from]) > (in_topic[to] + 1, in_all[to] + 1) && layout.is_movable(partition) {
-                layout.partitions[partition].replicas.swap(0, at);
-                for counts in [&mut in_all, &mut in_topic] {
-                    (counts[from], counts[to]) = (counts[from] - 1, counts[to] + 1);
-                }
-                has_changed = true;
-            }
-        }
-        layout.partitions[topic]
-            .iter()
-            .filter_map(|placed| placed.replicas.first())
-            .for_each(|node| in_topic[*node] = 0);
     }
     has_changed
 }

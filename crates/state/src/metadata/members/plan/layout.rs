@@ -9,6 +9,11 @@ use crate::ids::{BrokerId, LogId};
 use crate::metadata::record::{BrokerRecord, NO_LEADER, Transition};
 use crate::metadata::{Image, Partition};
 
+/// The replicas of topics with more partitions are counted once, and not at each question.
+const SMALL_TOPIC_PARTITIONS_MAX: usize = 256;
+/// Nodes in a suitable rack among which a destination is chosen.
+const DESTINATIONS_MAX: usize = 16;
+
 pub(super) struct Layout<'a> {
     /// By ascending number.
     pub(super) nodes: Vec<Node<'a>>,
@@ -28,6 +33,8 @@ pub(super) struct Node<'a> {
     /// It runs and stays.
     pub(super) receives: bool,
     pub(super) held: BTreeSet<usize>,
+    /// The number of replicas of each large topic.
+    of_large_topics: BTreeMap<usize, usize>,
     pub(super) bytes: u64,
     /// Does not grow when a replica leaves, since that may happen last.
     free_bytes: u64,
@@ -51,6 +58,7 @@ impl<'a> Layout<'a> {
             rack: record.rack.as_deref().map_or(at, |rack| *racks.entry(rack).or_insert(at)),
             receives: record.may_lead() && record.takes_replicas() && record.transition != Some(Transition::Away),
             held: BTreeSet::new(),
+            of_large_topics: BTreeMap::new(),
             bytes: 0,
             free_bytes: sizes.free_bytes.get(&record.id).copied().unwrap_or(u64::MAX),
         });
@@ -74,6 +82,14 @@ impl<'a> Layout<'a> {
             }
             let is_pinned = agreed.leader == NO_LEADER || (agreed.moving.is_some() && image.move_origin(log).is_none());
             layout.partitions.push(Placed { log, agreed, topic: layout.topics.len() - 1, replicas, bytes, is_pinned });
+        }
+        for (topic, partitions) in
+            layout.topics.iter().enumerate().filter(|(_, of)| of.len() > SMALL_TOPIC_PARTITIONS_MAX)
+        {
+            layout
+                .nodes
+                .iter_mut()
+                .for_each(|node| _ = node.of_large_topics.insert(topic, node.held.range(partitions.clone()).count()));
         }
         layout.by_load =
             (0..layout.nodes.len()).filter(|at| layout.nodes[*at].receives).map(|at| layout.load(at)).collect();
@@ -124,36 +140,46 @@ impl<'a> Layout<'a> {
         others.filter(|node| self.nodes[**node].receives).count() / self.racks.max(1)
     }
 
-    /// Returns the best node for a further replica, or for the one on `from`: by rack, then by load.
+    /// Returns the number of replicas that the node has of a topic.
+    pub(super) fn of_topic(&self, topic: usize, node: usize) -> usize {
+        let Node { held, of_large_topics, .. } = &self.nodes[node];
+        of_large_topics.get(&topic).copied().unwrap_or_else(|| held.range(self.topics[topic].clone()).count())
+    }
+
+    /// Returns the best node for a further replica, or for the one on `from`: by rack, by a copy that it still has, by its
+    /// share of the topic, and by load.
     pub(super) fn destination(&self, partition: usize, from: Option<usize>) -> Option<usize> {
-        let stored = self.partitions[partition].agreed.removing().iter().filter_map(|id| self.node(*id));
-        let good_enough = self.in_rack_min(partition, from);
-        let mut best = None;
-        for node in stored.chain(self.receivers()).filter(|node| self.accepts(*node, partition)) {
-            let shared = self.in_rack(partition, node, from);
-            if shared <= good_enough {
-                return Some(node);
-            }
-            best = best.filter(|(fewest, _)| *fewest <= shared).or(Some((shared, node)));
-        }
+        let placed = &self.partitions[partition];
+        let stored = placed.agreed.removing().iter().filter_map(|id| self.node(*id));
+        let (good_enough, mut suitable) = (self.in_rack_min(partition, from), 0);
+        let nodes = stored.chain(self.receivers()).filter(|node| self.accepts(*node, partition));
+        let nodes = nodes.map(|node| (self.in_rack(partition, node, from), node)).take_while(|(shared, _)| {
+            suitable += usize::from(*shared <= good_enough);
+            suitable <= DESTINATIONS_MAX
+        });
+        let best = nodes.min_by_key(|(shared, node)| {
+            (*shared, !self.is_stored(*node, partition), self.of_topic(placed.topic, *node))
+        });
         best.map(|(_, node)| node)
     }
 
     /// Moves a replica. Without `from` it is a further one, and without `to` it is dropped.
     pub(super) fn shift(&mut self, partition: usize, from: Option<usize>, to: Option<usize>) {
-        let Placed { replicas, bytes, .. } = &mut self.partitions[partition];
+        let Placed { replicas, bytes, topic, .. } = &mut self.partitions[partition];
         let at = replicas.iter().position(|node| Some(*node) == from);
         replicas.splice(at.map_or(replicas.len()..replicas.len(), |at| at..at + 1), to);
-        let bytes = *bytes;
+        let (bytes, topic) = (*bytes, *topic);
         for at in from.into_iter().chain(to) {
             let receives = self.by_load.remove(&self.load(at));
             let copied_bytes = if self.is_stored(at, partition) { 0 } else { bytes };
             let node = &mut self.nodes[at];
             if Some(at) == to {
                 node.held.insert(partition);
+                node.of_large_topics.entry(topic).and_modify(|count| *count += 1);
                 (node.bytes, node.free_bytes) = (node.bytes + bytes, node.free_bytes - copied_bytes);
             } else {
                 node.held.remove(&partition);
+                node.of_large_topics.entry(topic).and_modify(|count| *count -= 1);
                 (node.bytes, node.free_bytes) = (node.bytes - bytes, node.free_bytes + copied_bytes);
             }
             self.by_load.extend(receives.then_some(self.load(at)));

@@ -2,6 +2,7 @@
 
 mod even;
 mod layout;
+mod preferred;
 mod required;
 
 use alloc::collections::BTreeMap;

@@ -1,0 +1,6 @@
+//! Changes of the members on one metadata image, whose followers catch up at once.
+
+mod cluster;
+mod leaders;
+mod plans;
+mod transitions;

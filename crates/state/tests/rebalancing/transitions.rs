@@ -1,0 +1,157 @@
+//! Changes that are called off, and directories that are given up.
+
+use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
+use chronik_state::metadata::record::{NO_LEADER, Record};
+
+use crate::cluster::{Cluster, RESTORE_COPIES_MS, remove};
+
+#[test]
+fn a_cancelled_removal_restores_replicas_and_leaders_after_any_step() {
+    for (nodes, steps) in
+        [(3, 2), (5, 4)].into_iter().flat_map(|(nodes, most)| (0..=most).map(move |steps| (nodes, steps)))
+    {
+        let mut cluster = Cluster::new(nodes, 0);
+        cluster.create(30, 3, |_| 1 << 30);
+        let before = cluster.assignment();
+        cluster
+            .command(Command::RemoveNode { id: 2, force: false, fewer_copies: true, accept_data_loss: false })
+            .unwrap();
+        for _ in 0..steps {
+            cluster.catch_up();
+            cluster.step();
+        }
+        assert_eq!(cluster.assignment() == before, steps == 0);
+        cluster.command(Command::CancelRemoval { id: 2 }).unwrap();
+        cluster.settle();
+        assert_eq!(cluster.assignment(), before, "{nodes} nodes, {steps} steps");
+        assert!(cluster.is_at_rest());
+    }
+}
+
+#[test]
+fn copies_are_restored_elsewhere_only_after_the_timeout() {
+    let mut cluster = Cluster::new(4, 0);
+    cluster.create(8, 3, |_| 1);
+    for _ in 0..2 {
+        cluster.kill(4);
+        cluster.step();
+        cluster.now_ms += RESTORE_COPIES_MS * 3 / 4;
+        cluster.settle();
+        assert_eq!(cluster.replicas(), [6; 4]);
+        cluster.start(4);
+        cluster.settle();
+    }
+    cluster.kill(4);
+    cluster.step();
+    cluster.now_ms += RESTORE_COPIES_MS;
+    cluster.settle();
+    assert_eq!(cluster.replicas(), [8, 8, 8, 0]);
+}
+
+#[test]
+fn a_removal_finds_another_node_when_its_destination_is_lost() {
+    let mut cluster = Cluster::new(5, 0);
+    cluster.create(20, 2, |_| 1);
+    cluster.command(remove(1)).unwrap();
+    (0..2).for_each(|_| cluster.step());
+    cluster.kill(3);
+    cluster.command(Command::RemoveNode { id: 3, force: true, fewer_copies: false, accept_data_loss: false }).unwrap();
+    cluster.settle();
+    assert!(cluster.is_at_rest());
+    assert_eq!((cluster.replicas().len(), cluster.replicas().iter().sum::<u64>()), (3, 40));
+}
+
+#[test]
+fn partitions_whose_only_copy_is_given_up_are_named_and_start_empty() {
+    let force = |accept_data_loss| Command::RemoveNode { id: 2, force: true, fewer_copies: false, accept_data_loss };
+    let replace = |accept_data_loss| Command::ReplaceNode { id: 2, accept_data_loss };
+    for command in [force, replace] {
+        let mut cluster = Cluster::new(3, 0);
+        cluster.create(6, 1, |_| 1);
+        cluster.create(6, 2, |_| 1);
+        cluster.kill(2);
+        let refusal = cluster.command(command(false)).unwrap_err();
+        let named: Vec<i32> = refusal.partitions.iter().map(|log| log.partition).collect();
+        assert_eq!((refusal.kind, named), (RefusalKind::DataLoss, vec![1, 4]));
+        cluster.command(command(true)).unwrap();
+        if command(true) == replace(true) {
+            cluster.start(2);
+        }
+        cluster.settle();
+        assert!(cluster.is_at_rest());
+        assert_eq!((cluster.leaders().iter().sum::<u64>(), cluster.replicas().iter().sum::<u64>()), (12, 18));
+    }
+}
+
+#[test]
+fn an_outdated_copy_is_preferred_to_an_empty_replacement() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 2, |_| 1);
+    cluster.kill(2);
+    cluster.kill(1);
+    cluster.command(Command::ReplaceNode { id: 1, accept_data_loss: true }).unwrap();
+    cluster.start(1);
+    assert_eq!(cluster.leaders(), [0, 0, 0]);
+    cluster.start(2);
+    assert_eq!(cluster.leaders(), [0, 1, 0]);
+}
+
+#[test]
+fn the_longest_remaining_log_leads_after_a_loss() {
+    for (ends, is_2_down, leader) in
+        [([(-1, 0), (0, 90)], false, 2), ([(1, 50), (0, 90)], false, 1), ([(-1, 0), (0, 90)], true, NO_LEADER)]
+    {
+        let mut cluster = Cluster::new(3, 0);
+        cluster.create(1, 3, |_| 1);
+        [1, 2, 3].into_iter().for_each(|id| cluster.kill(id));
+        (1..if is_2_down { 2 } else { 3 }).for_each(|id| cluster.start(id));
+        let log = cluster.image().partitions().next().unwrap().0;
+        let ends: LogEnds = [(log, 1), (log, 2)].into_iter().zip(ends).collect();
+        let replace = Command::ReplaceNode { id: 3, accept_data_loss: true };
+        cluster.decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends)).unwrap();
+        assert_eq!(cluster.assignment()[0].0, leader);
+    }
+}
+
+#[test]
+fn removing_a_node_without_a_directory_elects_no_replica_that_may_lack_records() {
+    let mut cluster = Cluster::new(4, 0);
+    cluster.create(1, 3, |_| 1);
+    cluster.kill(3);
+    cluster.command(Command::ReplaceNode { id: 3, accept_data_loss: false }).unwrap();
+    // As after the crash of the last in-sync replica of a topic that is not synced.
+    let (log, partition) = cluster.image().partitions().next().unwrap();
+    let mut change = partition.change_to(partition, log.topic, 0);
+    (change.leader, change.in_sync, change.partition_epoch) = (NO_LEADER, Vec::new(), change.partition_epoch + 1);
+    cluster.controller.apply(&Record::PartitionChange(change));
+    cluster.command(remove(3)).unwrap();
+    cluster.settle();
+    assert_eq!(cluster.assignment()[0].0, NO_LEADER);
+}
+
+#[test]
+fn a_cancelled_rebalance_keeps_a_replica_that_the_in_sync_set_needs() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(4, 3, |_| 1 << 30);
+    cluster.add(4);
+    (0..2).for_each(|_| cluster.step());
+    let (log, partition) = cluster.image().own_moves().next().unwrap();
+    let mut change = partition.change_to(partition, log.topic, log.partition);
+    (change.in_sync, change.min_in_sync_replicas, change.partition_epoch) =
+        (vec![change.leader, 4], 2, change.partition_epoch + 1);
+    cluster.controller.apply(&Record::PartitionChange(change));
+    cluster.command(Command::CancelRebalance).unwrap();
+    assert_eq!(cluster.image().partition(log.topic, log.partition).unwrap().in_sync.len(), 2);
+}
+
+#[test]
+fn two_dead_nodes_do_not_block_each_other() {
+    let mut cluster = Cluster::new(5, 0);
+    cluster.create(5, 4, |_| 1);
+    [4, 5].into_iter().for_each(|id| cluster.kill(id));
+    for id in [4, 5] {
+        cluster.command(Command::RemoveNode { id, force: true, fewer_copies: true, accept_data_loss: false }).unwrap();
+        cluster.settle();
+    }
+    assert_eq!((cluster.replicas(), cluster.is_at_rest()), (vec![5; 3], true));
+}
