@@ -2,6 +2,7 @@
 
 mod baseline;
 mod cluster;
+mod cluster_moves;
 mod compressed;
 mod fetch;
 mod idle;
@@ -40,7 +41,7 @@ pub(crate) const ALL: &[Figure] = &[
 ];
 
 /// Figures that are only taken when they are named.
-pub(crate) const APART: &[Figure] = &[crate::long::FIGURE, cluster::FIGURE];
+pub(crate) const APART: &[Figure] = &[crate::long::FIGURE, cluster::FIGURE, cluster_moves::FIGURE];
 
 /// What a change to the server is looked at with: a few minutes, and nothing to be fetched.
 pub(crate) const QUICK: &[Figure] =

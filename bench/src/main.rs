@@ -137,7 +137,8 @@ fn chosen(names: &[String]) -> Result<Vec<&'static Figure>> {
     if let Some(unknown) = names.iter().find(|name| known().all(|figure| figure.name != **name)) {
         bail!("there is no figure `{unknown}`; --list names them");
     }
-    Ok(known().filter(|figure| names.iter().any(|name| name == figure.name)).collect())
+    let selects = |name: &str, figure: &str| name == figure || (name, figure) == ("cluster", "cluster-moves");
+    Ok(known().filter(|figure| names.iter().any(|name| selects(name, figure.name))).collect())
 }
 
 fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<()> {

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use crate::lab::Lab;
 use crate::peer::Peer;
@@ -39,6 +39,9 @@ impl Trio {
         let brokers = started.map(|((command, port), directory)| Broker::start(command, *port, directory));
         let trio = Trio { brokers: brokers.collect::<Result<_>>()? };
         trio.brokers.iter().try_for_each(Broker::wait)?;
+        if peer.process() != Peer::Kafka {
+            wait_until_healthy(&lab.programs.server, trio.first())?;
+        }
         Ok(trio)
     }
 
@@ -62,8 +65,23 @@ impl Trio {
     }
 }
 
+/// A node accepts connections before it is unfenced, and a topic needs all three.
+fn wait_until_healthy(program: &Path, node: &Broker) -> Result<()> {
+    let mut status = Command::new(program);
+    status.args(["cluster", "status", "-b", &format!("127.0.0.1:{}", node.port)]);
+    while !status.output()?.status.success() {
+        ensure!(node.launched().elapsed().as_secs() < 60, "the cluster is not healthy a minute after its start");
+        std::thread::sleep(std::time::Duration::from_millis(50));
+    }
+    Ok(())
+}
+
 fn ours(program: &Path, directory: &Path, at: usize, ports: &[u16], between: &[u16]) -> Result<Command> {
     let mut text = format!("node_id = {}\nreplication_factor = 3\nmin_insync_replicas = 2\n", at + 1);
+    text += "\n[node.addresses]\n";
+    for (service, port) in [("kafka", ports[at]), ("wal", between[at]), ("raft", between[NODES + at])] {
+        text += &format!("{service} = \"127.0.0.1:{port}\"\n");
+    }
     for (peer, port) in ports.iter().enumerate() {
         let (wal, raft) = (between[peer], between[NODES + peer]);
         let id = peer + 1;

@@ -55,7 +55,7 @@ fn is_kept(arguments: &[String]) -> Result<bool> {
     }
     Ok(match arguments {
         [] => true,
-        [apart, options @ ..] if ["long", "cluster"].contains(&apart.as_str()) => {
+        [apart, options @ ..] if ["long", "cluster", "cluster-moves"].contains(&apart.as_str()) => {
             options.iter().all(|option| option != "--small")
         }
         only => only == ["page"],

@@ -98,6 +98,17 @@ impl Cluster {
         }
     }
 
+    /// Returns the leaders, replicas and in-sync replicas of a topic.
+    pub fn placement(&mut self, topic: &str) -> Result<Topic, LoadError> {
+        let mut metadata = self.runtime.block_on(self.client.metadata(Topics::Named(&[topic])))?;
+        metadata.topics.remove(topic).ok_or_else(|| LoadError::NoTopic(topic.to_owned()))
+    }
+
+    /// Returns the end offset of each partition.
+    pub fn end_offsets(&mut self, target: &Target) -> Result<Vec<u64>, LoadError> {
+        self.offsets_at(target, OffsetQuery::LATEST)
+    }
+
     pub fn delete_topic(&mut self, topic: &str) -> Result<(), LoadError> {
         let request =
             message!(DeleteTopicsRequest { topic_names: vec![topic.into()], timeout_ms: ANSWER.as_millis() as i32 });
