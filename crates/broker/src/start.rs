@@ -65,6 +65,13 @@ pub enum StartError {
     /// How the last run ended could not be read, or its mark not be taken away.
     #[error("the file that records how the last run ended cannot be read or removed: {0}")]
     Mark(io::Error),
+    /// `cluster recover` has not finished with this directory.
+    #[error(
+        "the recovery of this data directory was interrupted\n\n\
+         Its files may belong partly to the old cluster and partly to the new one.\n\n\
+         Fix: run chronik-server cluster recover again, with the same directories"
+    )]
+    InterruptedRecovery,
     /// The cluster could not begin.
     #[error("{0}")]
     Founding(#[from] crate::cluster::bootstrap::BootstrapError),
@@ -486,6 +493,9 @@ fn open_directory(disk: Arc<dyn Disk>, config: &Config, settings: &Settings) -> 
     let found = Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?;
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config, settings) };
     let (storage, recovered) = Storage::open(disk, options, now_ms())?;
+    if found.is_some() && mark::RECOVERS.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)?.is_some() {
+        return Err(StartError::InterruptedRecovery);
+    }
     storage.load_damaged_segments();
     // A cluster of several gets its id when it is founded, a follower from its leader.
     let is_alone = config.cluster.is_none() && !config.follows();
@@ -597,7 +607,7 @@ pub(crate) fn runtime() -> io::Result<LocalRuntime> {
 }
 
 /// A random id as Kafka writes it. Like Kafka's, it never begins with a dash, which tools would take for an option.
-fn readable_id() -> String {
+pub(crate) fn readable_id() -> String {
     loop {
         let id = format_id(random_id());
         if !id.starts_with('-') {

@@ -60,7 +60,7 @@ pub(crate) fn run(arguments: &CompactArguments, old: &OldFlags) -> Exit {
 
 /// The user who ran the node, if it is another than the one who asks: files that were made for him would be none that the node can
 /// open. The directory itself may be anybody's, as volumes are.
-fn foreign_owner(data_dir: &Path) -> Option<u32> {
+pub(crate) fn foreign_owner(data_dir: &Path) -> Option<u32> {
     let owner = std::fs::metadata(data_dir.join(IDENTITY)).ok()?.uid();
     (owner != rustix::process::geteuid().as_raw()).then_some(owner)
 }

@@ -25,8 +25,21 @@ pub struct Mark {
 pub const CLEAN: Mark = Mark { name: "clean", magic: *b"CHKCLEAN" };
 /// Holds the offset at which the metadata log ended.
 pub const REGISTERS: Mark = Mark { name: "registers", magic: *b"CHKREGIS" };
+/// Holds the index of the snapshot that `cluster recover` writes, until all directories are rewritten.
+pub const RECOVERS: Mark = Mark { name: "recovers", magic: *b"CHKRECOV" };
 
 impl Mark {
+    /// Returns its number if it is there, and leaves it in place.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn peek(&self, disk: &dyn Disk, data_directory: &Path) -> io::Result<Option<i64>> {
+        match self.read(disk, &data_directory.join(DIRECTORY)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read,
+        }
+    }
+
     /// Its number, if it is there; it is gone when this returns.
     ///
     /// # Errors

@@ -357,7 +357,7 @@ impl Controller {
             for (index, partition) in topic.partitions.iter() {
                 let mut change = Edit::of(partition);
                 edit(topic, partition, &mut change);
-                if change.is_leaderless() && *allows_unclean {
+                if change.is_leaderless() && *allows_unclean && !partition.awaits_recovered_leader() {
                     change.elect(Policy::Unclean, &may_lead);
                 }
                 if let Some(changed) = change.finish() {

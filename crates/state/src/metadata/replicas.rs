@@ -38,7 +38,7 @@ impl Controller {
             if leaderless.is_empty() || !decided.allows_unclean_elections(topic) {
                 continue;
             }
-            for (index, partition) in leaderless {
+            for (index, partition) in leaderless.into_iter().filter(|(_, held)| !held.awaits_recovered_leader()) {
                 let mut edit = Edit::of(partition);
                 edit.elect(Policy::Unclean, |id| decided.image.is_active(id));
                 let elected = edit.finish().map(|after| Record::PartitionChange(partition.change_to(&after, topic.id, *index)));
