@@ -469,7 +469,7 @@ mod tests {
         let service = Service { events: mpsc::unbounded_channel().0, raft, cluster_id: "c".to_owned(), raft_id: 7, known: Default::default() };
         let serving = tokio::spawn(service::serve(service, listener, std::future::pending()));
         let mut peer = client(endpoint(&address).unwrap().connect_lazy());
-        let batch = |version| RaftRequest { version, messages: vec![Message { to: 7, ..Message::default() }], cluster_id: "c".to_owned(), levels: None };
+        let batch = |version| RaftRequest { version, messages: vec![Message { to: 7, ..Message::default() }], sender: None, cluster_id: "c".to_owned(), levels: None };
 
         let refused = peer.raft(tokio_stream::once(batch(VERSION + 1))).await.unwrap_err();
         assert!(matches!(denied(&refused), Some(Denied::OtherVersion)));
@@ -497,7 +497,7 @@ mod tests {
         let service = Service { events: mpsc::unbounded_channel().0, raft, cluster_id: "c".to_owned(), raft_id: 7, known };
         let serving = tokio::spawn(service::serve(service, listener, std::future::pending()));
         let mut peer = client(endpoint(&address).unwrap().connect_lazy());
-        let batch = |levels| RaftRequest { version: VERSION, messages: vec![Message { to: 7, ..Message::default() }], cluster_id: "c".to_owned(), levels };
+        let batch = |levels| RaftRequest { version: VERSION, messages: vec![Message { to: 7, ..Message::default() }], sender: None, cluster_id: "c".to_owned(), levels };
 
         let refused = peer.raft(tokio_stream::once(batch(None))).await.unwrap_err();
         assert!(matches!(denied(&refused), Some(Denied::OtherVersion)), "it ends, and says why");
@@ -519,7 +519,7 @@ mod tests {
         let listed: Vec<_> = ports.iter().map(address).collect();
         let channel = Rc::new(RefCell::new(endpoint(&listed[0]).unwrap().connect_lazy()));
         let rpc_timeout = Duration::from_secs(1);
-        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, events, cluster_id: String::new(), refusal_told: Cell::default() }
+        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, own: None, events, cluster_id: String::new(), refusal_told: Cell::default() }
     }
 
     fn snapshot() -> chronik_consensus::Snapshot {
