@@ -25,7 +25,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: The node is down, or its HTTP port cannot be reached. Start the node, or check the network.
+          description: The node is down, or its HTTP port cannot be reached. Start the node, or check the network. If it was removed from the cluster, delete its scrape target.
 
       - alert: ChronikNoMetadataLeader
         expr: max by (cluster) (chronik_raft_leader_id) == -1
@@ -33,7 +33,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: There is no metadata leader
-          description: Topics cannot be created, and partition leaders cannot be elected. Check that a majority of the nodes is running, and that they can reach each other's raft ports.
+          description: Topics cannot be created, and partition leaders cannot be elected. Check that a majority of the voters is running, and that they can reach each other's raft ports.
 
       - alert: ChronikOfflinePartitions
         expr: max by (cluster) (chronik_cluster_offline_partitions) > 0
@@ -66,6 +66,47 @@ groups:
         annotations:
           summary: "Node {{ $labels.follower }} is {{ $value }} s behind its leader {{ $labels.instance }}"
           description: After replica_lag_max_ms the follower leaves the in-sync set. Check its disk and network.
+
+      # `resets` counts how often the remaining bytes have decreased.
+      - alert: ChronikMoveStuck
+        expr: max by (cluster) (chronik_cluster_moving_partitions) > 0 and sum by (cluster) (resets(chronik_move_bytes_remaining[15m])) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} moving partitions make no progress"
+          description: A target node is down or has a full disk, or producers write faster than the throttle allows. Run chronik-server cluster list-nodes.
+
+      - alert: ChronikLearnerStuck
+        expr: max by (cluster) (chronik_raft_nodes{role="learner"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A learner has not become a voter
+          description: It does not catch up with the metadata. Check its log, and the network to its raft address.
+
+      - alert: ChronikNodeNotJoined
+        expr: max by (cluster) (chronik_cluster_members{stage="joining"}) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: A node was added an hour ago and has not joined
+          description: Start it with an empty data directory, or free its number with chronik-server cluster remove-node.
+
+      - alert: ChronikRemovalStuck
+        expr: max by (cluster) (chronik_cluster_members{stage="leaving"}) > 0 and max by (cluster) (chronik_cluster_moving_partitions) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A node is being removed, but no partition moves
+          description: The other nodes are down or have no room for its replicas. Run chronik-server cluster list-nodes.
+
+      - alert: ChronikNodeAway
+        expr: max by (cluster) (chronik_cluster_members{stage="away"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A node is down for longer than restore_copies_after
+          description: Its replicas move to nodes that have room. Start it, or use chronik-server cluster replace-node or remove-node --force.
 
       - alert: ChronikGroupLag
         expr: max by (cluster, group, topic) (chronik_group_lag_seconds) > 300

@@ -145,6 +145,8 @@ struct ProblemOf<'a> {
 struct Node<'a> {
     id: i32,
     state: &'static str,
+    stage: &'static str,
+    raft_role: Option<&'static str>,
     leads_metadata: bool,
     leaders: usize,
     preferred: usize,
@@ -215,6 +217,8 @@ impl<'a> Node<'a> {
         Node {
             id: health.id,
             state: health.state.as_str(),
+            stage: health.stage.as_str(),
+            raft_role: health.raft_role.map(health::RaftRole::as_str),
             leads_metadata: metadata_leader == Some(health.id),
             leaders: health.leaders,
             preferred: health.preferred,

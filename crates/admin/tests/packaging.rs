@@ -66,7 +66,7 @@ fn metric(name: &str) -> Option<&'static Metric> {
 /// What Prometheus and Grafana bring along.
 const LANGUAGE: &[&str] = &[
     "max", "min", "sum", "topk", "by", "rate", "increase", "histogram_quantile", "label_values", "$__rate_interval", "up", "job",
-    "cluster", "instance", "le", "quantile",
+    "cluster", "instance", "le", "quantile", "and", "resets",
 ];
 
 #[test]
@@ -99,6 +99,16 @@ fn clusters_are_told_apart() {
 #[test]
 fn lag_of_groups_has_an_alert() {
     assert!(of_alerts().iter().any(|(_, expression)| words(expression).iter().any(|word| word == "chronik_group_lag_seconds")));
+}
+
+#[test]
+fn membership_changes_have_panels_and_alerts() {
+    for expressions in [of_dashboard(), of_alerts()] {
+        let used: BTreeSet<String> = expressions.iter().flat_map(|(_, expression)| words(expression)).collect();
+        for name in ["chronik_cluster_members", "chronik_raft_nodes", "chronik_cluster_moving_partitions", "chronik_move_bytes_remaining"] {
+            assert!(used.contains(name), "{name} is not used");
+        }
+    }
 }
 
 #[test]

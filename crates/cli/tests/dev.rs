@@ -82,7 +82,8 @@ fn what_is_left_of_a_cluster_is_found_and_says_how_much_that_is() {
     };
     assert_eq!(
         by_client["problems"][0]["fix"],
-        "start node 1, and check the log of node 3, which is running but does not answer; 2 of 3 nodes must be up"
+        "start node 1, and check the log of node 3, which is running but does not answer; 2 of 3 nodes must be up. \
+         Only if the disks of a majority are lost: chronik-server cluster recover"
     );
     let by_itself = loop {
         let document = clusterz(&dev.nodes[1].kafka);

@@ -3,16 +3,23 @@
 //! Asked for controllers (endpoint type 2, version 1 on), a broker answers MISMATCHED_ENDPOINT_TYPE, and to a type that does
 //! not exist UNSUPPORTED_ENDPOINT_TYPE. Fenced brokers are told of where they are asked for (version 2).
 //!
+//! A tagged field asks for the stages and Raft roles that this node knows, also without a metadata leader
+//! (`chronik_wire::members`).
+//!
 //! KIP-700, KIP-919 (endpoint types), KIP-1073 (fenced brokers).
 
+use chronik_state::metadata::Image;
+use chronik_wire::members::{MemberCommand, MemberReport};
 use chronik_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers::{self, Reachable};
+use crate::cluster::members::report;
 use crate::dispatch::authorize::{CLUSTER_OPERATIONS, NOT_ASKED};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
+use crate::net::examiner::on_another_thread;
 
 serves!(DescribeCluster);
 
@@ -22,7 +29,17 @@ const CONTROLLERS: i8 = 2;
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeClusterRequest = request.decode()?;
     match body.endpoint_type {
-        BROKERS => request.reply(&describe(&request, &body)),
+        BROKERS => {
+            let (node, image) = (request.node(), request.node().metadata.image());
+            let mut response = describe(&request, &body, &image);
+            let is_asked = MemberCommand::from_fields(&body.unknown_tagged_fields).is_some();
+            if let (true, Some(cluster), Some(config)) = (is_asked, &node.cluster, &node.config.cluster) {
+                let (image, quorum, voters_max) = (Image::clone(&image), cluster.quorum(), config.voters_max);
+                let nodes = on_another_thread(move || report::nodes(&image, &quorum, voters_max)).await;
+                response.unknown_tagged_fields = MemberReport { nodes, ..MemberReport::default() }.to_fields();
+            }
+            request.reply(&response)
+        }
         CONTROLLERS => request.reply(&refused(
             ErrorCode::MismatchedEndpointType,
             "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER".into(),
@@ -34,11 +51,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
 }
 
-fn describe(request: &Request<'_>, body: &DescribeClusterRequest) -> DescribeClusterResponse {
-    let image = request.node().metadata.image();
+fn describe(request: &Request<'_>, body: &DescribeClusterRequest, image: &Image) -> DescribeClusterResponse {
     let brokers = match body.include_fenced_brokers {
-        true => brokers::registered(request, &image),
-        false => brokers::active(request, &image),
+        true => brokers::registered(request, image),
+        false => brokers::active(request, image),
     };
     message!(DescribeClusterResponse {
         cluster_id: StrBytes::from(image.cluster_id().unwrap_or_default()),

@@ -116,6 +116,27 @@ pub(crate) const UNDER_MIN_ISR: Metric = Metric {
     help: "Number of partitions in the cluster with fewer in-sync replicas than min.insync.replicas.",
     ..gauge("chronik_cluster_under_min_isr_partitions")
 };
+pub(crate) const NODES_BY_STAGE: Metric = Metric {
+    labels: &["stage"],
+    help: "Number of nodes by membership stage: `member`, `joining`, `replacing`, `leaving`, `away` or `returning`.",
+    ..gauge("chronik_cluster_members")
+};
+pub(crate) const RAFT_NODES: Metric = Metric {
+    labels: &["role"],
+    help: "Number of nodes by role in the Raft group of the metadata: `voter`, `learner`, `observer`, or `none` for a \
+           node without a data directory. All are 0 without `[[peers]]`.",
+    ..gauge("chronik_raft_nodes")
+};
+pub(crate) const MOVING_PARTITIONS: Metric = Metric {
+    help: "Number of partitions in the cluster to which a move is adding a replica.",
+    ..gauge("chronik_cluster_moving_partitions")
+};
+pub(crate) const MOVE_BYTES_REMAINING: Metric = Metric {
+    unit: BYTES,
+    help: "Estimate of the bytes that this node, as leader, has yet to send to replicas that a move is adding and to \
+           replaced nodes. Planned moves count once they have started.",
+    ..gauge("chronik_move_bytes_remaining")
+};
 
 pub(crate) const REQUEST_DURATION: Metric = Metric {
     labels: &["api", "result"],
@@ -475,6 +496,10 @@ pub static METRICS: &[&Metric] = &[
     &OFFLINE_PARTITIONS,
     &UNDER_REPLICATED,
     &UNDER_MIN_ISR,
+    &NODES_BY_STAGE,
+    &RAFT_NODES,
+    &MOVING_PARTITIONS,
+    &MOVE_BYTES_REMAINING,
     &REQUEST_DURATION,
     &NODE_BYTES,
     &NODE_RECORDS,
@@ -674,7 +699,7 @@ mod tests {
             let is_promised = ["chronik_raft_snapshot_count"].contains(&name);
             assert_eq!(metric.kind == Kind::Counter && !is_promised, name.ends_with("_total"), "{name}: counters end in _total");
             let allowed = ["node_id", "topic", "partition", "group", "listener", "api", "result", "direction", "state"];
-            let allowed = [&allowed[..], &["follower", "source", "rpc", "error", "version", "consumergroup"]].concat();
+            let allowed = [&allowed[..], &["follower", "source", "rpc", "error", "version", "consumergroup", "stage", "role"]].concat();
             assert!(metric.labels.iter().all(|label| allowed.contains(label)), "{name}: a label of unknown cardinality");
             let names_many = metric.labels.iter().any(|label| ["topic", "group", "partition", "follower", "consumergroup"].contains(label));
             assert_eq!(metric.detail > Detail::Node, names_many, "{name}: its detail level");

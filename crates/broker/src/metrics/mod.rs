@@ -9,6 +9,7 @@ mod disk;
 mod exporters;
 mod histogram;
 mod lags;
+mod members;
 mod process;
 mod scrape;
 mod text;

@@ -14,7 +14,7 @@ use super::catalogue::*;
 use super::histogram::Snapshot;
 use super::process::{ProcessUsage, process};
 use super::text::Text;
-use super::{Metrics, Outcome, Rpc, exporters, lags};
+use super::{Metrics, Outcome, Rpc, exporters, lags, members};
 use crate::node::Node;
 use crate::observe::report;
 use crate::partition::Partition;
@@ -76,6 +76,7 @@ fn health(text: &mut Text, node: &Node, image: &Image) {
     text.one(&OFFLINE_PARTITIONS, health.counts.offline as f64);
     text.one(&UNDER_REPLICATED, health.counts.under_replicated as f64);
     text.one(&UNDER_MIN_ISR, health.counts.under_min_in_sync as f64);
+    members::members(text, node, image, &health);
 }
 
 fn kafka(text: &mut Text, node: &Node) {

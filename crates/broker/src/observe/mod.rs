@@ -155,7 +155,7 @@ fn unready(node: &Node, phase: Phase) -> Vec<Reason> {
     if phase == Phase::Joining {
         let known = report::metadata_leader(node);
         reasons.push(match known {
-            None => reason("NO_METADATA_LEADER", "waiting for a majority of the nodes to elect a metadata leader"),
+            None => reason("NO_METADATA_LEADER", "waiting for a majority of the voters to elect a metadata leader"),
             Some(_) => reason("NOT_REGISTERED", "waiting for the metadata leader to register this node"),
         });
     } else if node.config.follows() {

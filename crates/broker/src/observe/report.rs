@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use chronik_state::health::{Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts};
+use chronik_state::health::{Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Stage};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::{BrokerRecord, NO_LEADER};
+use chronik_wire::members;
 
 use crate::cluster::Cluster;
+use crate::cluster::members::report;
 use crate::node::Node;
 
 /// What a node knows of its cluster.
@@ -68,8 +70,30 @@ pub(crate) fn metadata_leader(node: &Node) -> Option<BrokerId> {
             Some(_) => None,
         },
         None => Some(node.config.node_id),
-        Some(cluster) => cluster.metadata_leader(node.config.node_id),
+        Some(cluster) => cluster.metadata_leader(node.config.node_id).filter(|_| lost_leader_silence(node, cluster).is_none()),
     }
+}
+
+/// Returns for how long the metadata leader has been silent, if this node has no vote and has lost it. Such a node starts no election,
+/// so its Raft state keeps naming the last leader.
+fn lost_leader_silence(node: &Node, cluster: &Cluster) -> Option<Duration> {
+    let own = node.config.node_id;
+    let leader = cluster.metadata_leader(own).filter(|id| *id != own && !votes(cluster, node.directory_id))?;
+    let contact = cluster.contact(node.metadata.image().broker(leader)?.directory_id, patience(node));
+    contact.silent.filter(|_| !contact.is_heard)
+}
+
+fn votes(cluster: &Cluster, directory_id: [u8; 16]) -> bool {
+    cluster.quorum().voters.contains(&crate::metadata::raft_id(directory_id))
+}
+
+fn raft_role(node: &Node, broker: &BrokerRecord) -> Option<RaftRole> {
+    Some(match report::raft_role(broker, &node.cluster.as_ref()?.quorum(), node.config.cluster.as_ref()?.voters_max) {
+        members::RaftRole::Absent => RaftRole::Absent,
+        members::RaftRole::Voter => RaftRole::Voter,
+        members::RaftRole::Learner => RaftRole::Learner,
+        members::RaftRole::Observer => RaftRole::Observer,
+    })
 }
 
 /// The leader that a read-only follower copies, whether it can be reached or not.
@@ -84,7 +108,7 @@ pub(crate) fn configured_leader(node: &Node) -> Option<BrokerId> {
 /// For how long no metadata leader has been known; none while one is.
 pub(crate) fn leaderless_ms(node: &Node) -> Option<u64> {
     let leaderless = match &node.cluster {
-        Some(cluster) => cluster.leaderless(),
+        Some(cluster) => cluster.leaderless().or_else(|| lost_leader_silence(node, cluster)),
         None if node.config.follows() => node.replication.shared.leader_silence(),
         None => None,
     };
@@ -120,7 +144,7 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
     examination.finish()
 }
 
-/// Those that are registered, and those that the configuration lists.
+/// Returns the nodes of the image. `[[peers]]` may still list removed ones.
 fn nodes(node: &Node, image: &Image) -> Vec<NodeFacts> {
     let leads = node.cluster.as_ref().filter(|cluster| cluster.leads());
     let heard_ms = |id| match leads {
@@ -137,6 +161,7 @@ fn nodes(node: &Node, image: &Image) -> Vec<NodeFacts> {
     let lost_leader = configured_leader(node).filter(|_| is_leader_lost);
     let registered = image.brokers().map(|broker| {
         let mut facts = NodeFacts { silent_ms: heard_ms(broker.id), ..NodeFacts::new(broker.id, state(broker)) };
+        (facts.stage, facts.raft_role) = (Stage::of(broker.transition), raft_role(node, broker));
         if broker.id == node.config.node_id {
             (facts.runs, facts.shortage) = (Some(true), node.shortage());
             facts.state = if facts.state == NodeState::Down { NodeState::Fenced } else { facts.state };
@@ -151,17 +176,13 @@ fn nodes(node: &Node, image: &Image) -> Vec<NodeFacts> {
         }
         facts
     });
-    let mut facts: BTreeMap<BrokerId, NodeFacts> = registered.map(|facts| (facts.id, facts)).collect();
-    for peer in node.config.cluster.iter().flat_map(|cluster| &cluster.peers) {
-        facts.entry(peer.id).or_insert(NodeFacts::new(peer.id, NodeState::Absent));
-    }
-    facts.into_values().collect()
+    registered.collect()
 }
 
 /// Corrects what the metadata says of another node by what this one hears itself. Followers do not hear each other while a node leads the metadata:
 /// then its word holds, and it alone can tell whether a node that was fenced runs.
 fn see(facts: &mut NodeFacts, cluster: &Cluster, broker: &BrokerRecord, node: &Node) {
-    let is_led = cluster.metadata_leader(node.config.node_id).is_some();
+    let is_led = metadata_leader(node).is_some();
     if is_led && !cluster.leads() {
         return;
     }
@@ -169,9 +190,13 @@ fn see(facts: &mut NodeFacts, cluster: &Cluster, broker: &BrokerRecord, node: &N
     let contact = cluster.contact(broker.directory_id, patience);
     facts.runs = contact.has_ended.then_some(false);
     let speaks = !contact.has_ended && contact.silent.is_some_and(|silent| silent < patience);
+    // In an election only voters talk to each other, so the silence of other nodes means nothing.
+    let should_speak = (votes(cluster, node.directory_id) && votes(cluster, broker.directory_id))
+        || cluster.metadata_leader(node.config.node_id) == Some(broker.id);
+    let is_lost = contact.has_ended || (should_speak && !contact.is_heard);
     if facts.state == NodeState::Down && speaks {
         facts.state = NodeState::Fenced;
-    } else if !is_led && !contact.is_heard && facts.state != NodeState::Down {
+    } else if !is_led && is_lost && facts.state != NodeState::Down {
         (facts.state, facts.silent_ms) = (NodeState::Unreachable, contact.silent.map(whole_ms));
     }
 }

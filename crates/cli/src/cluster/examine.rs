@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use chronik_state::health::{Examination, Health, NodeFacts, NodeState, PartitionFacts, Shortage};
+use chronik_client::members::{self, MemberNode, MemberReport};
+use chronik_state::health::{Examination, Health, NodeFacts, NodeState, PartitionFacts, RaftRole, Shortage, Stage};
 
 use super::gather::{Found, Own};
 use super::speaker::Silence;
@@ -10,7 +11,7 @@ use super::speaker::Silence;
 /// The verdict upon what was found.
 pub(super) fn examine(found: &Found) -> Health {
     let leader = found.quorum.as_ref().and_then(|quorum| quorum.leader);
-    let mut examination = Examination::new(leader, nodes(found));
+    let mut examination = Examination::new(leader, nodes(found)).with_listed_peers(found.listed_peers.iter().copied());
     if let Some(follower) = found.quorum.as_ref().and_then(|quorum| quorum.follower.as_ref()) {
         examination =
             examination.leaderless_for(Some(follower.leader_silent_ms).filter(|ms| *ms > 0)).with_configured_leader();
@@ -27,8 +28,8 @@ pub(super) fn examine(found: &Found) -> Health {
                 leader: (partition.leader_id >= 0).then_some(partition.leader_id),
                 replicas: &partition.replica_nodes,
                 in_sync: &partition.isr_nodes,
-                adding: moves.map_or(&[], |moves| &moves.adding_replicas),
-                removing: moves.map_or(&[], |moves| &moves.removing_replicas),
+                adding: moves.map_or(&[], |moves| &moves.adding),
+                removing: moves.map_or(&[], |moves| &moves.removing),
                 min_in_sync: found.minima.get(name).copied(),
             });
         }
@@ -39,13 +40,13 @@ pub(super) fn examine(found: &Found) -> Health {
     examination.finish()
 }
 
-/// Those that are registered, and those of the list that are not.
+/// Returns the nodes that the metadata names.
 fn nodes(found: &Found) -> Vec<NodeFacts> {
-    let heard = |id| found.quorum.as_ref().and_then(|quorum| quorum.voters.get(&id)?.heard_ms_ago);
+    let heard = |id| found.quorum.as_ref().and_then(|quorum| quorum.members.get(&id)?.heard_ms_ago);
     let serves = |id| found.metadata.brokers.iter().any(|broker| broker.node_id == id);
     let registered = found.cluster.brokers.iter().map(|broker| {
         let id = broker.broker_id;
-        if let Some(silent_ms) = found.quorum.as_ref().and_then(|quorum| quorum.voters.get(&id)?.disk_silent_ms) {
+        if let Some(silent_ms) = found.quorum.as_ref().and_then(|quorum| quorum.members.get(&id)?.disk_silent_ms) {
             return (id, NodeFacts { silent_ms: Some(silent_ms), ..NodeFacts::new(id, NodeState::DiskHangs) });
         }
         let state = match (found.own.get(&id), broker.is_fenced) {
@@ -65,15 +66,32 @@ fn nodes(found: &Found) -> Vec<NodeFacts> {
         (id, NodeFacts { silent_ms: heard(id), runs, shortage, ..NodeFacts::new(id, state) })
     });
     let mut nodes: BTreeMap<i32, NodeFacts> = registered.collect();
-    for (target, silence) in &found.silent {
-        let Some(id) = target.id else { continue };
-        let state = match silence {
-            Silence::NoAnswer => NodeState::Waiting,
-            Silence::NotReached(_) => NodeState::Absent,
-        };
-        nodes.entry(id).or_insert(NodeFacts::new(id, state));
+    for member in MemberReport::from_fields(&found.cluster.unknown_tagged_fields).unwrap_or_default().nodes {
+        if let Some(facts) = nodes.get_mut(&member.id) {
+            (facts.stage, facts.raft_role) = (stage(&member), Some(raft_role(&member)));
+        }
     }
     nodes.into_values().collect()
+}
+
+fn stage(member: &MemberNode) -> Stage {
+    match member.stage() {
+        members::Stage::Member => Stage::Member,
+        members::Stage::Joining => Stage::Joining,
+        members::Stage::Replacing => Stage::Replacing,
+        members::Stage::Leaving => Stage::Leaving,
+        members::Stage::Away => Stage::Away,
+        members::Stage::Returning => Stage::Returning,
+    }
+}
+
+fn raft_role(member: &MemberNode) -> RaftRole {
+    match member.raft_role() {
+        members::RaftRole::Absent => RaftRole::Absent,
+        members::RaftRole::Voter => RaftRole::Voter,
+        members::RaftRole::Learner => RaftRole::Learner,
+        members::RaftRole::Observer => RaftRole::Observer,
+    }
 }
 
 /// As the node itself judges: it takes no records below its reserve.

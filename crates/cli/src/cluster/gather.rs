@@ -5,14 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_client::members::MemberCommand;
 use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use chronik_client::messages::list_partition_reassignments_response::{OngoingPartitionReassignment, OngoingTopicReassignment};
 use chronik_client::messages::{
     DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest, DescribeLogDirsRequest,
-    DescribeQuorumRequest, ListOffsetsRequest, ListPartitionReassignmentsRequest, MetadataRequest, MetadataResponse,
+    DescribeQuorumRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse,
 };
 use chronik_client::{ErrorCode, Settings, disk_silence, leader_silence, message};
 use tokio::task::JoinSet;
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use crate::connection::targets::Target;
 
+use super::moving::{self, Moves};
 use super::speaker::{GREET_WITHIN, Silence, Speaker};
 use super::versions::{self, Version};
 
@@ -48,10 +49,12 @@ pub(super) struct Found {
     /// `min.insync.replicas` of the topics that lack copies.
     pub(super) minima: BTreeMap<String, i32>,
     /// Partitions that move, by topic and index.
-    pub(super) moves: BTreeMap<(String, i32), OngoingPartitionReassignment>,
+    pub(super) moves: Moves,
+    /// The nodes of `[[peers]]`, if the addresses came from there.
+    pub(super) listed_peers: Vec<i32>,
     /// By broker: what it said itself, or why it said nothing.
     pub(super) own: BTreeMap<i32, Result<Own, Silence>>,
-    /// Addresses of the list that did not answer.
+    /// Addresses of the list that did not answer, without those that are no longer a member's.
     pub(super) silent: Vec<(Target, Silence)>,
 }
 
@@ -60,7 +63,8 @@ pub(super) struct Quorum {
     /// None if a read-only follower has lost its configured leader.
     pub(super) leader: Option<i32>,
     pub(super) term: i32,
-    pub(super) voters: BTreeMap<i32, Voter>,
+    /// Voters, learners and observers.
+    pub(super) members: BTreeMap<i32, Member>,
     /// Set if a read-only follower of a configured leader has answered.
     pub(super) follower: Option<Follower>,
 }
@@ -72,7 +76,8 @@ pub(super) struct Follower {
     pub(super) leader_silent_ms: u64,
 }
 
-pub(super) struct Voter {
+pub(super) struct Member {
+    pub(super) votes: bool,
     /// Entries that it has not acknowledged yet.
     pub(super) lag_entries: i64,
     /// Since the leader heard it.
@@ -104,7 +109,7 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
     if speakers.is_empty() {
         return Err(silent);
     }
-    let ways = Ways::of(targets, settings);
+    let mut ways = Ways::of(targets, settings);
     let mut silent = silent;
     let heard: Vec<String> = speakers.iter().map(|(target, _)| target.address.clone()).collect();
     loop {
@@ -114,6 +119,7 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
             silent.push((target, Silence::NoAnswer));
             continue;
         };
+        ways.forget_old_addresses(&cluster, &silent).await;
         // Both may take as long as a node is given to answer.
         let (quorum, unheard) = tokio::join!(quorum(&heard, settings), unheard(&cluster, &ways, &heard, &silent));
         let leader =
@@ -126,10 +132,13 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
             Some((address, speaker, cluster, metadata)) => (address, speaker, cluster, metadata),
             None => (target.address, speaker, cluster, metadata),
         };
+        let (moves, metadata) = moving::ask(&mut speaker, metadata).await;
         let minima = minima(&mut speaker, &metadata, quorum.is_some()).await;
-        let moves = moves(&mut speaker).await;
         let own = ask_each(&cluster, &metadata, &ways, unheard).await;
-        return Ok(Found { answered_by, cluster, metadata, quorum, minima, moves, own, silent });
+        let is_current = |id| ways.listed.contains_key(&id) && cluster.brokers.iter().any(|broker| broker.broker_id == id);
+        silent.retain(|(target, _)| target.id.is_none_or(is_current));
+        let listed_peers = targets.iter().filter_map(|target| target.id).collect();
+        return Ok(Found { answered_by, cluster, metadata, quorum, minima, moves, listed_peers, own, silent });
     }
 }
 
@@ -144,6 +153,24 @@ impl Ways {
     fn of(list: &[Target], settings: &Settings) -> Ways {
         let listed = list.iter().filter_map(|target| Some((target.id?, target.address.clone()))).collect();
         Ways { listed, settings: settings.clone() }
+    }
+
+    /// Forgets the listed address of each node that answers at its advertised one instead: it was replaced by another machine.
+    async fn forget_old_addresses(&mut self, cluster: &DescribeClusterResponse, silent: &[(Target, Silence)]) {
+        let mut questions = JoinSet::new();
+        for broker in cluster.brokers.iter().filter(|broker| !broker.is_fenced) {
+            let (id, advertised, settings) = (broker.broker_id, address(&broker.host, broker.port), self.settings.clone());
+            let is_old = |target: &Target| target.id == Some(id) && target.address != advertised;
+            if silent.iter().any(|(target, silence)| is_old(target) && matches!(silence, Silence::NotReached(_))) {
+                questions.spawn(async move {
+                    // Each node names itself as the controller.
+                    ask_cluster(&mut Speaker::greet(&advertised, &settings).await.ok()?).await.filter(|answer| answer.controller_id == id)
+                });
+            }
+        }
+        for answer in questions.join_all().await.into_iter().flatten().filter(|answer| answer.cluster_id == cluster.cluster_id) {
+            self.listed.remove(&answer.controller_id);
+        }
     }
 
     fn to(&self, broker: &DescribeClusterBroker) -> String {
@@ -215,6 +242,7 @@ async fn ask_quorum(address: &str, settings: &Settings) -> Option<Quorum> {
     let request = message!(DescribeQuorumRequest { topics: vec![topic] });
     let response = speaker.ask(2, &request).await.ok()?;
     let partition = response.topics.first()?.partitions.first()?;
+    // Learners are observers, too. Only a read-only follower sends this field.
     let follower = leader_silence(&partition.unknown_tagged_fields).and_then(|leader_silent_ms| {
         Some(Follower { id: partition.observers.first()?.replica_id, leader_silent_ms })
     });
@@ -224,14 +252,15 @@ async fn ask_quorum(address: &str, settings: &Settings) -> Option<Quorum> {
     }
     let leading = partition.current_voters.iter().find(|voter| voter.replica_id == partition.leader_id);
     let (end, now_ms) = leading.map(|voter| (voter.log_end_offset, voter.last_fetch_timestamp)).unwrap_or_default();
-    let voters = partition.current_voters.iter().map(|voter| {
+    let observers = partition.observers.iter().filter(|_| follower.is_none()).map(|observer| (observer, false));
+    let members = partition.current_voters.iter().map(|voter| (voter, true)).chain(observers).map(|(member, votes)| {
         // Both times are of the leader's clock.
-        let heard_ms_ago = (voter.last_fetch_timestamp >= 0 && now_ms > 0)
-            .then(|| u64::try_from(now_ms.saturating_sub(voter.last_fetch_timestamp)).unwrap_or(0));
-        let disk_silent_ms = disk_silence(&voter.unknown_tagged_fields);
-        (voter.replica_id, Voter { lag_entries: end.saturating_sub(voter.log_end_offset).max(0), heard_ms_ago, disk_silent_ms })
+        let heard_ms_ago = (member.last_fetch_timestamp >= 0 && now_ms > 0)
+            .then(|| u64::try_from(now_ms.saturating_sub(member.last_fetch_timestamp)).unwrap_or(0));
+        let disk_silent_ms = disk_silence(&member.unknown_tagged_fields);
+        (member.replica_id, Member { votes, lag_entries: end.saturating_sub(member.log_end_offset).max(0), heard_ms_ago, disk_silent_ms })
     });
-    Some(Quorum { leader, term: partition.leader_epoch, voters: voters.collect(), follower })
+    Some(Quorum { leader, term: partition.leader_epoch, members: members.collect(), follower })
 }
 
 async fn ask_leader(
@@ -244,22 +273,19 @@ async fn ask_leader(
 }
 
 async fn ask_for_all(speaker: &mut Speaker) -> Option<(DescribeClusterResponse, MetadataResponse)> {
-    let request = message!(DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers: true });
-    let cluster = speaker.ask(2, &request).await.ok()?;
-    let request = message!(MetadataRequest { topics: None, allow_auto_topic_creation: false });
-    let metadata = speaker.ask(12, &request).await.ok()?;
-    (cluster.error_code == 0 && metadata.error_code == 0).then_some((cluster, metadata))
+    Some((ask_cluster(speaker).await?, ask_metadata(speaker).await?))
 }
 
-/// Nothing where that is not told.
-async fn moves(speaker: &mut Speaker) -> BTreeMap<(String, i32), OngoingPartitionReassignment> {
-    let request = message!(ListPartitionReassignmentsRequest { topics: None });
-    let Ok(response) = speaker.ask(0, &request).await else { return BTreeMap::new() };
-    let of_topic = |topic: OngoingTopicReassignment| {
-        let name = topic.name.to_string();
-        topic.partitions.into_iter().map(move |partition| ((name.clone(), partition.partition_index), partition))
-    };
-    response.topics.into_iter().flat_map(of_topic).collect()
+/// The tagged field asks for the stages and Raft roles of the nodes.
+async fn ask_cluster(speaker: &mut Speaker) -> Option<DescribeClusterResponse> {
+    let unknown_tagged_fields = MemberCommand::default().to_fields();
+    let request = message!(DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers: true, unknown_tagged_fields });
+    speaker.ask(2, &request).await.ok().filter(|cluster| cluster.error_code == 0)
+}
+
+pub(super) async fn ask_metadata(speaker: &mut Speaker) -> Option<MetadataResponse> {
+    let request = message!(MetadataRequest { topics: None, allow_auto_topic_creation: false });
+    speaker.ask(12, &request).await.ok().filter(|metadata| metadata.error_code == 0)
 }
 
 /// Of topics that lack copies: of the others nobody asks how many they may lack. While nobody leads the metadata it does not say

@@ -1,6 +1,6 @@
 //! What was found, for people and for machines.
 
-use chronik_state::health::{Affected, Health, NodeHealth, NodeState, Severity};
+use chronik_state::health::{Affected, Health, NodeHealth, NodeState, RaftRole, Severity, Stage};
 use chronik_state::metadata::CHRONIK_VERSION;
 use serde_json::{Value as Json, json};
 
@@ -33,6 +33,7 @@ pub(super) fn json(found: &Found, health: &Health) -> Json {
         "cluster_id": found.cluster.cluster_id.as_str(),
         "answered_by": found.answered_by,
         "chronik_version": versions::finalized(found),
+        "upgrade": versions::advice(found).map(|advice| json!({ "state": advice.state, "next_step": advice.next_step })),
         "metadata": {
             "leader": health.metadata_leader,
             "term": found.quorum.as_ref().map(|quorum| quorum.term),
@@ -54,15 +55,17 @@ pub(super) fn json(found: &Found, health: &Health) -> Json {
 fn node_json(found: &Found, health: &Health, node: &NodeHealth) -> Json {
     let broker = found.cluster.brokers.iter().find(|broker| broker.broker_id == node.id);
     let own = own(found, node.id);
-    let voter = found.quorum.as_ref().and_then(|quorum| quorum.voters.get(&node.id));
+    let member = found.quorum.as_ref().and_then(|quorum| quorum.members.get(&node.id));
     json!({
         "id": node.id,
         "state": node.state.as_str(),
+        "stage": node.stage.as_str(),
+        "raft_role": node.raft_role.map(RaftRole::as_str),
         "kafka": kafka(found, node.id),
         "version": own.and_then(|own| own.version.as_ref()).map(|version| version.program.as_str()),
         "rack": broker.and_then(|broker| broker.rack.as_ref()).map(|rack| rack.as_str()),
         "leads_metadata": health.metadata_leader == Some(node.id),
-        "metadata_lag_entries": voter.map(|voter| voter.lag_entries),
+        "metadata_lag_entries": member.map(|member| member.lag_entries),
         "heard_ms_ago": node.silent_ms,
         "leaders": node.leaders,
         "preferred": node.preferred,
@@ -97,7 +100,7 @@ pub(super) fn table(found: &Found, health: &Health, output: StatusOutput) -> Str
         text.push_str(&format!("{CHRONIK_VERSION} is finalized at {level}\n"));
     }
     if let Some(advice) = versions::advice(found) {
-        text.push_str(&format!("\n{}\n", harmless(&advice)));
+        text.push_str(&format!("\nUPGRADE\n · {}\n   -> {}\n", harmless(&advice.state), harmless(&advice.next_step)));
     }
     if !health.affected.is_empty() {
         text.push('\n');
@@ -124,6 +127,9 @@ fn headline(found: &Found, health: &Health) -> String {
         parts[0].push_str(&format!(", {away} not up"));
     }
     parts.push(format!("{}, {}", many(health.counts.topics, "topic"), many(health.counts.partitions, "partition")));
+    if health.counts.moving > 0 {
+        parts[1].push_str(&format!(", {} moving", grouped(health.counts.moving as u64)));
+    }
     format!(
         "{}  cluster {}  {}\n",
         health.verdict.as_str(),
@@ -149,6 +155,8 @@ fn nodes(found: &Found, health: &Health, wide: bool) -> String {
         Column::right("LOG"),
         Column::right("DISK"),
     ];
+    let shows_stage = health.nodes.iter().any(|node| node.stage != Stage::Member);
+    columns.extend(shows_stage.then(|| Column::left("STAGE")));
     if wide {
         columns.extend([
             Column::right("PREFERRED"),
@@ -161,17 +169,19 @@ fn nodes(found: &Found, health: &Health, wide: bool) -> String {
     let lags = lags(found);
     let row = |node: &NodeHealth| {
         let own = own(found, node.id);
-        let voter = found.quorum.as_ref().and_then(|quorum| quorum.voters.get(&node.id));
+        let member = found.quorum.as_ref().and_then(|quorum| quorum.members.get(&node.id));
         let state = match node.state {
             NodeState::Up => "up".to_owned(),
             other => other.as_str().to_uppercase(),
         };
         let follower = found.quorum.as_ref().and_then(|quorum| quorum.follower.as_ref());
-        let role = match (health.metadata_leader == Some(node.id), voter) {
+        let role = match (node.raft_role, member) {
             _ if follower.is_some_and(|follower| follower.id == node.id) => "follower",
-            (true, _) => "leader",
-            (false, Some(_)) => "voter",
-            (false, None) => "-",
+            _ if health.metadata_leader == Some(node.id) => "leader",
+            (Some(RaftRole::Absent), _) | (None, None) => "-",
+            (Some(role), _) => role.as_str(),
+            (None, Some(member)) if member.votes => "voter",
+            (None, Some(_)) => "observer",
         };
         let mut row = vec![
             node.id.to_string(),
@@ -184,12 +194,13 @@ fn nodes(found: &Found, health: &Health, wide: bool) -> String {
             own.map_or_else(unknown, |own| bytes(own.log_bytes)),
             own.and_then(disk).unwrap_or_else(unknown),
         ];
+        row.extend(shows_stage.then(|| node.stage.as_str().to_owned()));
         if wide {
             let broker = found.cluster.brokers.iter().find(|broker| broker.broker_id == node.id);
             let rack = broker.and_then(|broker| broker.rack.as_ref()).map_or("-", |rack| rack.as_str());
             row.extend([
                 grouped(node.preferred as u64),
-                voter.map_or_else(unknown, |voter| grouped(u64::try_from(voter.lag_entries).unwrap_or(0))),
+                member.map_or_else(unknown, |member| grouped(u64::try_from(member.lag_entries).unwrap_or(0))),
                 rack.to_owned(),
                 kafka(found, node.id).unwrap_or_else(unknown),
                 own.and_then(|own| own.version.as_ref()).map_or_else(unknown, |version| version.program.clone()),
@@ -239,8 +250,7 @@ fn own(found: &Found, id: i32) -> Option<&Own> {
 
 fn kafka(found: &Found, id: i32) -> Option<String> {
     let broker = found.cluster.brokers.iter().find(|broker| broker.broker_id == id);
-    let listed = || Some(found.silent.iter().find(|(target, _)| target.id == Some(id))?.0.address.clone());
-    broker.map(|broker| address(&broker.host, broker.port)).or_else(listed)
+    broker.map(|broker| address(&broker.host, broker.port))
 }
 
 fn disk(own: &Own) -> Option<String> {

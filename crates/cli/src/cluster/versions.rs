@@ -57,25 +57,37 @@ pub(super) fn finalized(found: &Found) -> Option<i16> {
     told(found).map(|(_, version)| version.finalized).max()
 }
 
-/// What is to be done about them; nothing where all is as it should be.
-pub(super) fn advice(found: &Found) -> Option<String> {
+/// An upgrade that has not ended.
+pub(super) struct Advice {
+    pub(super) state: String,
+    pub(super) next_step: String,
+}
+
+/// Returns none if all nodes run one version, and its newest level is finalized.
+pub(super) fn advice(found: &Found) -> Option<Advice> {
     let mut nodes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for (id, version) in told(found) {
         nodes.entry(&version.program).or_default().push(id.to_string());
     }
     let listed: Vec<_> = nodes.iter().map(|(program, ids)| format!("{program} on {}", ids.join(", "))).collect();
+    let (listed, level) = (listed.join("; "), finalized(found)?);
+    let newest = told(found).map(|(_, version)| version.newest).max()?;
     if nodes.len() > 1 {
-        return Some(format!("the nodes run different versions: {}", listed.join("; ")));
+        let next_step = match told(found).find(|(_, version)| version.newest < newest) {
+            Some((id, _)) => format!("when the cluster is HEALTHY, stop node {id}, install the new program, and start it"),
+            None => "install the same version on all nodes, one node at a time".to_owned(),
+        };
+        return Some(Advice { state: format!("the nodes run different versions: {listed}. {CHRONIK_VERSION} is {level}"), next_step });
     }
-    let level = finalized(found)?;
-    let newest = told(found).map(|(_, version)| version.newest).min().filter(|newest| *newest > level)?;
-    let is_whole = found.own.values().all(Result::is_ok);
-    is_whole.then(|| {
-        format!(
-            "{CHRONIK_VERSION} is {level}, and all nodes support {newest}. After the upgrade no node can return to an earlier version: \
-             kafka-features.sh upgrade --feature {CHRONIK_VERSION}={newest}"
-        )
-    })
+    let next_step = match found.own.iter().find(|(_, own)| own.is_err()) {
+        Some((id, _)) => format!("start node {id} with this version: every node has to support a level before it is finalized"),
+        None => format!(
+            "finalize the level, unless `finalize_after` does it; earlier versions then need a downgrade first: \
+             kafka-features.sh --bootstrap-server {} upgrade --feature {CHRONIK_VERSION}={newest}",
+            found.answered_by
+        ),
+    };
+    (newest > level).then(|| Advice { state: format!("{CHRONIK_VERSION} is {level}, and version {listed} supports level {newest}"), next_step })
 }
 
 fn told(found: &Found) -> impl Iterator<Item = (i32, &Version)> {

@@ -3,6 +3,7 @@
 //! Who asks from outside knows which nodes answer; a node knows what the metadata says. Both come here with what they know, so that
 //! there is one answer.
 
+mod members;
 mod problems;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ use alloc::vec::Vec;
 use crate::ids::BrokerId;
 use crate::partition::effective_min_in_sync;
 
+pub use members::{RaftRole, Stage};
 pub(crate) use problems::bytes_text;
 pub use problems::{CODES, Problem, Severity};
 
@@ -46,7 +48,7 @@ pub enum NodeState {
     Down,
     /// It accepts connections and answers nothing: it waits for other nodes.
     Waiting,
-    /// It is meant to be part of the cluster, and never was.
+    /// Its number is reserved, and no data directory has taken it yet.
     Absent,
 }
 
@@ -64,6 +66,10 @@ pub struct NodeFacts {
     pub runs: Option<bool>,
     /// Its disk has too little free space to take records.
     pub shortage: Option<Shortage>,
+    /// The change of its membership that is under way.
+    pub stage: Stage,
+    /// None without `[[peers]]`, and for versions that do not report it.
+    pub raft_role: Option<RaftRole>,
 }
 
 /// The free space of a disk that has too little of it.
@@ -78,7 +84,7 @@ pub struct Shortage {
 impl NodeFacts {
     /// A node of which nothing else is known.
     pub fn new(id: BrokerId, state: NodeState) -> Self {
-        NodeFacts { id, state, silent_ms: None, runs: None, shortage: None }
+        NodeFacts { id, state, silent_ms: None, runs: None, shortage: None, stage: Stage::Member, raft_role: None }
     }
 }
 
@@ -144,6 +150,10 @@ pub struct NodeHealth {
     pub runs: Option<bool>,
     /// Its disk has too little free space to take records.
     pub shortage: Option<Shortage>,
+    /// The change of its membership that is under way.
+    pub stage: Stage,
+    /// None without `[[peers]]`, and for versions that do not report it.
+    pub raft_role: Option<RaftRole>,
     /// Partitions that it leads.
     pub leaders: usize,
     /// Partitions of which it is the preferred leader.
@@ -198,6 +208,7 @@ pub struct Examination {
     metadata_leader: Option<BrokerId>,
     leaderless_ms: Option<u64>,
     has_configured_leader: bool,
+    listed_peers: BTreeSet<BrokerId>,
     nodes: BTreeMap<BrokerId, NodeHealth>,
     counts: Counts,
     last_topic: Option<String>,
@@ -297,15 +308,33 @@ impl Condition {
 }
 
 impl Examination {
-    /// Begins with the nodes: those that are registered, and those that are meant to be.
+    /// Begins with the nodes that the metadata names.
     pub fn new(metadata_leader: Option<BrokerId>, nodes: impl IntoIterator<Item = NodeFacts>) -> Self {
-        let node = |NodeFacts { id, state, silent_ms, runs, shortage }| {
-            (id, NodeHealth { id, state, silent_ms, runs, shortage, leaders: 0, preferred: 0, replicas: 0, in_sync: 0 })
+        let node = |NodeFacts { id, state, silent_ms, runs, shortage, stage, raft_role }| {
+            let is_reserved = stage == Stage::Joining && raft_role == Some(RaftRole::Absent);
+            let state = if is_reserved { NodeState::Absent } else { state };
+            (
+                id,
+                NodeHealth {
+                    id,
+                    state,
+                    silent_ms,
+                    runs,
+                    shortage,
+                    stage,
+                    raft_role,
+                    leaders: 0,
+                    preferred: 0,
+                    replicas: 0,
+                    in_sync: 0,
+                },
+            )
         };
         Examination {
             metadata_leader,
             leaderless_ms: None,
             has_configured_leader: false,
+            listed_peers: BTreeSet::new(),
             nodes: nodes.into_iter().map(node).collect(),
             counts: Counts::default(),
             last_topic: None,
@@ -330,6 +359,12 @@ impl Examination {
     /// The facts are those of a read-only follower: its configuration decides who leads, and there are no elections.
     pub fn with_configured_leader(mut self) -> Self {
         self.has_configured_leader = true;
+        self
+    }
+
+    /// Compares the nodes with those that a configuration lists in `[[peers]]`.
+    pub fn with_listed_peers(mut self, ids: impl IntoIterator<Item = BrokerId>) -> Self {
+        self.listed_peers.extend(ids);
         self
     }
 
@@ -437,7 +472,8 @@ impl Examination {
     }
 
     fn is_led_by_another(&self, partition: &PartitionFacts<'_>) -> bool {
-        let preferred = partition.replicas.first();
+        let stays = |id: &&BrokerId| self.nodes.get(id).is_none_or(|node| node.stage != Stage::Leaving);
+        let preferred = partition.replicas.first().filter(stays);
         preferred.is_some_and(|id| partition.leader != Some(*id) && partition.in_sync.contains(id) && self.serves(*id))
     }
 }

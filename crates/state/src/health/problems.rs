@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::{Condition, Examination, NodeHealth, NodeState, Shortage};
+use super::{Condition, Examination, NodeHealth, NodeState, Shortage, members};
 use crate::ids::BrokerId;
 
 /// How much a problem matters.
@@ -40,7 +40,7 @@ pub struct Problem {
 pub(super) const EXAMPLES_MAX: usize = 5;
 
 /// Every code that a problem may have.
-pub const CODES: [&str; 16] = [
+pub const CODES: [&str; 22] = [
     "NO_METADATA_LEADER",
     "LEADER_UNREACHABLE",
     "OFFLINE_PARTITIONS",
@@ -54,6 +54,12 @@ pub const CODES: [&str; 16] = [
     "NODE_STOPPING",
     "DISK_HANGS",
     "NODE_ABSENT",
+    "NODE_JOINING",
+    "NODE_REPLACING",
+    "NODE_LEAVING",
+    "NODE_AWAY",
+    "NODE_RETURNING",
+    "PEERS_DIFFER",
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
@@ -82,12 +88,14 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(examination.nodes.values().filter_map(disk_full));
     // Of other nodes a follower knows only whether it hears its leader, which is a problem of its own.
     let told = |node: &&NodeHealth| !(examination.has_configured_leader && node.state == NodeState::Unreachable);
-    let nodes = examination.nodes.values().filter(told);
+    let nodes = examination.nodes.values().filter(told).filter(|node| node.has_to_run());
     problems.extend(nodes.filter_map(|node| of_node(node, examination.metadata_leader.is_some())));
     problems.extend(damaged(examination));
     problems.extend(under_replicated(examination));
+    problems.extend(examination.nodes.values().filter_map(members::stage_note));
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));
+    problems.extend(members::peers_note(examination));
     problems.sort_by_key(|problem| core::cmp::Reverse(problem.severity));
     problems
 }
@@ -96,17 +104,23 @@ fn no_metadata_leader(examination: &Examination) -> Option<Problem> {
     if examination.metadata_leader.is_some() {
         return None;
     }
-    let nodes = examination.nodes.len();
-    let away: BTreeSet<BrokerId> = away(examination).collect();
-    let (majority, here) = (nodes / 2 + 1, nodes - away.len());
-    let fix = match here < majority {
-        true => format!("{}; {majority} of {nodes} nodes must be up", bring_up(examination, &away)),
+    let voters = || examination.nodes.values().filter(|node| node.votes()).map(|node| node.id);
+    let away: BTreeSet<BrokerId> = voters().filter(|id| !examination.serves(*id)).collect();
+    let count = voters().count();
+    let (majority, here) = (count / 2 + 1, count - away.len());
+    let noun = if count == examination.nodes.len() { "nodes" } else { "voters" };
+    // A node that has just been admitted knows no voters yet.
+    let fix = match here < majority && count > 0 {
+        true => format!(
+            "{}; {majority} of {count} {noun} must be up. Only if the disks of a majority are lost: chronik-server cluster recover",
+            bring_up(examination, &away)
+        ),
         false => "an election takes a second or two: check again. If there is still no metadata leader, the nodes \
                   cannot reach each other's `raft` addresses: check their logs"
             .to_string(),
     };
     // In the first seconds it is not known yet who is gone.
-    let known = if away.is_empty() { String::new() } else { format!(", {here} of {nodes} nodes available") };
+    let known = if away.is_empty() { String::new() } else { format!(", {here} of {count} {noun} available") };
     let age = examination.leaderless_ms.map(|ms| format!(" (for {})", time_text(ms))).unwrap_or_default();
     Some(Problem {
         severity: Severity::Unavailable,
@@ -142,7 +156,8 @@ fn leader_unreachable(examination: &Examination) -> Option<Problem> {
 
 fn offline(examination: &Examination) -> Option<Problem> {
     let partitions = first_of(examination, Condition::Offline, examination.counts.offline)?;
-    let missing = away_among(examination, Condition::Offline);
+    let mut missing = away_among(examination, Condition::Offline);
+    missing.retain(|id| !examination.nodes.get(id).is_some_and(NodeHealth::lacks_directory));
     let fix = match missing.is_empty() {
         true => {
             "wait until the nodes with these replicas are unfenced. An unclean election makes the partitions available sooner, but loses records"
@@ -239,7 +254,8 @@ fn moving(examination: &Examination) -> Option<Problem> {
         code: "MOVING_PARTITIONS",
         title: format!("{partitions} ({}{}) moving to {}", moving.examples[0], if count > 1 { ", …" } else { "" }, nodes_text(&moving.to)),
         fix: "no action needed: a move ends when the new replicas have all records; LAG shows how far they are \
-              behind. kafka-reassign-partitions.sh --list shows all moves, --cancel cancels them"
+              behind. kafka-reassign-partitions.sh --list shows all moves, chronik-server cluster list-nodes the \
+              progress of a rebalance"
             .to_string(),
         count,
         examples: moving.examples.clone(),
@@ -279,17 +295,13 @@ fn of_node(node: &NodeHealth, metadata_is_led: bool) -> Option<Problem> {
     let id = node.id;
     let silent = node.silent_ms.map(|ms| format!(", no contact for {}", time_text(ms))).unwrap_or_default();
     let (code, title, fix) = match node.state {
-        NodeState::Up => return None,
+        NodeState::Up | NodeState::Absent => return None,
         NodeState::Unreachable if node.runs == Some(true) => (
             if metadata_is_led { "NODE_UNREACHABLE" } else { "NODE_DOWN" },
             format!("node {id} accepts connections but does not answer{silent}"),
             format!("its process hangs, or waits for its disk or for other nodes: check the log of node {id}"),
         ),
-        NodeState::Down => (
-            "NODE_DOWN",
-            format!("node {id} is down{silent}"),
-            format!("start node {id}; if it is already running, or does not start, check its log"),
-        ),
+        NodeState::Down => ("NODE_DOWN", format!("node {id} is down{silent}"), members::fix_for_down(node)),
         NodeState::Unreachable if !metadata_is_led => (
             "NODE_DOWN",
             format!("node {id} does not answer{silent}"),
@@ -305,7 +317,7 @@ fn of_node(node: &NodeHealth, metadata_is_led: bool) -> Option<Problem> {
         NodeState::Waiting => (
             "NODE_WAITING",
             format!("node {id} accepts connections but does not answer"),
-            format!("it waits for other nodes, or hangs: check the log of node {id}"),
+            format!("it waits for other nodes, has a data directory that the cluster does not know, or hangs: check the log of node {id}"),
         ),
         NodeState::Fenced => (
             "NODE_FENCED",
@@ -318,11 +330,6 @@ fn of_node(node: &NodeHealth, metadata_is_led: bool) -> Option<Problem> {
             format!("start node {id} again once it has stopped"),
         ),
         NodeState::DiskHangs => return Some(disk_hangs(node)),
-        NodeState::Absent => (
-            "NODE_ABSENT",
-            format!("node {id} is in the configuration, but has never joined the cluster"),
-            format!("start node {id} with the configuration file that lists it"),
-        ),
     };
     Some(Problem {
         severity: Severity::Degraded,
@@ -348,8 +355,8 @@ fn disk_hangs(node: &NodeHealth) -> Problem {
         title: format!("the disk of node {id} has not answered{since}; {rest}"),
         fix: format!(
             "find out what the disk waits for: the system log (dmesg) on node {id} shows a failing device or a lost \
-             network volume. The node recovers by itself when the disk answers; if it does not, stop the node and \
-             replace the disk"
+             network volume. The node recovers by itself when the disk answers; if it does not, stop the node, \
+             replace the disk, and run chronik-server cluster replace-node {id}"
         ),
         count: 1,
         examples: Vec::from([format!("node {id}")]),
@@ -358,9 +365,13 @@ fn disk_hangs(node: &NodeHealth) -> Problem {
 
 /// What to do about replicas that are not in sync.
 fn bring_back(examination: &Examination, condition: Condition) -> String {
-    let away = away_among(examination, condition);
+    let is_removed = |id: &BrokerId| examination.nodes.get(id).is_some_and(NodeHealth::is_removed_by_force);
+    let (removed, away): (BTreeSet<_>, BTreeSet<_>) = away_among(examination, condition).into_iter().partition(is_removed);
     if !away.is_empty() {
         return bring_up(examination, &away);
+    }
+    if !removed.is_empty() {
+        return format!("wait until the replicas of {} are restored on other nodes: chronik-server cluster list-nodes", nodes_text(&removed));
     }
     let behind = examination.behind.of.get(&condition).cloned().unwrap_or_default();
     let is_full = |id: &BrokerId| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some());
@@ -395,10 +406,6 @@ fn away_among(examination: &Examination, condition: Condition) -> BTreeSet<Broke
     missing.into_iter().filter(|id| !examination.serves(*id)).collect()
 }
 
-fn away(examination: &Examination) -> impl Iterator<Item = BrokerId> {
-    examination.nodes.keys().copied().filter(|id| !examination.serves(*id))
-}
-
 fn examples(examination: &Examination, condition: Condition) -> Vec<String> {
     let of_it = examination.affected.iter().filter(|affected| affected.condition == condition);
     of_it.take(EXAMPLES_MAX).map(|affected| format!("{}-{}", affected.topic, affected.partition)).collect()
@@ -426,7 +433,7 @@ fn them(count: usize) -> &'static str {
     if count == 1 { "it" } else { "them" }
 }
 
-fn nodes_text(ids: &BTreeSet<BrokerId>) -> String {
+pub(super) fn nodes_text(ids: &BTreeSet<BrokerId>) -> String {
     let listed: Vec<String> = ids.iter().map(ToString::to_string).collect();
     match listed.len() {
         1 => format!("node {}", listed[0]),

@@ -148,7 +148,7 @@ fn without_a_metadata_leader_what_the_metadata_says_of_silent_nodes_is_not_belie
     let health = examined(None, &[Up, Unreachable, Unreachable], &partitions);
     assert_eq!(health.verdict, Verdict::Unavailable);
     codes(&health, &["NO_METADATA_LEADER", "OFFLINE_PARTITIONS", "UNDER_MIN_ISR", "NODE_DOWN", "NODE_DOWN"]);
-    assert_eq!(health.problems[0].fix, "start nodes 2, 3; 2 of 3 nodes must be up");
+    assert_eq!(health.problems[0].fix, "start nodes 2, 3; 2 of 3 nodes must be up. Only if the disks of a majority are lost: chronik-server cluster recover");
     // With one, it may be the network between who asks and the node.
     let health = examined(Some(1), &[Up, Unreachable, Up], &partitions);
     assert_eq!(health.verdict, Verdict::Degraded);
@@ -168,7 +168,6 @@ fn each_state_of_a_node_has_its_problem() {
         (Fenced, "NODE_FENCED"),
         (Stopping, "NODE_STOPPING"),
         (Waiting, "NODE_WAITING"),
-        (Absent, "NODE_ABSENT"),
         (Down, "NODE_DOWN"),
         (Unreachable, "NODE_UNREACHABLE"),
     ] {
@@ -236,7 +235,7 @@ fn a_node_that_hangs_is_not_to_be_started_a_second_time() {
     );
     assert_eq!(
         health.problems[0].fix,
-        "start node 3, and check the log of node 2, which is running but does not answer; 2 of 3 nodes must be up"
+        "start node 3, and check the log of node 2, which is running but does not answer; 2 of 3 nodes must be up. Only if the disks of a majority are lost: chronik-server cluster recover"
     );
     assert!(health.problems[1].title.starts_with("node 2 accepts connections"), "{:?}", health.problems[1]);
     assert!(!health.problems[1].fix.contains("start"), "{:?}", health.problems[1]);
@@ -263,4 +262,69 @@ fn a_follower_that_has_lost_its_configured_leader_says_since_when_and_what_to_do
     assert!(problem.title.starts_with("no contact with the leader for 11 s: "), "{}", problem.title);
     assert!(problem.fix.starts_with("start the leader; "), "{}", problem.fix);
     codes(&follower(Some(1), Up), &[]);
+}
+
+/// Nodes 1 and 2 are voters that are up.
+fn with_third(state: NodeState, stage: Stage, role: RaftRole, partitions: &[PartitionFacts<'_>]) -> Health {
+    let mut facts = nodes(&[Up, Up, state]);
+    (facts[2].stage, facts[2].raft_role) = (stage, Some(role));
+    let mut examination = Examination::new(Some(1), facts);
+    partitions.iter().for_each(|partition| examination.partition(partition));
+    examination.finish()
+}
+
+#[test]
+fn a_change_of_the_members_is_only_a_note() {
+    for (state, stage, role, code) in [
+        (Down, Stage::Joining, RaftRole::Absent, "NODE_ABSENT"),
+        (Waiting, Stage::Joining, RaftRole::Learner, "NODE_JOINING"),
+        (Up, Stage::Replacing, RaftRole::Learner, "NODE_REPLACING"),
+        (Up, Stage::Leaving, RaftRole::Voter, "NODE_LEAVING"),
+        (Unreachable, Stage::Leaving, RaftRole::Observer, "NODE_LEAVING"),
+        (Up, Stage::Returning, RaftRole::Voter, "NODE_RETURNING"),
+    ] {
+        let health = with_third(state, stage, role, &[]);
+        codes(&health, &[code]);
+        assert_eq!(health.verdict, Verdict::Healthy, "{code}");
+        assert_eq!(health.nodes[2].state == Absent, code == "NODE_ABSENT");
+    }
+    // Its leaderships were moved on purpose.
+    codes(&with_third(Up, Stage::Leaving, RaftRole::Voter, &[partition(2, Some(1), ALL)]), &["NODE_LEAVING"]);
+}
+
+#[test]
+fn the_advice_for_a_dead_node_follows_its_stage() {
+    let dead = |stage, role| with_third(Down, stage, role, &[partition(0, Some(1), &[1, 2])]);
+    let away = dead(Stage::Away, RaftRole::Voter);
+    codes(&away, &["NODE_DOWN", "UNDER_REPLICATED", "NODE_AWAY"]);
+    let fix = &away.problems[0].fix;
+    assert!(fix.contains("replace-node 3") && fix.contains("remove-node 3 --force"), "{fix}");
+    assert_eq!(dead(Stage::Replacing, RaftRole::Absent).problems[0].fix, "start node 3 with an empty data directory");
+    codes(&dead(Stage::Leaving, RaftRole::Observer), &["NODE_DOWN", "UNDER_REPLICATED", "NODE_LEAVING"]);
+    let forced = dead(Stage::Leaving, RaftRole::Absent);
+    codes(&forced, &["UNDER_REPLICATED", "NODE_LEAVING"]);
+    assert!(forced.problems[0].fix.starts_with("wait until the replicas of node 3 "), "{:?}", forced.problems);
+}
+
+#[test]
+fn the_majority_is_counted_from_voters() {
+    let first_problem = |states: [NodeState; 5]| {
+        let mut facts = nodes(&states);
+        facts[3..].iter_mut().for_each(|node| node.raft_role = Some(RaftRole::Observer));
+        Examination::new(None, facts).finish().problems.remove(0)
+    };
+    let fix = first_problem([Up, Down, Down, Up, Up]).fix;
+    assert!(fix.starts_with("start nodes 2, 3; 2 of 3 voters must be up"), "{fix}");
+    let fix = first_problem([Up, Up, Down, Down, Down]).fix;
+    assert!(fix.starts_with("an election takes"), "{fix}");
+}
+
+#[test]
+fn an_old_list_of_peers_is_only_a_note() {
+    let listing = |ids: [BrokerId; 2]| Examination::new(Some(1), nodes(&[Up, Up])).with_listed_peers(ids).finish();
+    codes(&listing([2, 1]), &[]);
+    let health = listing([1, 3]);
+    codes(&health, &["PEERS_DIFFER"]);
+    assert_eq!((health.verdict, health.nodes.len()), (Verdict::Healthy, 2));
+    assert_eq!(health.problems[0].title, "[[peers]] lists nodes 1, 3, and the cluster has nodes 1, 2");
 }
