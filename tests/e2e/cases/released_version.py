@@ -1,23 +1,31 @@
 """The released version and this one: nodes of both in one cluster, and data that the released one wrote."""
 
 import hashlib
+import json
 import os
 import shutil
+import time
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import ConfigResource
 
 from cases.librdkafka_admin import AlterConfigOpType, alter
 from cases.one_leader import Node, in_sync
-from harness import http, released
+from harness import disk, http, released
+from harness.commands import REFUSED
 from harness.context import equal, eventually
+from harness.flow import verdict
 from harness.groups import coordinator
+from harness.members import ElasticCluster, addresses
+from harness.members_load import Load
 from harness.records import drain, produce_all
 from harness.registry import case
 from harness.stage import with_flow
 
 FEATURE = "chronik.version"
 LEVEL = 3
+FINALIZE = f"upgrade --feature {FEATURE}={LEVEL}"
+FINALIZE_AFTER_S = 2
 # Of the records, groups and settings in the released data.
 DIGEST = "bf0c7854adbf518d"
 
@@ -26,24 +34,38 @@ DIGEST = "bf0c7854adbf518d"
 def one_node_after_the_other_is_upgraded_and_goes_back(cx):
     """Under load, and with changes of the metadata in every mixture; nobody finalizes a level, so every node can go back."""
     old, new = released.program(), os.environ["E2E_SERVER"]
-    cluster = cx.new_cluster()
+    cluster = ElasticCluster(cx)
     for node in cluster.nodes:
         node.binary = old
     cluster.start()
+    load = Load(cx, partitions=3).start()
 
-    def faults(stage):
-        for program in (new, old):
-            for node in cluster.nodes:
-                replace(stage, node, program)
-                change_metadata(cx)
+    def install(node, program):
+        """Follows step 2 of docs/operate/upgrade.md. Returns the status after it."""
+        equal(node.stop(), 0, f"node {node.node_id} stopped")
+        load.progress(f"without node {node.node_id}")
+        node.binary = program
+        node.start()
+        change_metadata(cx)
+        load.progress(f"with node {node.node_id}")
+        return healthy_status(cluster)
 
-    with_flow(cx, faults)
+    for node, next_step in zip(cluster.nodes, ["stop node 2", "stop node 3", FINALIZE], strict=True):
+        status = install(node, new)
+        assert status["chronik_version"] == 0 and next_step in status["upgrade"]["next_step"], status
+    refused = cluster.command("add-node", 4, *addresses(cluster.machine(4)), code=REFUSED)
+    assert FINALIZE in " ".join(refused.stderr.split()), refused.stderr
+    for node in cluster.nodes:
+        install(node, old)
+    load.finish()
+    verdict(disk.stopped(cx, load.topics[0], load.partitions))
 
 
 @case(nodes=3, only_chronik=True, timeout_s=500)
 def the_released_program_joins_a_new_cluster_once_the_level_is_lowered(cx):
+    """Also after the members have changed, while the files of the old nodes list the first ones."""
     old, new = released.program(), os.environ["E2E_SERVER"]
-    cluster = cx.cluster
+    cluster = ElasticCluster(cx).start()
     equal(level_by_tool(cx), LEVEL, "the level of a new cluster")
 
     def faults(stage):
@@ -54,7 +76,10 @@ def the_released_program_joins_a_new_cluster_once_the_level_is_lowered(cx):
         eventually(lambda: not last.running(), "a program that does not know the level ends", timeout_s=60)
         assert "version" in last.log_tail(), last.log_tail()
         replace(stage, last, new)
-        features(cx, "downgrade", "--feature", f"{FEATURE}=0")
+        add_fourth_node(cx, cluster)
+        cluster.remove(cluster[2])
+        # The rebalance after the removal may still run.
+        eventually(lambda: features(cx, "downgrade", "--feature", f"{FEATURE}=0", check=False)[0] == 0, "the level is lowered")
         wait_for_level(cluster[1], 0)
         for node in cluster.nodes:
             replace(stage, node, old)
@@ -70,8 +95,46 @@ def the_released_program_joins_a_new_cluster_once_the_level_is_lowered(cx):
         wait_for_level(cluster[1], LEVEL)
         change_metadata(cx)
         stage.flow.progress()
+        cluster.wait_for_voters([1, 3, 4])
+        equal(healthy_status(cluster)["upgrade"], None, "the next step after the upgrade")
 
     with_flow(cx, faults)
+
+
+def add_fourth_node(cx, cluster):
+    """Tries the released program first. The waiting node also keeps the level from being lowered."""
+    node = cluster.reserve(4)
+    node.nodes, node.binary = [*cluster.nodes, node], released.program()
+    node.prepare()
+    node.launch()
+    refusal = "its program supports up to 0. Fix: start it with the version that the other nodes run"
+    eventually(lambda: refusal in cluster.command("list-nodes", "-o", "json").stdout, "the released program is refused")
+    code, said = features(cx, "downgrade", "--feature", f"{FEATURE}=0", check=False)
+    assert code != 0 and "A change of the members or a rebalance has not ended" in said, said
+    node.kill()
+    node.binary = os.environ["E2E_SERVER"]
+    cluster.nodes.append(node.start())
+    cluster.command("add-node", 4, *addresses(node))
+
+
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def finalize_after_raises_the_level_when_all_nodes_have_been_new_for_that_time(cx):
+    cluster = ElasticCluster(cx, cluster={"finalize_after": f"{FINALIZE_AFTER_S}s"})
+    last = cluster[3]
+    # The released program does not know the key.
+    last.binary, table = released.program(), last.tables.pop("cluster")
+    cluster.start()
+    last.stop()
+    cluster.metadata_leader()
+    # The metadata leader looks once a second.
+    time.sleep(FINALIZE_AFTER_S + 1.5)
+    status = json.loads(cluster.command("status", "-o", "json", code=None).stdout)
+    assert status["chronik_version"] == 0 and "start node 3" in status["upgrade"]["next_step"], status
+    last.binary, last.tables["cluster"] = os.environ["E2E_SERVER"], table
+    began = time.monotonic()
+    last.start()
+    wait_for_level(cluster[1], LEVEL)
+    assert time.monotonic() - began >= FINALIZE_AFTER_S, "the level was raised too early"
 
 
 @case(nodes=3, only_chronik=True, timeout_s=300)
@@ -185,6 +248,16 @@ def replace(stage, node, program):
         stage.flow.progress(200, what=f"without node {node.node_id} records are acknowledged")
     node.binary = program
     stage.back(node)
+
+
+def healthy_status(cluster):
+    """Waits until `cluster status` reports HEALTHY, and returns its document."""
+
+    def asked():
+        done = cluster.command("status", "-o", "json", code=None)
+        return done.returncode == 0 and json.loads(done.stdout)
+
+    return eventually(asked, "the cluster is healthy", timeout_s=90)
 
 
 def change_metadata(cx):
