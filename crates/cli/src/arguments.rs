@@ -7,7 +7,7 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
 use crate::bench::arguments::BenchCommand;
-use crate::cluster::arguments::{ClusterArguments, ClusterCommand};
+use crate::cluster::arguments::ClusterArguments;
 use crate::compact::CompactArguments;
 use crate::consume::arguments::ConsumeArguments;
 use crate::complete::NamesArguments;
@@ -35,7 +35,7 @@ pub(crate) enum Command {
     /// Start a single node, or a node of a cluster. Without arguments: a single node on port 9092 with its data in
     /// ./data
     Start(StartArguments),
-    /// Show the status of a running cluster or single node
+    /// Show the status of a cluster or single node; add, remove and replace nodes; rebalance partitions
     Cluster(ClusterArguments),
     /// List topics, describe, create, change and delete them
     #[command(subcommand, visible_alias = "topics")]
@@ -279,9 +279,7 @@ impl Command {
             | Command::RaftCluster(node)
             | Command::Cluster(ClusterArguments { command: None, node })
             | Command::Config(ConfigCommand::Check(node) | ConfigCommand::Show { node, .. }) => node.complete(before),
-            Command::Cluster(ClusterArguments { command: Some(ClusterCommand::Status(arguments)), .. }) => {
-                arguments.connection.complete(before);
-            }
+            Command::Cluster(ClusterArguments { command: Some(command), .. }) => command.complete(before),
             Command::Produce(arguments) => arguments.connection.complete(before),
             Command::Consume(arguments) => arguments.connection.complete(before),
             Command::Topic(command) => command.complete(before),

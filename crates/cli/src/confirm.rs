@@ -15,20 +15,39 @@ pub(crate) async fn confirm(cluster: &Cluster, change: &str, is_confirmed: bool)
     if is_confirmed {
         return Ok(());
     }
-    let id = cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_else(|| "without an id".to_owned());
-    let place = format!("cluster {} at {}", escaped(&id), cluster.settings().bootstrap_servers.join(","));
-    if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+    let place = place(cluster).await?;
+    if !has_terminal() {
         let problem = Problem::error(Code::Unconfirmed, format!("to {change} in {place} needs --yes"))
             .why("it cannot be undone, and there is no terminal on which to ask")
             .fix("check the cluster, then repeat the command with --yes");
         return Err(Failure::new(problem, Exit::Refused));
     }
+    ask(&format!("{}\n{change}? It cannot be undone [y/N] ", capitalised(&place)), &is_yes)
+}
+
+/// Demands that `word` is typed before a change that loses records. The caller has checked [`has_terminal`].
+pub(crate) async fn confirm_by_word(cluster: &Cluster, change: &str, word: &str) -> Result<(), Failure> {
+    let place = capitalised(&place(cluster).await?);
+    let question = format!("{place}\n{change}? Records are lost for good. Type `{word}` to continue: ");
+    ask(&question, &|answer| answer.trim() == word)
+}
+
+/// Returns whether a question can be shown and answered.
+pub(crate) fn has_terminal() -> bool {
+    std::io::stdin().is_terminal() && std::io::stderr().is_terminal()
+}
+
+async fn place(cluster: &Cluster) -> Result<String, Failure> {
+    let id = cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_else(|| "without an id".to_owned());
+    Ok(format!("cluster {} at {}", escaped(&id), cluster.settings().bootstrap_servers.join(",")))
+}
+
+fn ask(question: &str, confirms: &dyn Fn(&str) -> bool) -> Result<(), Failure> {
     let mut stderr = std::io::stderr().lock();
-    let _ =
-        write!(stderr, "{}\n{change}? It cannot be undone [y/N] ", capitalised(&place)).and_then(|()| stderr.flush());
+    let _ = write!(stderr, "{question}").and_then(|()| stderr.flush());
     let mut answer = String::new();
     let is_read = std::io::stdin().lock().read_line(&mut answer).is_ok();
-    if is_read && is_yes(&answer) {
+    if is_read && confirms(&answer) {
         return Ok(());
     }
     Err(Failure::new(Problem::error(Code::Unconfirmed, "not confirmed; nothing was changed"), Exit::Refused))

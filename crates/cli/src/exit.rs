@@ -45,11 +45,18 @@ const ALL: [Exit; 13] = [
 /// Codes of all commands that talk to brokers.
 const REMOTE: &[Exit] = &[Done, Failed, Usage, Configuration, Unreachable, Interrupted];
 const LOCAL: &[Exit] = &[Done, Usage];
+const MEMBER_CHANGE: &[Exit] = &[Denied, Refused, StillRunning, Unhealthy];
 
 /// Commands, and the codes that each can return. A command with subcommands has the codes of all of them.
 const CODES: &[(&str, &[&[Exit]])] = &[
     ("start", &[LOCAL, &[Failed, Configuration]]),
     ("cluster status", &[REMOTE, &[Unhealthy]]),
+    ("cluster list-nodes", &[REMOTE, &[Denied, Refused, Unhealthy]]),
+    ("cluster add-node", &[REMOTE, MEMBER_CHANGE]),
+    ("cluster remove-node", &[REMOTE, MEMBER_CHANGE, &[NotFound]]),
+    ("cluster replace-node", &[REMOTE, MEMBER_CHANGE, &[NotFound]]),
+    ("cluster rebalance", &[REMOTE, MEMBER_CHANGE]),
+    ("cluster recover", &[LOCAL, &[Failed, Denied, NotFound, Refused, Interrupted]]),
     ("topic list", &[REMOTE]),
     ("topic describe", &[REMOTE, &[Denied, NotFound, Partly]]),
     ("topic create", &[REMOTE, &[Denied, Partly, StillRunning, Unhealthy]]),
@@ -84,7 +91,7 @@ impl Exit {
             NotFound => "not found",
             Refused => "refused by a safety check (nothing changed)",
             Partly => "partially completed",
-            StillRunning => "topics created, but not all partitions have a leader yet",
+            StillRunning => "timed out waiting (the cluster continues the work)",
             Unhealthy => "server reached, but cluster unhealthy",
             Incomplete => "incomplete answer",
             Interrupted => "interrupted",

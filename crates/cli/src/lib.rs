@@ -66,9 +66,12 @@ pub fn main() -> ExitCode {
         Command::CompleteNames(arguments) => complete::names(&arguments, &old),
         Command::Cluster(ClusterArguments { command: Some(command), .. }) => match command {
             ClusterCommand::Status(arguments) => cluster::status(&arguments, &old),
-            ClusterCommand::AddNode(_) => refuse::membership("add-node"),
-            ClusterCommand::RemoveNode(_) => refuse::membership("remove-node"),
-            ClusterCommand::Rebalance(_) => refuse::membership("rebalance"),
+            ClusterCommand::Recover(arguments) => cluster::recover::run(&arguments),
+            ClusterCommand::ListNodes(arguments) => cluster::members::list(&arguments, &old),
+            ClusterCommand::AddNode(arguments) => cluster::members::change(&arguments.to_change(), &old),
+            ClusterCommand::RemoveNode(arguments) => cluster::members::change(&arguments.to_change(), &old),
+            ClusterCommand::ReplaceNode(arguments) => cluster::members::change(&arguments.to_change(), &old),
+            ClusterCommand::Rebalance(arguments) => cluster::members::change(&arguments.to_change(), &old),
         },
         Command::Cluster(ClusterArguments { node, .. }) => start::run(&node, &old, Mode::OldCluster("cluster")),
         Command::RaftCluster(node) => start::run(&node, &old, Mode::OldCluster("raft-cluster")),
@@ -92,6 +95,8 @@ fn config_command(command: ConfigCommand, old: &OldFlags) -> Exit {
 fn check(node: &NodeArguments, old: &OldFlags) -> Exit {
     match load(node, old) {
         Ok(loaded) => {
+            let notes = [loaded.detected_id().map(|text| format!("note: {text}")), config::members_note(&loaded)];
+            notes.iter().flatten().for_each(|note| print::remark(note));
             print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
             Exit::Done
         }

@@ -1,4 +1,4 @@
-//! Commands of earlier servers, and those that this build does not have: answered with what to use instead.
+//! Commands of earlier servers: answered with what to use instead.
 
 use crate::config::problem::{Code, Place, Problem};
 use crate::exit::Exit;
@@ -34,17 +34,6 @@ pub(crate) fn no_peers(command: &str) -> Exit {
              start\n\
              to see the status of a cluster: chronik-server cluster status",
         );
-    print::problems(&[problem]);
-    Exit::Configuration
-}
-
-/// A change of the cluster's members.
-pub(crate) fn membership(command: &str) -> Exit {
-    let problem = Problem::error(Code::NotInThisBuild, format!("this build does not support `cluster {command}`"))
-        .at(Place::flag("cluster", command))
-        .why("nodes cannot be added to or removed from an existing cluster")
-        .fix("to see the status of the cluster: chronik-server cluster status; to move leaders back to their \
-              preferred replicas: kafka-leader-election.sh");
     print::problems(&[problem]);
     Exit::Configuration
 }

@@ -273,10 +273,6 @@ fn old_names_that_cannot_be_honoured_stop_the_start() {
 #[test]
 fn commands_of_a_cluster_and_old_commands_are_answered() {
     let run = |arguments: &[&str]| Workplace::new().run(arguments, &[]);
-    for command in ["add-node", "remove-node", "rebalance"] {
-        let what = format!("error[CHK0202]: this build does not support `cluster {command}`");
-        run(&["cluster", command, "4", "--kafka", "x:1"]).says(3, &[&what, "chronik-server cluster status"]);
-    }
     run(&["cluster"]).says(
         3,
         &["error[CHK0302]: `cluster` cannot start: no peers are listed", "chronik-server start --config FILE", "chronik-server cluster status"],

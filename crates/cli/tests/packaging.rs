@@ -269,7 +269,8 @@ fn commands_of_the_documentation_are_parsed_by_the_server() {
             if !is_run || command.contains('…') {
                 continue;
             }
-            let parsed = chronik_cli::command_line().try_get_matches_from(command[at..].split_whitespace());
+            let words = command[at..].split_whitespace().take_while(|word| *word != ">");
+            let parsed = chronik_cli::command_line().try_get_matches_from(words);
             let asks_for_help = parsed.as_ref().is_err_and(|error| !error.use_stderr());
             assert!(parsed.is_ok() || asks_for_help, "{page}: {command}\n{}", parsed.unwrap_err());
             checked += 1;

@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use crate::arguments::{NodeArguments, Output, Rest};
+use super::members::arguments::{AddArguments, ListArguments, RebalanceArguments, RemoveArguments, ReplaceArguments};
+use crate::arguments::{NodeArguments, Output};
 use crate::connection::ConnectionArguments;
 
 #[derive(Debug, Args)]
@@ -20,15 +21,33 @@ pub(crate) enum ClusterCommand {
     /// Show the health of the cluster: its nodes, leaders and missing replicas, and how to fix each problem. The exit code is 0
     /// for a healthy cluster, else 10
     Status(StatusArguments),
-    /// Not supported by this build
-    #[command(hide = true, disable_help_flag = true)]
-    AddNode(Rest),
-    /// Not supported by this build
-    #[command(hide = true, disable_help_flag = true)]
-    RemoveNode(Rest),
-    /// Not supported by this build
-    #[command(hide = true, disable_help_flag = true)]
-    Rebalance(Rest),
+    /// List the nodes with their addresses, their stage of joining or leaving, and their role in the metadata Raft group
+    ListNodes(ListArguments),
+    /// Add a node: print its configuration file, and wait until it has started and has its share of the partitions
+    AddNode(Box<AddArguments>),
+    /// Move the leaderships, the replicas and the vote of a node to other nodes, and remove it
+    RemoveNode(RemoveArguments),
+    /// Give the number of a node that has lost its disk to an empty data directory, and restore its replicas there
+    ReplaceNode(ReplaceArguments),
+    /// Distribute replicas, leaders and disk use evenly over the nodes
+    Rebalance(RebalanceArguments),
+    /// Create the cluster anew from the data directories of stopped nodes, after a majority of the voters has lost its disks
+    Recover(super::recover::RecoverArguments),
+}
+
+impl ClusterCommand {
+    /// Takes the configuration file that was given before the command.
+    pub(crate) fn complete(&mut self, before: &mut NodeArguments) {
+        match self {
+            ClusterCommand::Status(StatusArguments { connection, .. })
+            | ClusterCommand::ListNodes(ListArguments { connection, .. }) => connection.complete(before),
+            ClusterCommand::AddNode(arguments) => arguments.change.connection.complete(before),
+            ClusterCommand::RemoveNode(RemoveArguments { change, .. })
+            | ClusterCommand::ReplaceNode(ReplaceArguments { change, .. })
+            | ClusterCommand::Rebalance(RebalanceArguments { change, .. }) => change.connection.complete(before),
+            ClusterCommand::Recover(_) => {}
+        }
+    }
 }
 
 #[derive(Debug, Args)]

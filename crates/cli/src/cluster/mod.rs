@@ -3,6 +3,9 @@
 pub(crate) mod arguments;
 mod examine;
 mod gather;
+pub(crate) mod members;
+mod moving;
+pub(crate) mod recover;
 mod report;
 mod speaker;
 mod versions;
