@@ -265,8 +265,7 @@ async fn close(node: &Arc<Node>, threads: Threads, committers: [JoinHandle<()>; 
 fn leave_mark(node: &Node) -> io::Result<()> {
     let Some(cluster) = &node.cluster else { return Ok(()) };
     let own = Some(node.metadata.broker_epoch()).filter(|epoch| *epoch >= 0);
-    let let_in = node.metadata.image().broker(node.config.node_id).map(|broker| broker.let_in_epoch);
-    match cluster.last_run.epoch_of_stop(own, let_in) {
+    match cluster.last_run.epoch_of_stop(own) {
         Some(epoch) => mark::CLEAN.leave(node.storage.disk(), &node.config.data_dir, epoch),
         None => Ok(()),
     }

@@ -446,7 +446,7 @@ impl DiskFile for SimFile {
 }
 
 fn gather(buffers: &[IoSlice<'_>]) -> Vec<u8> {
-    buffers.iter().flat_map(|buffer| buffer.iter().copied()).collect()
+    buffers.iter().map(|buffer| &buffer[..]).collect::<Vec<_>>().concat()
 }
 
 impl Platters {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use chronik_council::order::Order;
-use chronik_sim::cluster;
+use chronik_sim::cluster::{self, MEMBER_ORDERS, MEMBER_RULES};
 use chronik_sim::crash::{self, Plan, Statistics};
 use chronik_sim::model::{self, Action, BY_SCENARIO, Bounds, LARGE, Push, SMALL, WALKED};
 use chronik_state::rule::Rule;
@@ -18,6 +18,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim cluster soak --seeds N [--from S]   the same with whole clusters\n\
                      chronik-sim cluster replay SEED\n\
                      chronik-sim cluster rules --seeds N     takes out one rule after the other, and says which seed misses it\n\
+                     chronik-sim members soak|replay|rules   as `cluster`, with nodes that join and leave\n\
                      chronik-sim rules --seeds N             takes out each rule, in the model and in N clusters; the table of docs/simulation.md\n\
                      chronik-sim model                       explores the model of the push stream\n\
                      chronik-sim model rules                 takes out one rule after the other, and says when it is missed";
@@ -34,14 +35,23 @@ fn main() -> ExitCode {
         ["soak"] => soak_for_hours(),
         ["soak", "--seeds", seeds] => with_numbers(seeds, "0", soak),
         ["soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, soak),
-        ["cluster", "soak", "--seeds", seeds] => with_numbers(seeds, "0", cluster_soak),
-        ["cluster", "soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, cluster_soak),
-        ["cluster", "replay", seed] => with_numbers(seed, "0", |seed, _| cluster_replay(seed)),
-        ["cluster", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| cluster_rules(seeds)),
+        ["cluster", rest @ ..] => clusters(&cluster::Plan::default(), rest),
+        ["members", rest @ ..] => clusters(&cluster::Plan::MEMBERS, rest),
         ["rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| table(seeds)),
         ["model"] => model(),
         ["model", "rules"] => rules(),
         ["replay", seed] => with_numbers(seed, "0", |seed, _| replay(seed)),
+        _ => usage(),
+    }
+}
+
+fn clusters(plan: &cluster::Plan, words: &[&str]) -> ExitCode {
+    let soak = |seeds, from| cluster_soak(plan, seeds, from);
+    match words {
+        ["soak", "--seeds", seeds] => with_numbers(seeds, "0", soak),
+        ["soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, soak),
+        ["replay", seed] => with_numbers(seed, "0", |seed, _| cluster_replay(plan, seed)),
+        ["rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| cluster_rules(plan, seeds)),
         _ => usage(),
     }
 }
@@ -51,44 +61,46 @@ const SEEDS_AT_ONCE: u64 = 100;
 
 fn soak_for_hours() -> ExitCode {
     let mut from = 0;
-    while cluster_soak(SEEDS_AT_ONCE, from) == ExitCode::SUCCESS {
+    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS];
+    while plans.iter().all(|plan| cluster_soak(plan, SEEDS_AT_ONCE, from) == ExitCode::SUCCESS) {
         from += SEEDS_AT_ONCE;
     }
     ExitCode::FAILURE
 }
 
-fn cluster_soak(seeds: u64, from: u64) -> ExitCode {
+fn cluster_soak(plan: &cluster::Plan, seeds: u64, from: u64) -> ExitCode {
+    let kind = if plan.changes_members { "members" } else { "cluster" };
     let begun = Instant::now();
     let (mut total, mut failures) = (cluster::Statistics::default(), 0_u64);
     for seed in from..from.saturating_add(seeds) {
-        let outcome = cluster::run(seed, &cluster::Plan::default());
+        let outcome = cluster::run(seed, plan);
         total.add(&outcome.statistics);
         if let Some(what) = outcome.broken {
             failures += 1;
             println!("seed {seed}: {what}");
-            println!("    cargo run --release -p chronik-sim -- cluster replay {seed}");
+            println!("    cargo run --release -p chronik-sim -- {kind} replay {seed}");
         }
     }
     println!("{seeds} seeds from {from}: {failures} failures; {total}; {:.0} s", begun.elapsed().as_secs_f64());
     if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn cluster_replay(seed: u64) -> ExitCode {
-    let (outcome, trace) = cluster::run_traced(seed, &cluster::Plan::default());
+fn cluster_replay(plan: &cluster::Plan, seed: u64) -> ExitCode {
+    let (outcome, trace) = cluster::run_traced(seed, plan);
     trace.iter().for_each(|line| println!("{line}"));
     println!("seed {seed}: {}", outcome.statistics);
     if outcome.broken.is_none() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn cluster_rules(seeds: u64) -> ExitCode {
-    for rule in Rule::ALL {
-        match cluster::missed(rule, seeds) {
+fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
+    for rule in Rule::ALL.into_iter().filter(|rule| MEMBER_RULES.contains(rule) == plan.changes_members) {
+        match cluster::missed(rule, plan, seeds) {
             Some((seed, what)) => println!("{rule:?}: seed {seed}: {what}"),
             None => println!("{rule:?}: not missed in {seeds} seeds"),
         }
     }
-    for order in Order::ALL {
-        match cluster::order_missed(order, seeds) {
+    for order in Order::ALL.into_iter().filter(|order| MEMBER_ORDERS.contains(order) == plan.changes_members) {
+        match cluster::order_missed(order, plan, seeds) {
             Some((seed, what)) => println!("{order:?}: seed {seed}: {what}"),
             None => println!("{order:?}: not missed in {seeds} seeds"),
         }
@@ -99,9 +111,12 @@ fn cluster_rules(seeds: u64) -> ExitCode {
 /// Which simulation misses which rule, as a table for the documentation.
 fn table(seeds: u64) -> ExitCode {
     println!("| rule removed | first model run that fails | first cluster that fails | failed check |\n|---|---|---|---|");
-    let rules_are_missed = print_rows(&Rule::ALL, |rule| {
+    let plan = cluster::Plan::default();
+    let rules: Vec<Rule> = Rule::ALL.into_iter().filter(|rule| !MEMBER_RULES.contains(rule)).collect();
+    let orders: Vec<Order> = Order::ALL.into_iter().filter(|order| !MEMBER_ORDERS.contains(order)).collect();
+    let rules_are_missed = print_rows(&rules, |rule| {
         let walk = model::missed(*rule, WALKS_TO_MISS);
-        let cluster = cluster::missed(*rule, seeds);
+        let cluster = cluster::missed(*rule, &plan, seeds);
         let what = match (&walk, &cluster) {
             (Some((_, what)), _) => (*what).to_owned(),
             (None, Some((_, what))) => promise(what),
@@ -113,9 +128,8 @@ fn table(seeds: u64) -> ExitCode {
         (format!("| `{rule:?}` | {walk} | {cluster} | {} |", what.replace('|', "/")), true)
     });
     println!("\n| Raft rule removed | first cluster that fails | failed check |\n|---|---|---|");
-    let orders_are_missed = print_rows(&Order::ALL, |order| match cluster::order_missed(*order, seeds) {
+    let orders_are_missed = print_rows(&orders, |order| match cluster::order_missed(*order, &plan, seeds) {
         Some((seed, what)) => (format!("| `{order:?}` | {seed} | {} |", promise(&what)), true),
-        None if *order == Order::CommitIsKept => (format!("| `{order:?}` | – | a scenario test |"), true),
         None => (format!("| `{order:?}` | – | nothing |"), false),
     });
     println!("\n{WALKS_TO_MISS} walks through each of {} worlds, {seeds} clusters", WALKED.len());

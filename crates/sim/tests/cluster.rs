@@ -65,14 +65,13 @@ fn one_seed_is_one_story() {
 #[test]
 fn rules_are_missed() {
     let rules = MISSED_HERE.into_iter();
-    let superfluous: Vec<Rule> = rules.filter(|rule| cluster::missed(*rule, SEEDS_TO_MISS).is_none()).collect();
+    let superfluous: Vec<Rule> = rules.filter(|rule| cluster::missed(*rule, &Plan::default(), SEEDS_TO_MISS).is_none()).collect();
     assert_eq!(superfluous, []);
 }
 
 #[test]
 fn rules_of_the_raft_group_are_missed() {
-    // `members.rs` misses the one about the commit index: here too few change who belongs to the group.
-    let orders = Order::ALL.into_iter().filter(|order| *order != Order::CommitIsKept);
-    let superfluous: Vec<Order> = orders.filter(|order| cluster::order_missed(*order, SEEDS_TO_MISS).is_none()).collect();
+    let orders = Order::ALL.into_iter().filter(|order| !cluster::MEMBER_ORDERS.contains(order));
+    let superfluous: Vec<Order> = orders.filter(|order| cluster::order_missed(*order, &Plan::default(), SEEDS_TO_MISS).is_none()).collect();
     assert_eq!(superfluous, []);
 }

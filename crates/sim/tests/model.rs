@@ -1,5 +1,6 @@
 //! The model of the push stream: small worlds whole, larger ones at random, and each rule missed when it is taken out.
 
+use chronik_sim::cluster::MEMBER_RULES;
 use chronik_sim::model::{self, BY_SCENARIO, Push, SMALL, WALKED};
 use chronik_state::rule::Rule;
 
@@ -31,6 +32,7 @@ fn larger_worlds_hold_wherever_chance_leads() {
 fn each_rule_is_missed() {
     // Nothing moves here.
     let rules = Rule::ALL.into_iter().filter(|rule| !BY_SCENARIO.contains(rule) && *rule != Rule::MovesWaitForAll);
+    let rules = rules.filter(|rule| !MEMBER_RULES.contains(rule));
     let superfluous: Vec<Rule> = rules.filter(|rule| model::missed(*rule, WALKS_TO_MISS).is_none()).collect();
     assert_eq!(superfluous, []);
 }

@@ -25,6 +25,8 @@ pub(super) struct History {
     pub(super) deleted: BTreeMap<Place, Offset>,
     /// Topics whose creation was answered.
     pub(super) created: BTreeSet<PartitionIndex>,
+    /// The numbers of copies that operators have asked for or accepted, for one partition or for all.
+    pub(super) requested_copies: BTreeSet<(Option<Place>, usize)>,
     /// Which process of which node led each epoch of each partition.
     pub(super) led: BTreeMap<(Place, LeaderEpoch), (BrokerId, u32)>,
     /// The largest high watermark that a process of a node has shown, by node, life and partition.

@@ -13,6 +13,8 @@ mod agreed;
 mod checkers;
 mod coordinator;
 mod history;
+mod member_counts;
+mod member_driver;
 mod outcome;
 mod places;
 pub mod replica;
@@ -20,5 +22,27 @@ mod requests;
 mod seat;
 mod world;
 
+use chronik_council::order::Order;
+use chronik_state::rule::Rule;
+
+pub use member_counts::MemberCounts;
 pub use outcome::{Outcome, Plan, Statistics};
 pub use world::{missed, order_missed, run, run_traced};
+
+/// The rules that matter only when members change. `tests/members` removes each of them.
+pub const MEMBER_RULES: &[Rule] = &[
+    Rule::OnlyDeadNodesAreRetired,
+    Rule::DataLossNeedsConsent,
+    Rule::RetiredDirectoryIsNotEligible,
+    Rule::OneDirectoryTakesANumber,
+    Rule::OnlyMembersRegister,
+    Rule::RemovalKeepsCopies,
+    Rule::UnregisteredAfterItsReplicas,
+    Rule::UnregisteredAfterItsVote,
+    Rule::PromotedWhenCaughtUp,
+    Rule::DemotionKeepsMajority,
+    Rule::StalePlansAreDropped,
+];
+/// The same for the Raft group.
+pub const MEMBER_ORDERS: &[Order] =
+    &[Order::CommitIsKept, Order::SnapshotFollowsMembership, Order::EarlierChangesAreCommitted];

@@ -2,11 +2,20 @@
 
 use std::fmt;
 
+use super::MemberCounts;
+
 /// What a run is to do, beside what its seed decides.
 #[derive(Debug, Clone, Default)]
 pub struct Plan {
     /// Nothing goes wrong.
     pub peaceful: bool,
+    /// Operators add, remove and replace nodes, and the cluster heals itself.
+    pub changes_members: bool,
+}
+
+impl Plan {
+    /// Faults and membership changes.
+    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true };
 }
 
 /// What a seed showed.
@@ -47,6 +56,8 @@ pub struct Statistics {
     pub terms: u64,
     /// How long healing took, in virtual time.
     pub healing_ms: i64,
+    /// Membership changes.
+    pub members: MemberCounts,
 }
 
 impl Statistics {
@@ -63,6 +74,7 @@ impl Statistics {
         self.breaks += other.breaks;
         self.elections += other.elections;
         self.moves += other.moves;
+        self.members.add(&other.members);
         self.terms += other.terms;
         self.healing_ms = self.healing_ms.max(other.healing_ms);
     }
@@ -70,11 +82,11 @@ impl Statistics {
 
 impl fmt::Display for Statistics {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Statistics { events, acked, shown, commits, crashes, rotten, hung, slow, breaks, elections, moves, terms, healing_ms } = self;
+        let Statistics { events, acked, shown, commits, crashes, rotten, hung, slow, breaks, elections, moves, terms, healing_ms, members } = self;
         write!(
             formatter,
             "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {breaks} broken connections, \
-             {elections} leaderships, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most"
+             {elections} leaderships, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most{members}"
         )
     }
 }

@@ -3,6 +3,7 @@
 use chronik_council::offset_of;
 use chronik_state::ids::{BrokerId, PartitionIndex, TimestampMs};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
+use chronik_state::metadata::members::{Applicant, Command};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, Record};
 use chronik_state::metadata::{
     BrokerRegistration, CHRONIK_VERSION, ClusterStart, ConfigChange, ConfigOperation, Controller, CreatableTopic, CreateTopics, ElectionType,
@@ -10,6 +11,7 @@ use chronik_state::metadata::{
 };
 use chronik_state::partition::leader::{Outcome, Proposal};
 
+use super::member_counts::Counted;
 use super::places::{Place, log_id, topic_name};
 use super::seat::{CLUSTER, Seat};
 
@@ -30,7 +32,10 @@ pub(super) enum Asker {
 /// What is asked.
 #[derive(Debug, Clone)]
 pub(super) enum Request {
-    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun },
+    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun, rack: Option<String> },
+    /// An empty directory asks for its number.
+    Admit(Applicant),
+    Command(Command),
     Heartbeat { epoch: i64, applied: u64 },
     /// It lives, and its disk does not answer.
     DiskHangs { epoch: i64 },
@@ -49,6 +54,12 @@ pub(super) enum Request {
 pub(super) enum Reply {
     Altered { place: Place, upon: i32, outcome: Option<Outcome> },
     Created { topic: PartitionIndex },
+    /// The directory that wants to register is no member.
+    NoMember,
+    /// A step of the reconciler is committed.
+    Stepped(Option<Counted>),
+    /// A command is committed or refused.
+    Commanded(Counted),
 }
 
 /// What is to be agreed on, and what the asker hears then.
@@ -60,8 +71,13 @@ impl Seat {
         let next_offset = offset_of(self.council.next_index());
         let controller = self.council.decider()?;
         match (request, from) {
-            (Request::Register { incarnation, directory, last_run }, Some(id)) => {
-                let registration = registration(id, incarnation, directory);
+            (Request::Admit(applicant), _) => Some((controller.admit_directory(&applicant).records, None)),
+            (Request::Command(command), _) => self.decide_command(&command, now_ms),
+            (Request::Register { incarnation, directory, last_run, rack }, Some(id)) => {
+                if self.members.is_some() && !controller.image().is_member(id, directory) {
+                    return Some((Vec::new(), Some(Reply::NoMember)));
+                }
+                let registration = BrokerRegistration { rack, ..registration(id, incarnation, directory) };
                 let admitted = controller.admit_broker(&cluster_start(), &registration, last_run, next_offset);
                 let epoch = admitted.reply.ok()?;
                 self.heard.insert(id, (epoch, now_ms));

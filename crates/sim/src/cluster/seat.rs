@@ -17,6 +17,7 @@ use chronik_state::ids::{BrokerId, LogId, TimestampMs};
 use chronik_state::metadata::ControllerSettings;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Record};
 
+use super::member_driver::MemberDriver;
 use super::requests::{Asker, Reply};
 
 /// Where a node keeps everything.
@@ -42,6 +43,8 @@ pub(super) struct Seat {
     pub(super) heard: BTreeMap<BrokerId, (i64, TimestampMs)>,
     pub(super) heard_in_term: u64,
     pub(super) looked_ms: TimestampMs,
+    /// Only in runs with membership changes.
+    pub(super) members: Option<MemberDriver>,
 }
 
 /// What came of an event.
@@ -127,6 +130,7 @@ impl Seat {
             heard: BTreeMap::new(),
             heard_in_term: 0,
             looked_ms: now_ms,
+            members: None,
         })
     }
 
@@ -145,8 +149,15 @@ impl Seat {
         if records.is_empty() {
             self.council.when_agreed(tell);
         } else if self.council.propose(records, tell).is_err() {
-            self.waiting.remove(&ticket);
+            _ = self.tell.send((ticket, false));
         }
+    }
+
+    /// Returns whether this leader has proposed a step of the reconciler that is not committed yet.
+    pub(super) fn waits_for_step(&self) -> bool {
+        let standing = self.council.standing();
+        let is_pending = self.council.decider().is_some() && standing.commit < standing.last_index;
+        is_pending && self.waiting.values().any(|(_, reply)| matches!(reply, Some(Reply::Stepped(_))))
     }
 
     /// Carries out all that is due. The disk is as quick as the world's clock: what happens between a write and its sync is that the
@@ -163,6 +174,9 @@ impl Seat {
         settled.messages = self.outbox.try_iter().collect();
         for (ticket, committed) in self.told.try_iter() {
             let Some((asker, reply)) = self.waiting.remove(&ticket) else { continue };
+            if !committed && matches!(reply, Some(Reply::Stepped(_))) {
+                self.members.iter_mut().for_each(MemberDriver::forget_plan);
+            }
             settled.replies.extend(reply.filter(|_| committed).map(|reply| (asker, reply)));
         }
         settled

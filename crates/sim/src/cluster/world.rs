@@ -5,6 +5,7 @@ mod disks;
 mod events;
 mod groups;
 mod healing;
+mod members;
 mod metadata;
 mod network;
 mod nodes;
@@ -13,6 +14,7 @@ mod raft;
 mod trouble;
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use chronik_council::decision;
@@ -36,6 +38,7 @@ use crate::disk::{SimDisk, Stop};
 use crate::random::Random;
 use events::Event;
 use groups::Committer;
+use members::{Machine, Members};
 
 /// Partitions of the first topic; later ones have one.
 const PARTITIONS: PartitionIndex = 3;
@@ -63,22 +66,17 @@ pub fn run_traced(seed: u64, plan: &Plan) -> (Outcome, Vec<String>) {
 }
 
 /// Lives without `rule` until it is missed: the seed, and what broke.
-pub fn missed(rule: Rule, seeds: u64) -> Option<(u64, String)> {
-    rule::without(rule, || first_broken(seeds))
+pub fn missed(rule: Rule, plan: &Plan, seeds: u64) -> Option<(u64, String)> {
+    rule::without(rule, || first_broken(plan, seeds))
 }
 
 /// The same for a rule of the metadata's Raft group.
-pub fn order_missed(order: Order, seeds: u64) -> Option<(u64, String)> {
-    order::without(order, || first_broken(seeds))
+pub fn order_missed(order: Order, plan: &Plan, seeds: u64) -> Option<(u64, String)> {
+    order::without(order, || first_broken(plan, seeds))
 }
 
-/// A machine that finds itself where it can never be stops the process: that is noticed as well.
-fn first_broken(seeds: u64) -> Option<(u64, String)> {
-    let broken = |seed| match std::panic::catch_unwind(|| run(seed, &Plan::default())) {
-        Ok(outcome) => outcome.broken,
-        Err(_) => Some("no internal assertion fails".to_owned()),
-    };
-    (0..seeds).find_map(|seed| Some((seed, broken(seed)?)))
+fn first_broken(plan: &Plan, seeds: u64) -> Option<(u64, String)> {
+    (0..seeds).find_map(|seed| Some((seed, run(seed, plan).broken?)))
 }
 
 struct Node {
@@ -98,7 +96,26 @@ struct Node {
     stopped_epoch: Option<i64>,
     /// A bit of its disk has turned over.
     rots: bool,
+    machine: Machine,
     running: Option<Running>,
+}
+
+impl Node {
+    fn new(disk: SimDisk, random: &mut Random) -> Self {
+        Node {
+            disk,
+            directory: 0,
+            life: 0,
+            paused_until_ms: 0,
+            hangs_until_ms: 0,
+            slow_until_ms: 0,
+            skew_ms: random.below(20_000) as i64 - 10_000,
+            stopped_epoch: None,
+            rots: false,
+            machine: Machine::default(),
+            running: None,
+        }
+    }
 }
 
 struct Running {
@@ -169,6 +186,8 @@ struct World {
     rules: Rules,
     /// Topics may ask for one copy: then no disk is lost, it could be the one.
     one_may_do: bool,
+    /// Only in runs with membership changes.
+    members: Option<Members>,
     history: History,
     statistics: Statistics,
     peaceful: bool,
@@ -189,8 +208,7 @@ impl World {
         for id in &ids {
             let disk = SimDisk::new(random.fork());
             found(&disk, &ids);
-            let skew_ms = random.below(20_000) as i64 - 10_000;
-            nodes.insert(*id, Node { disk, directory: 0, life: 0, paused_until_ms: 0, hangs_until_ms: 0, slow_until_ms: 0, skew_ms, rots: false, stopped_epoch: None, running: None });
+            nodes.insert(*id, Node::new(disk, &mut random));
         }
         let founding = decision::image(&decision::encode(&founding_records(&ids))).expect("the world's own");
         let pairs = ids.iter().flat_map(|one| ids.iter().filter(move |other| one < other).map(move |other| (*one, *other)));
@@ -210,6 +228,7 @@ impl World {
             group_records: BTreeMap::new(),
             rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS },
             one_may_do,
+            members: plan.changes_members.then(|| Members::draw(&mut random)),
             history: History::default(),
             statistics: Statistics::default(),
             peaceful: plan.peaceful,
@@ -221,7 +240,9 @@ impl World {
     }
 
     fn live(&mut self) -> Outcome {
-        let broken = self.days().err();
+        // A machine that finds itself in an impossible state panics.
+        let lived = std::panic::catch_unwind(AssertUnwindSafe(|| self.days().err()));
+        let broken = lived.unwrap_or_else(|_| Some("no internal assertion fails".to_owned()));
         self.statistics.acked = self.history.acked.len() as u64;
         self.statistics.shown = self.history.shown.len() as u64;
         self.statistics.elections = self.history.led.len() as u64;
@@ -273,11 +294,10 @@ impl World {
 
     /// The power fails at a write; whoever wrote stops then, and not at the next one.
     fn stop_those_without_power(&mut self) {
-        for id in self.ids() {
-            let node = &self.nodes[&id];
-            if node.running.is_some() && !node.disk.is_powered() {
-                self.crash(id, Stop::PowerCut);
-            }
+        let mut from = 0;
+        while let Some((&id, _)) = self.nodes.range(from..).find(|(_, node)| node.running.is_some() && !node.disk.is_powered()) {
+            self.crash(id, Stop::PowerCut);
+            from = id + 1;
         }
     }
 
@@ -294,6 +314,9 @@ impl World {
         self.after(500, Event::Check);
         // When everybody is there.
         self.after(300, Event::Trouble);
+        if self.members.is_some() {
+            self.after(300, Event::Operate);
+        }
     }
 
     fn after(&mut self, ms: i64, event: Event) {
@@ -316,8 +339,9 @@ impl World {
         !self.peaceful && self.random.chance(3)
     }
 
+    /// Returns the machines that are switched on.
     fn ids(&self) -> Vec<BrokerId> {
-        self.nodes.keys().copied().collect()
+        self.nodes.iter().filter(|(_, node)| !node.machine.is_off()).map(|(id, _)| *id).collect()
     }
 
     fn lives(&self, node: BrokerId, life: u32) -> bool {

@@ -70,13 +70,9 @@ pub struct LastRun {
 
 impl LastRun {
     /// The broker epoch for the mark that the next process finds after a stop in good order. `own`: the epoch of the process that stops, if it has
-    /// applied its registration. `let_in`: the last epoch in which the broker was unfenced, as that process knows.
-    ///
-    /// A process that was never unfenced has confirmed nothing, so the mark that it found still holds. The cluster recognizes that one however many
-    /// such processes follow each other, but an epoch in which the broker was never unfenced only until the next registration.
-    pub fn epoch_of_stop(&self, own: Option<i64>, let_in: Option<i64>) -> Option<i64> {
-        let still_valid = self.stopped_epoch.filter(|found| *found > 0 && Some(*found) == let_in);
-        still_valid.or(own).or(self.stopped_epoch)
+    /// applied its registration. A process that has not cannot have been unfenced, so the mark that it found still holds.
+    pub fn epoch_of_stop(&self, own: Option<i64>) -> Option<i64> {
+        own.or(self.stopped_epoch)
     }
 }
 
@@ -124,9 +120,9 @@ impl Controller {
         let stopped_epoch = last_run.stopped_epoch;
         let mut registration = registration.clone();
         // The mark of the process that the cluster knew, not of one before it whose data was put back. A process that was never unfenced has
-        // confirmed nothing, and leaves the mark that it found ([`LastRun::epoch_of_stop`]).
+        // confirmed nothing, so every mark since the last unfenced process counts.
         let known = self.image.broker(registration.id);
-        let names = |epoch| known.is_some_and(|broker| epoch == broker.epoch || epoch == broker.let_in_epoch && epoch > 0);
+        let names = |epoch| known.is_some_and(|broker| epoch == broker.epoch || broker.let_in_epoch > 0 && (broker.let_in_epoch..broker.epoch).contains(&epoch));
         let is_its_own = stopped_epoch.is_some_and(names) || !upheld(Rule::MarkNamesItsProcess);
         if registration.restart == Restart::Crash && stopped_epoch.is_some() && is_its_own {
             registration.restart = Restart::Clean;
@@ -332,7 +328,9 @@ impl Controller {
             // Where there is no other copy, what this one has is what there is.
             let is_sole = partition.is_only_on(id) && restart != Restart::Damage;
             let keeps_its_end = self.keeps_its_end(topic, restart, confirmed_unsynced(topic) || registration.confirms_unsynced);
-            edit.restart(id, is_sole || keeps_its_end || is_replacement, may_lead);
+            // `cluster recover` has synced that log, and nothing was appended since.
+            let is_recovered = partition.awaits_recovered_leader() && restart != Restart::Damage;
+            edit.restart(id, is_sole || is_recovered || keeps_its_end || is_replacement, may_lead);
         });
     }
 

@@ -260,14 +260,19 @@ fn a_stop_in_good_order_counts_after_processes_that_were_never_unfenced() {
     let configs = [("min.insync.replicas", "2"), ("chronik.sync", "interval")].map(|(name, value)| (name.into(), Some(value.into())));
     create(&mut controller, CreatableTopic { partitions: -1, assignments: vec![both], configs: configs.to_vec(), ..topic("a", 1, 1) }).unwrap();
     let let_in = |controller: &Controller| controller.image().broker(2).map(|broker| broker.let_in_epoch);
-    let mut stopped_epoch = LastRun::default().epoch_of_stop(let_in(&controller), let_in(&controller));
-    for (incarnation, knows_itself) in [(7, true), (8, false), (9, true)] {
+    let mut stopped_epoch = LastRun::default().epoch_of_stop(let_in(&controller));
+    for (incarnation, knows_itself) in [(7, true), (8, false), (9, true), (10, true)] {
         let last_run = LastRun { stopped_epoch, metadata_end_offset: None };
         let registration = BrokerRegistration { id: 2, incarnation_id: [incarnation; 16], fenced: true, ..registration(Restart::Crash, true) };
         let decision = controller.admit_broker(&start, &registration, last_run, 90 + i64::from(incarnation));
         let epoch = carry_out(&mut controller, decision).unwrap();
         assert_eq!(*controller.image().partition(topic_id(1), 0).unwrap().eligible_leaders, [2], "after epoch {stopped_epoch:?}");
-        stopped_epoch = if knows_itself { last_run.epoch_of_stop(Some(epoch), let_in(&controller)) } else { last_run.epoch_of_stop(None, None) };
+        stopped_epoch = last_run.epoch_of_stop(knows_itself.then_some(epoch));
+        if incarnation == 9 {
+            // Committed after the process has stopped.
+            let unfenced = controller.unfence_broker(2, epoch);
+            carry_out(&mut controller, unfenced).unwrap();
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 //! is applied alike everywhere and never undone (`agreed.rs`), which it compares decision by decision.
 
 mod acked_is_kept;
+mod copies_are_kept;
 mod created_is_kept;
 mod deleted_at_a_word;
 mod idempotent_once;
@@ -13,6 +14,7 @@ mod moved_is_gone;
 mod one_leader_per_epoch;
 mod one_leader_per_term;
 mod one_vote_per_term;
+mod replicas_are_on_members;
 mod shown_is_kept;
 mod stored_is_kept;
 mod watermark_stays;
@@ -61,7 +63,7 @@ pub(super) struct View<'a> {
 
 type Checker = fn(&View) -> Result<(), String>;
 
-const CHECKERS: [(&str, Checker); 8] = [
+const CHECKERS: [(&str, Checker); 10] = [
     ("acknowledged records are kept", acked_is_kept::check),
     ("records that were read are kept", shown_is_kept::check),
     ("a created topic exists", created_is_kept::check),
@@ -70,6 +72,8 @@ const CHECKERS: [(&str, Checker); 8] = [
     ("electable replicas have all committed records", in_sync_covers_the_commit::check),
     ("only replicas store a partition", moved_is_gone::check),
     ("idempotent records are stored once", idempotent_once::check),
+    ("replicas are on registered nodes", replicas_are_on_members::check),
+    ("partitions keep their copies", copies_are_kept::check),
 ];
 
 /// The first broken promise.

@@ -38,7 +38,7 @@ impl World {
                     self.producers[index].healed |= self.trouble_is_over;
                 }
                 self.next_record(index);
-                let pause = self.soon(60);
+                let pause = self.client_pause_ms(60);
                 self.after(pause, Event::Impatience { producer: index, attempt: attempt + 1 });
                 self.producers[index].attempt += 1;
             }
@@ -96,7 +96,7 @@ impl World {
 
     /// A consumer reads where its leader is, or from any replica (KIP-392).
     pub(super) fn consume(&mut self, place: Place) {
-        let delay = self.soon(40);
+        let delay = self.client_pause_ms(40);
         self.after(delay, Event::Consume { place });
         let at = log_id(place);
         let Some(agreed) = self.agreed.image().partition(at.topic, at.partition).cloned() else { return };

@@ -16,6 +16,7 @@ pub(super) enum Event {
     Start { node: BrokerId, life: u32 },
     Tick { node: BrokerId, life: u32 },
     Commit { node: BrokerId, life: u32 },
+    Reconcile { node: BrokerId, life: u32 },
     PowerCut { node: BrokerId, life: u32 },
     // Replicas of a partition speak on a connection, in order.
     Arrive { from: BrokerId, to: BrokerId, connection: u32, place: Place, message: Message },
@@ -42,6 +43,7 @@ pub(super) enum Event {
     WantUsualMinimums,
     ReplaceDisk { old: u64, new: u64 },
     EmptyDisk { node: BrokerId },
+    Operate,
     Trouble,
     Check,
 }
@@ -58,6 +60,7 @@ impl Event {
             | Event::OffsetFetch { to, .. } => Some(*to),
             Event::Tick { node, .. }
             | Event::Commit { node, .. }
+            | Event::Reconcile { node, .. }
             | Event::RaftTick { node, .. }
             | Event::SnapshotSent { node, .. }
             | Event::Reply { to: Asker::Node(node, _), .. } => Some(*node),
@@ -69,12 +72,17 @@ impl Event {
     pub(super) fn needs_disk(&self) -> bool {
         matches!(
             self,
-            Event::Commit { .. } | Event::Raft { .. } | Event::RaftTick { .. } | Event::SnapshotSent { .. } | Event::Ask { .. }
+            Event::Commit { .. }
+                | Event::Raft { .. }
+                | Event::RaftTick { .. }
+                | Event::Reconcile { .. }
+                | Event::SnapshotSent { .. }
+                | Event::Ask { .. }
         )
     }
 
     fn is_routine(&self) -> bool {
-        matches!(self, Event::Tick { .. } | Event::RaftTick { .. } | Event::Check | Event::Consume { .. })
+        matches!(self, Event::Tick { .. } | Event::RaftTick { .. } | Event::Reconcile { .. } | Event::Operate | Event::Check | Event::Consume { .. })
     }
 }
 
@@ -88,6 +96,7 @@ impl World {
             Event::Start { node, life } if self.nodes[&node].life == life => self.start(node)?,
             Event::Tick { node, life } if self.lives(node, life) => self.tick(node),
             Event::Commit { node, life } if self.lives(node, life) => self.commit(node),
+            Event::Reconcile { node, life } if self.lives(node, life) => self.reconcile(node, life)?,
             Event::PowerCut { node, life } if self.lives(node, life) => self.crash(node, Stop::PowerCut),
             Event::Arrive { from, to, connection, place, message } => self.arrive(from, to, connection, place, message),
             Event::Break { one, other, connection } => {
@@ -113,6 +122,7 @@ impl World {
             Event::WantUsualMinimums => self.want_usual_minimums(),
             Event::ReplaceDisk { old, new } => self.replace_disk(old, new)?,
             Event::EmptyDisk { node } => self.empty_disk(node),
+            Event::Operate => self.operate(),
             Event::Trouble => self.trouble(),
             Event::Check => {
                 self.check(false)?;
@@ -123,6 +133,7 @@ impl World {
             Event::Start { .. }
             | Event::Tick { .. }
             | Event::Commit { .. }
+            | Event::Reconcile { .. }
             | Event::PowerCut { .. }
             | Event::RaftTick { .. }
             | Event::SnapshotSent { .. } => {}

@@ -127,7 +127,7 @@ impl World {
         committer.offset += 1;
         committer.healed.0 |= self.trouble_is_over;
         self.statistics.commits += 1;
-        let pause = self.soon(100);
+        let pause = self.client_pause_ms(100);
         self.after(pause, Event::CommitOffset { attempt });
     }
 

@@ -35,8 +35,9 @@ impl World {
         let served: Vec<bool> = self.producers.iter().map(|producer| producer.healed).collect();
         let applied: Vec<_> = self.nodes.values().map(|node| node.running.as_ref().map(|running| running.applied)).collect();
         let (leader, member) = (self.raft_leader(), self.everybody_is_a_member());
+        let unfinished = self.unfinished_change().map_or(String::new(), |change| change + "; ");
         format!(
-            "metadata leader {leader:?}, everybody is a member: {member}, in sync: {}, topics there: {}, group served: {}, decisions {} \
+            "{unfinished}metadata leader {leader:?}, everybody is a member: {member}, in sync: {}, topics there: {}, group served: {}, decisions {} \
              applied {applied:?}; producers served: {served:?}; {partitions:?}",
             self.everybody_is_in_sync(),
             self.all_topics_are_there(),

@@ -127,6 +127,7 @@ impl World {
                     self.with_replica(id, place, |replica, now_ms| Ok(replica.on_outcome(upon, outcome, now_ms)));
                 }
             }
+            (Asker::Node(id, life), Reply::NoMember) if self.lives(id, life) => self.stop_as_removed(id),
             (_, Reply::Created { topic }) => self.topic_is_created(topic),
             _ => {}
         }

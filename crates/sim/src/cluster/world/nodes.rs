@@ -11,7 +11,7 @@ use chronik_state::disk::DiskWatch;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::{Image, LastRun};
 
-use super::{Event, PROPOSAL_PATIENCE_MS, Running, TICK_MS, World, running_mut};
+use super::{Event, Members, PROPOSAL_PATIENCE_MS, Running, TICK_MS, World, running_mut};
 use crate::cluster::checkers::{check_stored, note_watermark};
 use crate::cluster::coordinator::offsets_place;
 use crate::cluster::places::Place;
@@ -25,6 +25,9 @@ const TRY_AGAIN_MS: i64 = 300;
 
 impl World {
     pub(super) fn start(&mut self, id: BrokerId) -> Result<(), String> {
+        if self.members.is_some() && !self.bootstrap(id) {
+            return Ok(());
+        }
         let options = self.storage_options();
         let (now_ms, world_ms) = (self.clock_ms(id), self.now_ms);
         let seed = self.seed;
@@ -34,7 +37,7 @@ impl World {
         let seat_id = raft_id(id, node.directory);
         let opened = opened.and_then(|(storage, _)| Ok((Seat::open(&storage, seat_id, seed, now_ms)?, storage)));
         let life = node.life;
-        let (seat, storage) = match opened {
+        let (mut seat, storage) = match opened {
             Ok(opened) => opened,
             Err(_) if node.disk.faults().capacity.is_some() || !node.disk.is_powered() => {
                 node.disk = node.disk.restart(Stop::Kill);
@@ -48,6 +51,7 @@ impl World {
             }
             Err(error) => return Err(format!("a stopped node starts again: node {id}: {error}")),
         };
+        seat.members = self.members.as_ref().map(Members::driver);
         let applied = seat.council.applied_index();
         self.agreed.check(id, applied, seat.council.applied()).map_err(|what| format!("all nodes have the same metadata: {what}"))?;
         check_stored(&self.history, seat_id, seat.last_entry())?;
@@ -73,6 +77,9 @@ impl World {
         self.after(phase, Event::Tick { node: id, life });
         let phase = self.soon(RAFT_TICK_MS as u64);
         self.after(phase, Event::RaftTick { node: id, life });
+        if self.members.is_some() {
+            self.after(phase, Event::Reconcile { node: id, life });
+        }
         let peers: Vec<(BrokerId, BrokerId)> = self.links.keys().copied().filter(|pair| pair.0 == id || pair.1 == id).collect();
         for (one, other) in peers {
             let delay = self.soon(30);
@@ -120,8 +127,7 @@ impl World {
     pub(super) fn stop(&mut self, id: BrokerId) {
         let now_ms = self.clock_ms(id);
         let Some(running) = &self.nodes[&id].running else { return };
-        let broker = running.broker_epoch.and_then(|_| self.agreed.image().broker(id));
-        let epoch = running.last_run.epoch_of_stop(running.broker_epoch, broker.map(|broker| broker.let_in_epoch));
+        let epoch = running.last_run.epoch_of_stop(running.broker_epoch);
         let is_put_away = running.storage.close(now_ms).is_ok();
         self.crash(id, Stop::Kill);
         self.nodes.get_mut(&id).expect("there is such a node").stopped_epoch = epoch.filter(|_| is_put_away);
@@ -174,6 +180,7 @@ impl World {
                 incarnation: running.incarnation,
                 directory: directory_id(id, node.directory),
                 last_run: running.last_run,
+                rack: self.rack(id),
             },
             Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.council.applied_index() },
         };
@@ -184,7 +191,8 @@ impl World {
     /// What is done beside the work: what waited is synced, logs go into segments, checkpoints and snapshots are taken.
     fn keep_house(&mut self, id: BrokerId) {
         let now_ms = self.clock_ms(id);
-        let (tidies, takes_snapshot, keep) = (self.random.chance(30), self.random.chance(6), self.random.below(8));
+        let snapshot_percent = self.members.as_ref().map_or(6, |members| members.snapshot_percent);
+        let (tidies, takes_snapshot, keep) = (self.random.chance(30), self.random.chance(snapshot_percent), self.random.below(8));
         if self.disk_hangs(id) {
             return;
         }

@@ -23,8 +23,11 @@ impl World {
         let ids = self.ids();
         let by = *self.random.pick(&ids);
         let count = if topic == 0 { PARTITIONS } else { 1 };
+        let ids = self.staying();
+        let copies = ids.len().min(3);
+        self.history.requested_copies.extend((0..count).map(|index| (Some(place(topic, index)), copies)));
         // Three replicas, of which others come first for each partition.
-        let replicas = |first: usize| (0..3).map(|next| ids[(first + next) % ids.len()]).collect();
+        let replicas = |first: usize| (0..copies).map(|next| ids[(first + next) % ids.len()]).collect();
         let assignments = (0..count).map(|index| replicas((topic + index) as usize)).collect();
         let sync = if self.rules.confirmation == Confirmation::Durable { "commit" } else { "interval" };
         self.ask(Asker::Client, by, Request::CreateTopic { topic, assignments, sync });
@@ -89,8 +92,9 @@ impl World {
     pub(super) fn want_move(&mut self) {
         let places: Vec<_> = self.positions.keys().copied().chain([offsets_place()]).collect();
         let place = *self.random.pick(&places);
-        let mut ids = self.ids();
-        let count = if self.random.chance(50) { 2 } else { 3 };
+        let mut ids = self.staying();
+        let count = if self.random.chance(50) { 2 } else { 3 }.min(ids.len());
+        self.history.requested_copies.insert((Some(place), count));
         let replicas = (0..count).map(|_| ids.remove(self.random.below(ids.len() as u64) as usize)).collect();
         let replicas = Some(replicas).filter(|_| !self.random.chance(20));
         self.note(|| format!("--- {place} is to be on {replicas:?}"));
@@ -113,6 +117,9 @@ impl World {
 
     /// Do all members of the group have the disks that their nodes have now?
     pub(super) fn everybody_is_a_member(&self) -> bool {
+        if self.members.is_some() {
+            return self.unfinished_change().is_none();
+        }
         let Some(running) = self.raft_leader().and_then(|leader| self.nodes[&leader].running.as_ref()) else { return false };
         let members = running.seat.council.member.membership();
         let has_its_disk = |id: &u64| {
@@ -128,7 +135,7 @@ impl World {
             node.running.as_ref().is_some_and(|running| running.broker_epoch.is_some() && running.broker_epoch == epoch(*id))
         };
         let mut partitions = image.topics().flat_map(|topic| topic.partitions.iter());
-        self.nodes.iter().all(is_registered)
+        self.nodes.iter().filter(|(id, _)| image.broker(**id).is_some()).all(is_registered)
             && !self.positions.is_empty()
             && partitions.all(|(_, partition)| partition.in_sync.len() == partition.replicas.len())
     }

@@ -28,6 +28,10 @@ impl World {
         if !message.entries.is_empty() || message.snapshot.is_some() {
             note_overruled(&mut self.history, message.to, message.term);
         }
+        let now_ms = self.clock_ms(to);
+        if let Some(driver) = &mut running_mut(&mut self.nodes, to).seat.members {
+            driver.contacts.insert(message.from, now_ms);
+        }
         // What a member refuses it refuses for a reason; nobody hears of it.
         self.attend(to, |seat| _ = seat.council.step(message))
     }
@@ -79,7 +83,10 @@ impl World {
             note_raft_leader(&mut self.history, standing.term, own);
         }
         for (asker, reply) in replies {
-            self.answer(id, asker, reply);
+            match reply {
+                Reply::Stepped(Some(event)) | Reply::Commanded(event) => self.statistics.members.count(event),
+                reply => self.answer(id, asker, reply),
+            }
         }
         let life = self.nodes[&id].life;
         for news in applied {
@@ -113,7 +120,9 @@ impl World {
                 note_stored(&mut self.history, stored);
             }
             let to = node_of(message.to);
-            let arrives = !self.is_blocked(from, to) && !self.is_unlucky();
+            let now_ms = self.clock_ms(from);
+            let has_address = running_mut(&mut self.nodes, from).seat.has_address_of(message.to, now_ms);
+            let arrives = has_address && !self.is_blocked(from, to) && !self.is_unlucky();
             if message.snapshot.is_some() {
                 let (delay, to) = (self.soon(100), message.to);
                 self.after(delay, Event::SnapshotSent { node: from, life, to, arrived: arrives });

@@ -22,7 +22,8 @@ impl World {
         if self.trouble_is_over {
             return;
         }
-        let pause = self.soon(800);
+        // Operators cause faults of their own, and most of their commands need a metadata leader.
+        let pause = self.soon(if self.members.is_some() && self.topics_wanted > 0 { 1_400 } else { 800 });
         self.after(pause, Event::Trouble);
         if self.topics_wanted == 0 {
             return self.begin_with_a_topic();
@@ -39,7 +40,7 @@ impl World {
                 self.note(|| format!("--- node {id}: {stop:?}"));
                 self.crash(id, stop);
             }
-            4 if self.every_copy_is_good() && !self.one_may_do => self.lose_disk(id),
+            4 if self.every_copy_is_good(id) && !self.one_may_do => self.lose_disk(id),
             5..7 => self.block(id),
             7 => {
                 let other = *self.random.pick(&ids);
@@ -87,14 +88,18 @@ impl World {
     }
 
     /// One more may be lost.
-    fn every_copy_is_good(&self) -> bool {
-        self.everybody_is_in_sync() && self.everybody_is_a_member() && self.nodes.values().all(|node| !node.rots)
+    pub(super) fn every_copy_is_good(&self, id: BrokerId) -> bool {
+        let has_quorum = if self.members.is_some() { self.quorum_survives_loss_of(id) } else { self.everybody_is_a_member() };
+        self.everybody_is_in_sync() && has_quorum && self.nodes.values().all(|node| !node.rots)
     }
 
     /// The node comes back with an empty disk, and an operator lets it in as another member.
     pub(super) fn lose_disk(&mut self, id: BrokerId) {
         self.note(|| format!("--- node {id} loses its disk"));
         self.crash(id, Stop::PowerCut);
+        if self.members.is_some() {
+            return self.lose_directory(id);
+        }
         let disk = SimDisk::new(self.random.fork());
         join(&disk);
         let node = self.nodes.get_mut(&id).expect("a node");
@@ -136,7 +141,7 @@ impl World {
     }
 
     /// The metadata leader hears nobody, or is not heard, or both.
-    fn cut_off_metadata_leader(&mut self) {
+    pub(super) fn cut_off_metadata_leader(&mut self) {
         let Some(leader) = self.raft_leader() else { return };
         let (for_ms, which) = (self.soon(3_000), self.random.below(3));
         self.note(|| format!("--- metadata leader {leader} is cut off for {for_ms} ms"));
@@ -151,7 +156,7 @@ impl World {
     }
 
     /// One of the next writes is half done when the power fails.
-    fn cut_power_during_a_write(&mut self, id: BrokerId) {
+    pub(super) fn cut_power_during_a_write(&mut self, id: BrokerId) {
         if self.rules.confirmation != Confirmation::Durable || self.nodes[&id].running.is_none() {
             return;
         }
@@ -164,7 +169,7 @@ impl World {
     /// A node stops, and a bit of a segment turns over before it is back. What turns over while it runs is found once what was verified
     /// is verified again (docs/adr/0005-reads-verify.md), which is after longer than this world lasts.
     fn rot(&mut self, id: BrokerId) {
-        if self.rules.confirmation != Confirmation::Durable || self.one_may_do || !self.every_copy_is_good() {
+        if self.rules.confirmation != Confirmation::Durable || self.one_may_do || !self.every_copy_is_good(id) {
             return;
         }
         self.crash(id, Stop::PowerCut);
@@ -265,6 +270,9 @@ impl World {
     fn hand_over(&mut self) {
         let Some(leader) = self.raft_leader() else { return };
         let others: Vec<BrokerId> = self.ids().into_iter().filter(|id| *id != leader).collect();
+        if others.is_empty() {
+            return;
+        }
         let to = *self.random.pick(&others);
         let to = raft_id(to, self.nodes[&to].directory);
         let running = self.nodes.get_mut(&leader).and_then(|node| node.running.as_mut());

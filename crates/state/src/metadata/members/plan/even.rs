@@ -147,35 +147,50 @@ fn even_disks(layout: &mut Layout<'_>, gap_bytes_max: u64) -> bool {
     has_changed
 }
 
+/// The exchanges in which a small replica may still take part. Without this note it would be examined for each large one.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Offer {
+    Never,
+    WithinTopic,
+    Any,
+}
+
 fn exchange(layout: &mut Layout<'_>, full: usize, empty: usize, gap_bytes_max: u64) -> bool {
     let gap_bytes = |layout: &Layout<'_>| layout.nodes[full].bytes.saturating_sub(layout.nodes[empty].bytes);
     if gap_bytes(layout) <= gap_bytes_max {
         return false;
     }
-    let by_size = |from: usize, to: usize| {
-        let mut held: Vec<usize> = layout.nodes[from].held.iter().copied().collect();
-        held.retain(|partition| may_shift(layout, *partition, from, to));
-        held.sort_by_key(|partition| layout.partitions[*partition].bytes);
+    let by_size = |node: usize| {
+        let mut held: Vec<_> = layout.nodes[node].held.iter().map(|at| (layout.partitions[*at].bytes, *at)).collect();
+        held.sort_unstable();
         held
     };
-    let (larger, smaller) = (by_size(full, empty), by_size(empty, full));
+    let larger = by_size(full).into_iter().rev().filter(|(_, large)| may_shift(layout, *large, full, empty));
+    let larger: Vec<(u64, usize)> = larger.take(EXCHANGES_MAX).collect();
+    let mut smaller: Vec<_> = by_size(empty).into_iter().map(|(bytes, small)| (bytes, small, Offer::Any)).collect();
     let mut has_changed = false;
-    for large in larger.into_iter().rev().take(EXCHANGES_MAX) {
-        let (gap, given) = (gap_bytes(layout), &layout.partitions[large]);
+    for (given_bytes, large) in larger {
+        let (gap, topic) = (gap_bytes(layout), layout.partitions[large].topic);
         if gap <= gap_bytes_max {
             break;
         }
-        let may_leave_topic = has_more_of(layout, given.topic, full, empty);
-        let fits = |small: &usize| {
-            let taken = &layout.partitions[*small];
-            let keeps_topics =
-                || taken.topic == given.topic || (may_leave_topic && has_more_of(layout, taken.topic, empty, full));
-            given.bytes - taken.bytes <= gap / 4 * 3 && may_shift(layout, *small, empty, full) && keeps_topics()
+        let (may_leave_topic, of_topic) = (has_more_of(layout, topic, full, empty), &layout.topics[topic]);
+        let fitting = |(_, small, offer): &mut (u64, usize, Offer)| {
+            let needed = if of_topic.contains(small) { Offer::WithinTopic } else { Offer::Any };
+            if *offer < needed || (needed == Offer::Any && !may_leave_topic) {
+                return None;
+            }
+            if !may_shift(layout, *small, empty, full) {
+                *offer = Offer::Never;
+            } else if needed == Offer::Any && !has_more_of(layout, layout.partitions[*small].topic, empty, full) {
+                *offer = Offer::WithinTopic;
+            }
+            (*offer >= needed).then_some(*small)
         };
+        let first = smaller.partition_point(|(bytes, ..)| *bytes < given_bytes.saturating_sub(gap / 4 * 3));
         // An exchange of similar sizes copies much and gains little.
-        let mut worthwhile =
-            smaller.iter().copied().take_while(|small| layout.partitions[*small].bytes < given.bytes / 2);
-        if let Some(small) = worthwhile.find(fits).filter(|_| may_shift(layout, large, full, empty)) {
+        let mut worthwhile = smaller[first..].iter_mut().take_while(|(bytes, ..)| *bytes < given_bytes / 2);
+        if let Some(small) = worthwhile.find_map(fitting).filter(|_| may_shift(layout, large, full, empty)) {
             layout.shift(large, Some(full), Some(empty));
             layout.shift(small, Some(empty), Some(full));
             has_changed = true;

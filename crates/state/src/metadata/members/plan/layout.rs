@@ -115,7 +115,7 @@ impl<'a> Layout<'a> {
     /// Returns whether the node can get a replica of the partition.
     pub(super) fn accepts(&self, node: usize, partition: usize) -> bool {
         let has_room =
-            self.is_stored(node, partition) || self.nodes[node].free_bytes > self.partitions[partition].bytes;
+            self.nodes[node].free_bytes > self.partitions[partition].bytes || self.is_stored(node, partition);
         self.nodes[node].receives && has_room && !self.partitions[partition].replicas.contains(&node)
     }
 
