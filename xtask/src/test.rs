@@ -28,7 +28,7 @@ const CONFORMANCE: &str = "conformance";
 /// The cases that have more to do when they are asked for the whole of it.
 const CONNECTIONS: &str = "connections::";
 /// Those of them that have clusters.
-const FAULTS: [&str; 5] = ["cluster_catch_up::", "cluster_disks::", "cluster_network::", "cluster_million::", "cluster_rounds::"];
+const FAULTS: [&str; 6] = ["cluster_catch_up::", "cluster_disks::", "cluster_network::", "cluster_million::", "cluster_rounds::", "members_rounds::"];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let options = parse(arguments)?;
@@ -81,6 +81,7 @@ pub(crate) fn faults(arguments: &[String]) -> Result<()> {
     let mut environment = environment(&prepared);
     environment.push(("E2E_WHOLE", Path::new("1")));
     environment.push(("E2E_ROUNDS", Path::new(&own.rounds)));
+    environment.push(("E2E_MEMBER_ROUNDS", Path::new(&own.rounds)));
     environment.push(("E2E_SEED", Path::new(&own.seed)));
     end_to_end(&options, &environment)
 }

@@ -74,6 +74,16 @@ def metadata_leader(port, timeout_s=5):
 
 def metadata_quorum(port, timeout_s=5):
     """Who leads the metadata's Raft group, as this node knows it, and in which epoch (DescribeQuorum v0); none while nobody does."""
+    return describe_quorum(port, timeout_s)[:2]
+
+
+def quorum(port):
+    """Returns the numbers of the voters and of the observers, each sorted; none of either without a leader."""
+    return describe_quorum(port, 10)[2:]
+
+
+def describe_quorum(port, timeout_s):
+    leaderless = None, None, [], []
     topic = uvarint(2) + compact_string("__cluster_metadata") + uvarint(2) + struct.pack(">i", 0) + b"\0\0"
     with Connection(port, timeout_s) as connection:
         connection.correlation_id += 1
@@ -81,13 +91,18 @@ def metadata_quorum(port, timeout_s=5):
         answer = Reader(connection.answer())
     answer.int8()
     if answer.int16() != 0 or answer.uvarint() < 2:
-        return None, None
+        return leaderless
     answer.bytes(answer.uvarint() - 1)
     if answer.uvarint() < 2:
-        return None, None
+        return leaderless
     answer.int32()
     error, leader, epoch = answer.int16(), answer.int32(), answer.int32()
-    return (leader, epoch) if error == 0 and leader >= 0 else (None, None)
+    answer.int64()
+
+    def members():
+        return sorted((answer.int32(), answer.int64(), answer.uvarint())[0] for _ in range(answer.uvarint() - 1))
+
+    return (leader, epoch, members(), members()) if error == 0 and leader >= 0 else leaderless
 
 
 class Reader:
