@@ -40,6 +40,8 @@ const ROUNDS: usize = 3;
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Before its first run, Kafka's virtual machine has to compile the code for this load.
 const WARM_UP_KAFKA: Duration = Duration::from_secs(5);
+/// A virtual machine returns the page cache of Kafka's deleted topic to its host, which would slow the disk for the next run.
+const PAUSE_PER_CACHED_GIB: Duration = Duration::from_secs(4);
 const PREFAULT_BYTES: usize = 512 << 20;
 const RAW_BYTES: usize = 4 << 30;
 const SMALL_PER_SECOND: f64 = 200.0;
@@ -108,6 +110,11 @@ impl Stream {
     fn measure(&self, lab: &mut Lab, peers: &[Peer]) -> Result<Outcome> {
         let measured = turns(lab, peers, ROUNDS, |lab, peer, round| match peer {
             Peer::RawDisk => raw_disk(lab),
+            Peer::Kafka => {
+                let quantities = self.run(lab, peer, round);
+                std::thread::sleep(lab.time(PAUSE_PER_CACHED_GIB * (self.cached_bytes >> 30) as u32));
+                quantities
+            }
             _ => self.run(lab, peer, round),
         })?;
         let mut outcome = Outcome::default();
