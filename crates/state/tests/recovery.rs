@@ -4,7 +4,7 @@ use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::members::raft_id;
 use chronik_state::metadata::members::recover::{LogEnd, Survivor, is_after_recovery, recover};
 use chronik_state::metadata::record::*;
-use chronik_state::metadata::{Controller, ControllerSettings, Image, Partition};
+use chronik_state::metadata::{BrokerRegistration, Controller, ControllerSettings, Image, Partition, Restart};
 
 const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
 
@@ -116,4 +116,32 @@ fn a_retired_directory_is_refused_and_an_observer_makes_no_majority() {
     assert!(recover(&survivors, "new").is_ok());
     survivors[0].directory_id = [9; 16];
     assert!(recover(&survivors, "new").unwrap_err().why.contains("node 1 was removed or replaced"));
+}
+
+#[test]
+fn an_empty_log_without_an_epoch_does_not_beat_the_copy_that_was_in_sync() {
+    let mut before = image(&[1, 2, 3], &[]);
+    let after = Partition { in_sync: [2, 3].into(), partition_epoch: 10, ..partition(&before).clone() };
+    before.apply(&Record::PartitionChange(partition(&before).change_to(&after, LOG.topic, 0)));
+    let recovery = recover(&survivors(&before, [(None, 1000), (Some(5), 950)]), "new").unwrap();
+    assert_eq!(*partition(&recovery.image).eligible_leaders, [2]);
+}
+
+#[test]
+fn the_best_copy_stays_eligible_after_a_crash_in_its_first_start() {
+    let recovery = recover(&second_is_longer(&image(&[1, 2, 3], &[])), "new").unwrap();
+    let mut controller = Controller::new(ControllerSettings::default(), recovery.image);
+    let registration = BrokerRegistration {
+        id: 2,
+        incarnation_id: [1; 16],
+        directory_id: [2; 16],
+        endpoints: Vec::new(),
+        rack: None,
+        restart: Restart::Crash,
+        confirms_unsynced: true,
+        min_in_sync_replicas: 0,
+        fenced: true,
+    };
+    controller.register_broker(&registration, 0).records.iter().for_each(|record| controller.apply(record));
+    assert_eq!(*partition(controller.image()).eligible_leaders, [2]);
 }

@@ -46,7 +46,7 @@ fn recover(arguments: &RecoverArguments) -> Result<(), Failure> {
     let asks = writes && !arguments.accept_data_loss;
     if output == Output::Table {
         print::out(&report::findings(&recovery));
-    } else if asks {
+    } else if writes {
         report::findings(&recovery).lines().for_each(print::remark);
     }
     if asks {

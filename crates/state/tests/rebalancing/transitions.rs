@@ -1,5 +1,6 @@
 //! Changes that are called off, and directories that are given up.
 
+use chronik_state::metadata::Reassignment;
 use chronik_state::metadata::members::{Command, LogEnds, RefusalKind};
 use chronik_state::metadata::record::{NO_LEADER, Record};
 
@@ -154,4 +155,20 @@ fn two_dead_nodes_do_not_block_each_other() {
         cluster.settle();
     }
     assert_eq!((cluster.replicas(), cluster.is_at_rest()), (vec![5; 3], true));
+}
+
+#[test]
+fn a_replica_that_is_down_is_preferred_to_one_that_has_just_begun() {
+    let mut cluster = Cluster::new(3, 0);
+    cluster.create(1, 2, |_| 1);
+    let (log, topic) =
+        (cluster.image().partitions().next().unwrap().0, cluster.image().topics().next().unwrap().name.clone());
+    let further = Reassignment { topic, partition: 0, replicas: Some(vec![1, 2, 3]), may_change_count: true };
+    cluster.decide(|controller| controller.reassign_partitions(&[further]));
+    [2, 1].into_iter().for_each(|id| cluster.kill(id));
+    let (replace, ends) =
+        (Command::ReplaceNode { id: 1, accept_data_loss: true }, LogEnds::from([((log, 3), (0, 10))]));
+    cluster.decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends)).unwrap();
+    cluster.start(2);
+    assert_eq!(cluster.leaders(), [0, 1, 0]);
 }

@@ -1,12 +1,12 @@
 {{/*
 The installed release as JSON. `nodes` is its number of nodes, and `mode` is "single" or "cluster". Charts before 0.5.0 recorded no
-mode. Without an installed release, `nodes` equals `replicas`.
+mode. Pods that `kubectl scale` has added count as nodes. Without an installed release, `nodes` equals `replicas`.
 */}}
 {{- define "chronik.installed" -}}
 {{- $installed := dict "nodes" .Values.replicas "mode" "" -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
 {{- $annotations := .metadata.annotations | default dict -}}
-{{- $installed = dict "nodes" (get $annotations "chronik/nodes" | default .spec.replicas) "mode" (get $annotations "chronik/mode") -}}
+{{- $installed = dict "nodes" (max (get $annotations "chronik/nodes" | default 0) .spec.replicas) "mode" (get $annotations "chronik/mode") -}}
 {{- end -}}
 {{- toJson $installed -}}
 {{- end }}
@@ -27,6 +27,10 @@ mode. Without an installed release, `nodes` equals `replicas`.
 {{- end -}}
 {{- if and (lt $after $before) (lt $after 3) (not .Values.acceptFewerCopies) -}}
 {{- fail (printf "replicas is %d: fewer than three nodes hold fewer copies of each partition, and stop working when one of them is down. Keep replicas=%d, or set acceptFewerCopies=true." $after $before) -}}
+{{- end -}}
+{{- $next := printf "data-%s-%d" .Release.Name $after -}}
+{{- if and (not (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name)) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $next) -}}
+{{- fail (printf "replicas is %d, but the volume %s shows that an earlier release had more nodes. Install with its number of replicas, or delete that volume if its node was removed." $after $next) -}}
 {{- end -}}
 {{- range $ordinal := untilStep $before $after 1 -}}
 {{- $claim := printf "data-%s-%d" $.Release.Name $ordinal -}}

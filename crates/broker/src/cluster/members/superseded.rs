@@ -19,7 +19,10 @@ const ASKED_MAX: usize = 8;
 /// Asks the fenced members for their cluster, in the background; without a metadata leader, all members.
 pub(super) fn ask_absent_members(control: &Control, request: &IntroduceRequest, turn: usize) {
     let cluster = control.cluster();
-    let (image, has_leader, members) = (cluster.known(), cluster.leader.borrow().is_some(), cluster.members.read());
+    // A learner never forgets its leader.
+    let leader = *cluster.leader.borrow();
+    let has_leader = leader.is_some_and(|id| id == cluster.raft_id || cluster.has_heard(id, control.session_timeout()));
+    let (image, members) = (cluster.known(), cluster.members.read());
     let others = members.iter().filter(|(id, _)| **id != cluster.raft_id);
     let absent: Vec<_> = others.filter(|(_, member)| !has_leader || !image.is_active(member.node_id)).collect();
     let group = turn % absent.len().div_ceil(ASKED_MAX).max(1);
@@ -36,7 +39,8 @@ pub(super) fn ask_absent_members(control: &Control, request: &IntroduceRequest, 
                     "the cluster was recovered without this data directory\n\n\
                      `cluster recover` has made node {} a member of cluster {cluster_id}. This directory still belongs \
                      to cluster {}, and may hold records that the recovery has given up.\n\n\
-                     Fix: if the recovery rewrote a copy of this directory, start this node with that copy. Otherwise \
+                     Fix: if the recovery was a mistake or a rehearsal, stop that node and start this one again. If it \
+                     rewrote a copy of this directory, start this node with that copy. Otherwise \
                      move {} away, and start this node with an empty data directory",
                     from.node_id,
                     node.cluster_id,

@@ -41,7 +41,8 @@ pub(super) fn next_steps(recovery: &PreparedRecovery) -> String {
     format!(
         "\nRecovered. The new cluster id is {}.\n\
          1. Start nodes {:?} with these directories.\n\
-         2. Start nodes {:?} with empty directories, or drop them: chronik-server cluster remove-node ID --no-wait\n\
+         2. Start nodes {:?} with empty directories, or drop them: chronik-server cluster remove-node ID --no-wait\n   \
+         Their [[peers]] must list the nodes of step 1, or they create another cluster.\n\
          3. Check the offsets of the consumer groups, and restart the clients (docs/operate/recover.md).\n",
         recovery.image.cluster_id().unwrap_or_default(),
         nodes(recovery, true),

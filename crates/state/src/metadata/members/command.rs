@@ -311,6 +311,10 @@ fn survivors(image: &Image, lost: BrokerId, log: LogId, partition: &Partition, e
         |id: &BrokerId| ends.get(&(log, *id)).map_or(is_original(id), |(_, end_offset)| *end_offset > 0);
     if down.iter().any(is_original) {
         down.retain(is_original);
+        // A replica that a move was adding may have only just begun.
+        if !running.iter().any(|id| is_original(id) && may_have_records(id)) {
+            return down;
+        }
     }
     match running.into_iter().max_by_key(|id| (may_have_records(id), ends.get(&(log, *id)))) {
         Some(best) if may_have_records(&best) || down.is_empty() => Vec::from([best]),

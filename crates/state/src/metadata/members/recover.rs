@@ -183,7 +183,8 @@ fn check(survivors: &[Survivor]) -> Result<&Survivor, Refusal> {
         return Err(Refusal::new(
             "these directories need no recovery",
             format!("they hold {held} of {} voters, which is a majority", newest.voters.len()),
-            "start their nodes, then for each lost node: chronik-server cluster replace-node ID",
+            "start their nodes, then for each lost node: chronik-server cluster replace-node ID. If a recovery of \
+             only these directories was interrupted, first delete their files metadata/recovers",
         ));
     }
     Ok(newest)
@@ -210,11 +211,18 @@ fn ranked_copies(survivors: &[Survivor], log: LogId, partition: &Partition) -> V
     };
     let mut copies: Vec<SurvivingCopy> = survivors.iter().filter_map(copy).collect();
     // A log that was reset to its leader's start knows no epoch. All records before its end were deleted, so it is
-    // better than a shorter log.
+    // better than a shorter log, unless only that one was in sync: an unclean election may lie between them.
+    let none_was_in_sync = copies.iter().all(|copy| !copy.was_in_sync);
     let newest_epoch = copies.iter().filter_map(|copy| copy.end.last_epoch).max();
     copies.sort_by_key(|copy| {
         let position = partition.original().position(|id| id == copy.node).unwrap_or(usize::MAX);
-        (Reverse((copy.end.last_epoch.or(newest_epoch), copy.end.offset)), position)
+        (
+            Reverse((
+                copy.end.last_epoch.or(newest_epoch.filter(|_| copy.was_in_sync || none_was_in_sync)),
+                copy.end.offset,
+            )),
+            position,
+        )
     });
     copies
 }
