@@ -79,6 +79,20 @@ def all_nodes_are_killed_at_once(cx):
     with_flow(cx, faults)
 
 
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def all_nodes_are_stopped_at_once(cx):
+    """In some of the rounds a client asks for metadata while every node is shutting down."""
+
+    def faults(stage):
+        for _ in range(8):
+            cx.cluster.stop()
+            cx.cluster.come_back()
+            cx.cluster.wait_in_sync(stage.topic)
+            stage.flow.progress(200, what="after all came back, records are acknowledged")
+
+    with_flow(cx, faults)
+
+
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def all_nodes_are_killed_after_a_topic_began_to_sync(cx):
     """Who had confirmed records before they were on its disk is certain to have them once it has synced them, and may lead after a crash. If

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_state::ids::TopicId;
+use chronik_state::ids::{BrokerId, TopicId};
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::topic_name;
 use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, Partition, Topic};
@@ -31,6 +31,8 @@ use crate::node::random_id;
 
 serves!(Metadata);
 
+const NO_CONTROLLER: BrokerId = -1;
+
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: MetadataRequest = request.decode()?;
     let Some(wanted) = Wanted::of(&body, request.version()) else {
@@ -38,10 +40,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     };
     let refused = create_missing(&request, &wanted, body.allow_auto_topic_creation).await;
     let image = request.node().metadata.image();
+    let (brokers, controller_id) = listed_brokers(&request, &image);
     let mut response = message!(MetadataResponse {
-        brokers: brokers::active(&request, &image).into_iter().map(broker).collect(),
+        brokers: brokers.into_iter().map(broker).collect(),
         cluster_id: image.cluster_id().map(StrBytes::from),
-        controller_id: request.node().config.node_id,
+        controller_id,
         topics: wanted.topics(&image, &refused).await,
     });
     if request.node().config.follows() {
@@ -59,6 +62,19 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
     let partitions = response.topics.iter().map(|topic| topic.partitions.len()).sum();
     request.reply_large(response, partitions).await
+}
+
+/// Returns the active brokers and this node as the controller. If no broker is active, as when all nodes stop at once,
+/// returns all registered brokers and no controller.
+///
+/// The list must not be empty: librdkafka forgets every broker that is not listed, and returns to its bootstrap servers only
+/// when a connection fails. Without brokers it never connects again.
+fn listed_brokers(request: &Request<'_>, image: &Image) -> (Vec<brokers::Reachable>, BrokerId) {
+    let active = brokers::active(request, image);
+    match active.is_empty() {
+        false => (active, request.node().config.node_id),
+        true => (brokers::registered(request, image), NO_CONTROLLER),
+    }
 }
 
 /// Which topics a request is about.
@@ -224,4 +240,48 @@ fn refusal(body: &MetadataRequest) -> MetadataResponse {
         topics: body.topics.iter().flatten().map(refused).collect(),
         error_code: ErrorCode::InvalidRequest.code(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use bytes::BytesMut;
+    use chronik_state::metadata::Decision;
+    use chronik_state::metadata::record::{BrokerRecord, Record};
+    use chronik_wire::{decode_response, encode_request};
+
+    use super::*;
+    use crate::dispatch::serve_here;
+    use crate::net::reactor::Reactor;
+    use crate::testing::{connection, on_node};
+
+    #[test]
+    fn the_list_of_brokers_is_never_empty() {
+        on_node(&tempfile::tempdir().unwrap(), async |reactor| {
+            let metadata = &reactor.node.metadata;
+            let own = BrokerRecord::clone(metadata.image().broker(1).unwrap());
+            let set = async |id, fenced, shutting_down| {
+                let records = vec![Record::Broker(BrokerRecord { id, fenced, shutting_down, ..own.clone() })];
+                metadata.submit(reactor, |_| Decision { records: records.clone(), reply: () }).await.unwrap();
+            };
+            for (fenced, shutting_down) in [(false, true), (true, false)] {
+                set(1, false, false).await;
+                set(2, fenced, shutting_down).await;
+                assert_eq!(brokers_and_controller(reactor).await, (vec![1], 1));
+                set(1, fenced, shutting_down).await;
+                assert_eq!(brokers_and_controller(reactor).await, (vec![1, 2], -1));
+            }
+        });
+    }
+
+    async fn brokers_and_controller(reactor: &Rc<Reactor>) -> (Vec<i32>, i32) {
+        let mut frame = BytesMut::new();
+        encode_request(&mut frame, 1, None, &MetadataRequest::default(), 12).unwrap();
+        let Ok(Reply::Bytes(frame)) = serve_here(reactor, &mut connection(), frame.freeze().slice(4..)).await else {
+            panic!("the request has no response");
+        };
+        let (_, response) = decode_response::<MetadataResponse>(frame.slice(4..), 12).unwrap();
+        (response.brokers.iter().map(|broker| broker.node_id).collect(), response.controller_id)
+    }
 }

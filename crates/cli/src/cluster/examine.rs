@@ -42,7 +42,9 @@ pub(super) fn examine(found: &Found) -> Health {
 /// Those that are registered, and those of the list that are not.
 fn nodes(found: &Found) -> Vec<NodeFacts> {
     let heard = |id| found.quorum.as_ref().and_then(|quorum| quorum.voters.get(&id)?.heard_ms_ago);
-    let serves = |id| found.metadata.brokers.iter().any(|broker| broker.node_id == id);
+    // Metadata without a controller lists the registered brokers, because none is active.
+    let lists_active = found.metadata.controller_id >= 0;
+    let serves = |id| lists_active && found.metadata.brokers.iter().any(|broker| broker.node_id == id);
     let registered = found.cluster.brokers.iter().map(|broker| {
         let id = broker.broker_id;
         if let Some(silent_ms) = found.quorum.as_ref().and_then(|quorum| quorum.voters.get(&id)?.disk_silent_ms) {
