@@ -25,6 +25,8 @@ from harness.context import BROKERS, Context  # noqa: E402
 
 # What a case ends with that could not be run here.
 SKIPPED = 75
+# Lines of a failed case that are repeated in the summary: CI keeps only the end of the output.
+REPEATED_LINES = 40
 
 
 def main():
@@ -85,6 +87,8 @@ class Run:
         self.root = Path(tempfile.mkdtemp(prefix="chronik-e2e-"))
         self.keep = Path(arguments.keep) if arguments.keep else None
         self.shared = {}
+        # The output of each failed case, by its name.
+        self.failures = {}
         self.lock = threading.Lock()
 
     def all(self):
@@ -97,6 +101,8 @@ class Run:
                 broker.kill()
             shutil.rmtree(self.root, ignore_errors=True)
         passed, lost, skipped = outcomes.count(True), outcomes.count(False), outcomes.count(None)
+        for name, output in self.failures.items():
+            print(f"the last lines of {name}:\n{indent(without_client_log(output), REPEATED_LINES)}")
         for case, good in zip(self.cases, outcomes):
             if good is None:
                 print(f"skipped: {case.name}")
@@ -113,11 +119,11 @@ class Run:
         good, output = self.in_child(case, directory)
         verdict = {True: "ok", False: "FAILED", None: "skipped"}[good]
         if good:
-            # librdkafka tells of every connection that it loses.
-            output = "\n".join(line for line in output.splitlines() if self.arguments.show and not line.startswith("%"))
+            output = without_client_log(output) if self.arguments.show else ""
         shown = f"\n{indent(output)}" if output else ""
         self.say(f"{case.name} ... {verdict} ({time.monotonic() - started:.1f} s){shown}")
         if good is False:
+            self.failures[case.name] = output
             self.keep_evidence(case, directory, output)
         shutil.rmtree(directory, ignore_errors=True)
         return good
@@ -173,6 +179,11 @@ def end_group(child):
     except ProcessLookupError:
         pass
     child.wait()
+
+
+def without_client_log(output):
+    """Removes the log of librdkafka, which has a line for every lost connection."""
+    return "\n".join(line for line in output.splitlines() if not line.startswith("%"))
 
 
 def indent(text, lines=80):

@@ -6,6 +6,7 @@ import subprocess
 import time
 from pathlib import Path
 
+from harness import wire
 from harness.broker import PATIENCE, Chronik, Kafka, java
 
 BROKERS = {"chronik": Chronik, "kafka": Kafka}
@@ -80,6 +81,16 @@ class Context:
     def close(self):
         for broker in self._own:
             broker.kill()
+
+    def views(self, topic):
+        """Returns a line for each node of the cluster, if the case has one, with the node's metadata of a topic."""
+        lines = []
+        for node in self.cluster.nodes if self.nodes > 1 else []:
+            try:
+                lines.append(f"node {node.node_id}: {wire.metadata(node.port, [topic], timeout_s=2)}")
+            except (OSError, EOFError) as error:
+                lines.append(f"node {node.node_id} does not answer: {error!r}")
+        return lines
 
     # Names
 
@@ -187,13 +198,14 @@ def dotted(settings):
 
 
 def eventually(condition, what, timeout_s=30):
-    """Waits until the condition holds: what is promised is that it comes, not when."""
+    """Waits until the condition holds: what is promised is that it comes, not when. `what` may be a function, which is
+    called when the wait fails."""
     deadline = time.monotonic() + timeout_s * PATIENCE
     while True:
         value = condition()
         if value:
             return value
-        assert time.monotonic() < deadline, f"never came true: {what}"
+        assert time.monotonic() < deadline, f"never came true: {what() if callable(what) else what}"
         time.sleep(0.05)
 
 

@@ -26,6 +26,7 @@ class Flow:
     """A producer on a thread of its own that never pauses, and notes what was acknowledged where."""
 
     def __init__(self, cx, topic, partitions, prefix="p", per_second=None, **settings):
+        self.cx = cx
         self.producer = cx.producer(message_timeout_ms=200_000, **settings)
         self.topic = topic
         self.partitions = partitions
@@ -84,12 +85,13 @@ class Flow:
             assert self.over.is_set() or self.thread.is_alive(), f"the producer has given up: {self.errors[-3:]}"
             return all(self.acked_in[partition] >= before[partition] + more for partition in partitions)
 
-        eventually(
-            has_come,
-            f"{what} in every partition: {dict(before)}, then {dict(self.acked_in)}",
-            timeout_s,
-        )
+        eventually(has_come, lambda: f"{what} in every partition: {dict(before)}, then {self.state()}", timeout_s)
         return time.monotonic() - started
+
+    def state(self):
+        """Describes the producer, and the topic as each node knows it."""
+        own = f"{dict(self.acked_in)}; {len(self.producer)} records wait; last errors: {self.errors[-3:]}"
+        return "\n".join([own, *self.cx.views(self.topic)])
 
     def rest(self):
         """Sends nothing more until `go_on`, and lets everything be acknowledged."""
