@@ -150,6 +150,23 @@ fn a_follower_names_the_end_of_its_log_only_when_its_large_batches_are_written()
     });
 }
 
+/// With `interval`, the leader commits records that are written, and it counts its whole log as written.
+#[test]
+fn a_new_leader_first_writes_its_large_unsynced_batches() {
+    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
+        let (partition, storage) = (partition(reactor), &reactor.node.storage);
+        let configs = ConfigMap::from([("chronik.sync".to_owned(), "interval".to_owned())]);
+        partition.configure(Arc::new(TopicSettings::resolve(&configs, BrokerLayers::of_node(&ConfigMap::new()))));
+        let session = follow(reactor, &partition);
+        feed(&partition, session, 0, LARGE);
+        storage.commit_segments(false, 1).unwrap();
+        feed(&partition, session, LARGE as i64, LARGE);
+        assert!(partition.log.has_unwritten_references());
+        assign(reactor, &partition, SELF, 1);
+        assert!(!partition.log.has_unwritten_references(), "the leader has a batch in memory only");
+    });
+}
+
 /// Begins a session in the first leadership.
 fn follow(reactor: &Reactor, partition: &Arc<Partition>) -> SessionId {
     let session = SessionId { leader_epoch: 0, number: 1 };
