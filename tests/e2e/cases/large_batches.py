@@ -1,6 +1,7 @@
 """Large batches are written once, to their segment: on leaders and followers, through crashes, and only at their level."""
 
 import random
+import subprocess
 
 from harness import disk, frozen, released
 from harness.context import equal, eventually
@@ -134,6 +135,23 @@ def the_released_program_reads_them_after_a_downgrade(cx):
     assert not bypasses_the_log(cx, other, [node])
     node.stop()
     node.binary = old
+    node.start()
+    stream.send(3)
+    stream.check()
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def compact_completes_a_downgrade_after_a_kill(cx):
+    old, node = released.program(), cx.broker
+    stream, other = Stream(cx), cx.topic()
+    eventually(lambda: bypasses_the_log(cx, other, [node]), "batches are written once")
+    stream.send(30)
+    stream.wait_until(0)
+    features(cx, "downgrade", "--feature", f"{FEATURE}=0")
+    wait_for_level(node, 0)
+    node.kill()
+    new, node.binary = node.binary, old
+    subprocess.run([new, "compact", "--data-dir", node.data_dir], check=True, timeout=60)
     node.start()
     stream.send(3)
     stream.check()
