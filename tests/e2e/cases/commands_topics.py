@@ -3,10 +3,14 @@
 import os
 import subprocess
 
+from confluent_kafka.admin import NewPartitions
+from harness import disk
 from harness.commands import CONFIGURATION, FAILED, NOT_FOUND, PARTLY, REFUSED, UNREACHABLE, USAGE, document, run
 from harness.context import equal, eventually
 from harness.records import produce_all
 from harness.registry import case
+
+from cases.librdkafka_admin import AlterConfigOpType, alter
 
 
 def names(cx, *arguments):
@@ -33,6 +37,19 @@ def a_topic_from_its_creation_to_its_end(cx):
     assert topic in names(cx)
     run(cx, "topic", "delete", topic, "--yes")
     eventually(lambda: topic not in names(cx), "the topic to be gone")
+
+
+@case(fresh=True, only_chronik=True)
+def changes_of_a_topic_are_logged_with_its_id(cx):
+    topic = cx.topic()
+    # Kafka's tools use the URL alphabet of Base64; librdkafka does not.
+    topic_id = str(disk.topic_id(cx, topic)).replace("+", "-").replace("/", "_")
+    alter(cx, topic, [("retention.ms", "1000", AlterConfigOpType.SET)])
+    cx.admin().create_partitions([NewPartitions(topic, 2)])[topic].result(30)
+    run(cx, "topic", "delete", topic, "--yes")
+    for event in "topic created", "topic configuration changed", "partitions added to topic", "topic deleted":
+        line = f'{event} name={topic} id="{topic_id}"'
+        eventually(lambda line=line: line in cx.broker.log_path.read_text(), f"the log has `{line}`")
 
 
 @case()
