@@ -1,7 +1,9 @@
 """Nodes of a cluster die, stand still and come back while records flow: what was acknowledged is there, once, in order, at
 the offset that was told, on the disk of every node; and who is left goes on serving."""
 
+import contextlib
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from cases.librdkafka_admin import AlterConfigOpType, alter
 from harness import checker, wire
@@ -81,11 +83,20 @@ def all_nodes_are_killed_at_once(cx):
 
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def all_nodes_are_stopped_at_once(cx):
-    """In some of the rounds a client asks for metadata while every node is shutting down."""
+    """librdkafka never connects again after a Metadata response without brokers."""
+
+    def ask_until_gone(node):
+        with contextlib.suppress(OSError, EOFError):
+            while True:
+                assert wire.metadata(node.port).brokers, f"node {node.node_id} lists no broker"
+                time.sleep(0.002)
 
     def faults(stage):
         for _ in range(8):
-            cx.cluster.stop()
+            with ThreadPoolExecutor() as pool:
+                asked = pool.map(ask_until_gone, cx.cluster.nodes)
+                cx.cluster.stop()
+                list(asked)
             cx.cluster.come_back()
             cx.cluster.wait_in_sync(stage.topic)
             stage.flow.progress(200, what="after all came back, records are acknowledged")
