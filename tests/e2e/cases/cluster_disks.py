@@ -8,7 +8,7 @@ from pathlib import Path
 
 from confluent_kafka.admin import NewTopic
 
-from harness import frozen
+from harness import frozen, wire
 from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.registry import case
@@ -79,6 +79,7 @@ def an_only_copy_keeps_its_leader_while_the_metadata_log_waits_for_the_disk(cx):
         # Every topic is a record that the metadata log of each node takes.
         cx.admin().create_topics([NewTopic(cx.name("more"), num_partitions=1, replication_factor=1)])
         equal(cluster.partitions(kept["topic"], other)[0].leader, victim.node_id, "the leader of the only copy")
+        equal(len(wire.metadata(other.port, [kept["topic"]]).brokers), 3, "brokers that clients are told")
         time.sleep(0.2)
     assert HANGS in victim.log_path.read_text(errors="replace")
     victim.disk.thaw()

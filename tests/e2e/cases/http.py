@@ -50,6 +50,7 @@ def what_is_counted_is_what_was_done(cx):
     equal(scrape("chronik_kafka_records_total", topic=topic), RECORDS + 7, "records from producers")
     bytes_in, bytes_out = (scrape("chronik_kafka_bytes_total", topic=topic, direction=way) for way in ("in", "out"))
     assert bytes_in > sum(map(len, values)) and bytes_out > sum(map(len, values)), (bytes_in, bytes_out)
+    equal(scrape("chronik_topic_size_bytes", topic=topic), bytes_in, "the size of the topic")
     assert scrape("chronik_kafka_node_bytes_total", direction="in") >= bytes_in
     for api in ("Produce", "Fetch", "Metadata", "JoinGroup", "OffsetCommit"):
         assert scrape("chronik_kafka_request_duration_seconds_count", api=api, result="ok") >= 1, api

@@ -40,12 +40,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     };
     let refused = create_missing(&request, &wanted, body.allow_auto_topic_creation).await;
     let image = request.node().metadata.image();
-    let (brokers, controller_id) = listed_brokers(&request, &image);
+    let topics = wanted.topics(&image, &refused).await;
+    let (brokers, controller_id) = listed_brokers(&request, &image, &topics);
     let mut response = message!(MetadataResponse {
         brokers: brokers.into_iter().map(broker).collect(),
         cluster_id: image.cluster_id().map(StrBytes::from),
         controller_id,
-        topics: wanted.topics(&image, &refused).await,
+        topics,
     });
     if request.node().config.follows() {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
@@ -64,17 +65,23 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(response, partitions).await
 }
 
-/// Returns the active brokers and this node as the controller. If no broker is active, as when all nodes stop at once,
-/// returns all registered brokers and no controller.
+/// Returns the active brokers and all leaders of `topics`, and a listed broker as the controller. If no broker is active, as when
+/// all nodes stop at once, returns all registered brokers and no controller.
 ///
 /// The list must not be empty: librdkafka forgets every broker that is not listed, and returns to its bootstrap servers only
 /// when a connection fails. Without brokers it never connects again.
-fn listed_brokers(request: &Request<'_>, image: &Image) -> (Vec<brokers::Reachable>, BrokerId) {
-    let active = brokers::active(request, image);
-    match active.is_empty() {
-        false => (active, request.node().config.node_id),
-        true => (brokers::registered(request, image), NO_CONTROLLER),
-    }
+fn listed_brokers(request: &Request<'_>, image: &Image, topics: &[MetadataResponseTopic]) -> (Vec<brokers::Reachable>, BrokerId) {
+    let (node, mut listed) = (request.node(), brokers::active(request, image));
+    // This node is fenced for a moment after it has started.
+    let controller = listed.iter().find(|broker| broker.id == node.config.node_id).or(listed.first());
+    let Some(controller_id) = controller.map(|broker| broker.id) else {
+        return (brokers::registered(request, image), NO_CONTROLLER);
+    };
+    // A broker whose disk hangs is marked as shutting down, and keeps the partitions that no other one can lead.
+    let leads = |id| topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id == id);
+    let marked = image.brokers().filter(|broker| broker.shutting_down && !broker.fenced && leads(broker.id));
+    listed.extend(marked.map(|broker| brokers::reachable(node, request.connection, broker)));
+    (listed, controller_id)
 }
 
 /// Which topics a request is about.
@@ -271,6 +278,8 @@ mod tests {
                 assert_eq!(brokers_and_controller(reactor).await, (vec![1], 1));
                 set(1, fenced, shutting_down).await;
                 assert_eq!(brokers_and_controller(reactor).await, (vec![1, 2], -1));
+                set(2, false, false).await;
+                assert_eq!(brokers_and_controller(reactor).await, (vec![2], 2));
             }
         });
     }
