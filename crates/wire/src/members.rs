@@ -6,6 +6,7 @@
 //! |---|---|---|
 //! | AlterPartitionReassignments, without topics | [`MemberCommand`] | [`MemberReport`] |
 //! | DescribeQuorum | an empty [`MemberCommand`] | [`MemberReport`] |
+//! | DescribeCluster, which each node answers itself | an empty [`MemberCommand`] | [`MemberReport`] with only the nodes |
 //!
 //! Another broker ignores the field, changes nothing, and answers without it.
 

@@ -75,11 +75,13 @@ pub(super) fn add_progress(report: &mut MemberReport, image: &Image, plan: Optio
 }
 
 pub(super) fn add_moves(report: &mut MemberReport, image: &Image, plan: &Plan) {
-    let mut sent_bytes: FxHashMap<Option<BrokerId>, u64> = FxHashMap::default();
+    let mut sent_bytes: FxHashMap<BrokerId, u64> = FxHashMap::default();
     for planned in &plan.moves {
-        let (log, copied_bytes) = (planned.log, planned.copied_bytes());
-        *sent_bytes.entry(image.partition(log.topic, log.partition).map(|held| held.leader)).or_default() +=
-            copied_bytes;
+        let log = planned.log;
+        let Some(held) = image.partition(log.topic, log.partition) else { continue };
+        // A move that is redirected may go to a node that still has its replica.
+        let copied_bytes = planned.bytes * planned.added().filter(|id| !held.in_sync.contains(id)).count() as u64;
+        *sent_bytes.entry(held.leader).or_default() += copied_bytes;
         if report.moves.len() < LISTED_MAX {
             let (topic, from, to) = (topic_name(image, log).to_owned(), planned.from.clone(), planned.to.clone());
             report.moves.push(MemberMove { topic, partition: log.partition, from, to, copied_bytes });
