@@ -26,3 +26,11 @@ fn the_timeout_holds_for_the_first_connection() {
     let run = Workplace::new().run(&["topic", "list", "-b", &address, "--timeout", "200ms"], &[]);
     run.says(4, &["error[CHK0501]: no broker answers", "no answer within 200ms"]);
 }
+
+#[test]
+fn tls_is_refused_before_a_connection_is_made() {
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
+    let address = silent.local_addr().expect("bound").to_string();
+    let run = Workplace::new().run(&["topic", "list", "-b", &address, "-X", "security.protocol=SSL"], &[]);
+    run.says(3, &["[CHK0202]", "security.protocol=PLAINTEXT"]);
+}

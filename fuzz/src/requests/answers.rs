@@ -127,5 +127,6 @@ apis! {
     SaslAuthenticate SaslAuthenticateRequest SaslAuthenticateResponse;
     SaslHandshake SaslHandshakeRequest SaslHandshakeResponse;
     SyncGroup SyncGroupRequest SyncGroupResponse;
+    UnregisterBroker UnregisterBrokerRequest UnregisterBrokerResponse;
     UpdateFeatures UpdateFeaturesRequest UpdateFeaturesResponse;
 }

@@ -126,6 +126,7 @@ pub(super) fn everything() -> Vec<u8> {
             AlterPartitionReassignments: reassign();
             ListPartitionReassignments: message!(ListPartitionReassignmentsRequest { topics: None });
             AlterReplicaLogDirs: move_replicas();
+            UnregisterBroker: message!(UnregisterBrokerRequest { broker_id: 1 });
             UpdateFeatures: update_features();
             SaslHandshake: message!(SaslHandshakeRequest { mechanism: "PLAIN".into() });
             SaslAuthenticate: message!(SaslAuthenticateRequest { auth_bytes: Bytes::from_static(b"\0user\0secret") });

@@ -2,7 +2,6 @@
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewTopic
-
 from harness import wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually

@@ -42,7 +42,7 @@ class ElasticCluster(Cluster):
         """Runs `chronik-server cluster …` against the node `of` or all running ones. `code=None` accepts any exit code."""
         bootstrap = ",".join(node.bootstrap for node in ([of] if of else self.running()))
         line = [os.environ["E2E_SERVER"], "cluster", *map(str, arguments), "-b", bootstrap]
-        done = subprocess.run(line, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=COMMAND_TIMEOUT_S)
+        done = subprocess.run(line, check=False, capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=COMMAND_TIMEOUT_S)
         assert code in (None, done.returncode), f"{arguments} ended with {done.returncode}:\n{done.stdout}{done.stderr}"
         return done
 

@@ -189,9 +189,6 @@ fn assign(
     let broker_id = node.config.node_id;
     // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
     let leader = if node.config.follows() && partition.leader == broker_id { NO_LEADER } else { partition.leader };
-    // Below the minimum, producers wait for the new replica.
-    let is_throttled = || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
-    held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
     let was_replicated = held.is_replicated();
     held.assign(Assignment {
         broker_id,
@@ -200,6 +197,9 @@ fn assign(
         agreed: AgreedPartition::of(partition, image),
         shared: &node.replication.shared,
     });
+    // Below the minimum, producers wait for the new replica.
+    let is_throttled = || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
+    held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
     if held.is_replicated() && !was_replicated {
         // How long a follower may lag is known only now.
         held.configure(Arc::clone(settings));

@@ -145,7 +145,7 @@ impl Partition {
 
     /// Is what `follower` gets from here to be bounded (KIP-73)? Not once it is in sync, or may be: everybody waits for it then.
     pub(crate) fn is_throttled(&self, own_id: BrokerId, follower: BrokerId) -> bool {
-        let is_added = self.throttled_move.load().as_ref().is_some_and(|moving| moving.adding.contains(&follower));
+        let is_added = self.link.get().is_some_and(|link| link.throttled_move.load().iter().any(|moving| moving.adding.contains(&follower)));
         (is_added || self.settings().throttled.contains(self.id.partition, own_id))
             && matches!(&*self.role.lock(), Role::Leader(leader) if leader.maximal_in_sync().all(|member| member != follower))
     }

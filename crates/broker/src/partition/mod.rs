@@ -47,8 +47,6 @@ pub(crate) struct Partition {
     role: Mutex<Role>,
     /// Exclusive end of what readers may see. A copy of the machine's, which owns it; written under the role's lock.
     high_watermark: AtomicI64,
-    /// The move whose new replicas are throttled, because the cluster has started it by itself.
-    throttled_move: ArcSwapOption<Move>,
     settings: ArcSwap<TopicSettings>,
     waiters: Waiters,
     /// Of a partition with several replicas: nobody else pays for it.
@@ -75,6 +73,8 @@ struct Link {
     led_from_epoch: AtomicI32,
     /// The last readers that were sent to followers, each in a place of its own as far as there are places.
     sent_away: [AtomicI64; 16],
+    /// The move whose new replicas are throttled, because the cluster has started it by itself.
+    throttled_move: ArcSwapOption<Move>,
 }
 
 /// See [`Link::sent_away`].
@@ -97,7 +97,6 @@ impl Partition {
         Arc::new(Partition {
             id,
             high_watermark: AtomicI64::new(log.high_watermark()),
-            throttled_move: ArcSwapOption::empty(),
             role: Mutex::new(Role::unassigned(log.log_end_offset())),
             log,
             settings: ArcSwap::new(settings),
@@ -108,8 +107,8 @@ impl Partition {
     }
 
     pub(crate) fn set_throttled_move(&self, moving: Option<Arc<Move>>) {
-        if *self.throttled_move.load() != moving {
-            self.throttled_move.store(moving);
+        if let Some(link) = self.link.get().filter(|link| *link.throttled_move.load() != moving) {
+            link.throttled_move.store(moving);
         }
     }
 

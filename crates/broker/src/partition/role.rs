@@ -196,6 +196,7 @@ impl Link {
         Link {
             shared: Arc::clone(shared),
             is_ready: AtomicBool::new(false),
+            throttled_move: Default::default(),
             cut_lsn: AtomicU64::new(0),
             lost_proposal: AtomicI32::new(NO_PROPOSAL),
             told_log_start: AtomicI64::new(0),
