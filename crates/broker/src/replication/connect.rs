@@ -127,7 +127,8 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
         }
         tokio::select! {
             () = tokio::time::sleep(pause.next()) => {}
-            () = hurry.notified() => {}
+            // A node that has just registered refuses the first attempt if it has not applied that yet.
+            () = hurry.notified() => pause.next = PAUSE_MIN,
         }
     }
 }
