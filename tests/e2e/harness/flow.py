@@ -4,7 +4,7 @@ import threading
 import time
 from collections import Counter
 
-from confluent_kafka import KafkaException, Producer, TopicPartition
+from confluent_kafka import KafkaError, KafkaException, Producer, TopicPartition
 
 from harness import checker
 from harness.cluster import tolerant
@@ -19,6 +19,12 @@ IMPATIENT = {
     "reconnect_backoff_max_ms": 500,
     "topic_metadata_refresh_fast_interval_ms": 100,
 }
+LEADER_HAS_CHANGED = (
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+    KafkaError.LEADER_NOT_AVAILABLE,
+    KafkaError.FENCED_LEADER_EPOCH,
+    KafkaError.OFFSET_NOT_AVAILABLE,
+)
 IDEMPOTENT = {"enable_idempotence": True, "linger_ms": 2, **IMPATIENT}
 
 
@@ -178,11 +184,25 @@ def taken_without(cluster, topic, partitions, node, prefix, each=20):
     return acked
 
 
+def end_offset(consumer, partition):
+    """Returns the high watermark. librdkafka leaves it to the caller to ask again after a change of the leader."""
+
+    def asked():
+        try:
+            return consumer.get_watermark_offsets(partition, timeout=60)
+        except KafkaException as error:
+            if error.args[0].code() not in LEADER_HAS_CHANGED:
+                raise
+            return None
+
+    return eventually(asked, f"the leader of {partition} tells its end")[1]
+
+
 def read_all(cx, topic, partitions, begins=None):
     """The whole topic as (partition, offset, value), or what of it comes after `begins`."""
     consumer = cx.consumer(fetch_wait_max_ms=50)
     wanted = [TopicPartition(topic, n, (begins or {}).get(n, 0)) for n in range(partitions)]
-    ends = [(p.partition, consumer.get_watermark_offsets(p, timeout=60)[1]) for p in wanted]
+    ends = [(p.partition, end_offset(consumer, p)) for p in wanted]
     ends = [(p.partition, end) for p, (_, end) in zip(wanted, ends) if end > p.offset]
     consumer.assign(wanted)
     read = [(m.partition(), m.offset(), m.value()) for m in drain(consumer, ends)]
