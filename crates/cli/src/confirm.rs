@@ -42,7 +42,8 @@ async fn place(cluster: &Cluster) -> Result<String, Failure> {
     Ok(format!("cluster {} at {}", escaped(&id), cluster.settings().bootstrap_servers.join(",")))
 }
 
-fn ask(question: &str, confirms: &dyn Fn(&str) -> bool) -> Result<(), Failure> {
+/// Asks on the terminal. The caller has checked [`has_terminal`].
+pub(crate) fn ask(question: &str, confirms: &dyn Fn(&str) -> bool) -> Result<(), Failure> {
     let mut stderr = std::io::stderr().lock();
     let _ = write!(stderr, "{question}").and_then(|()| stderr.flush());
     let mut answer = String::new();

@@ -68,7 +68,8 @@ def a_majority_is_gone(cx):
     equal((exit_code, document["verdict"]), (UNHEALTHY, "UNAVAILABLE"))
     codes = [problem["code"] for problem in document["problems"]]
     assert {"NO_METADATA_LEADER", "OFFLINE_PARTITIONS", "NODE_DOWN"} <= set(codes), codes
-    equal(document["problems"][0]["fix"].split(". ")[0], "start nodes 2, 3; 2 of 3 nodes must be up")
+    last_resort = "Only if the disks of a majority are lost: chronik-server cluster recover"
+    equal(document["problems"][0]["fix"], f"start nodes 2, 3; 2 of 3 nodes must be up. {last_resort}")
     equal(document["offline_partitions"], 2, "those that the dead lead")
     assert "(node 2) cannot be reached: connection refused" in said and "(node 3) cannot be reached" in said, said
 

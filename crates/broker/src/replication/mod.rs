@@ -185,8 +185,8 @@ impl Replication {
         self.partitions.write().remove(&id);
     }
 
-    /// What is agreed of throttles: this broker's own word, or what holds for all. While members change, the lower of that and
-    /// the rate of moves holds.
+    /// The leader throttles followers at the rate in this broker's config, else at the cluster default. While members change, it
+    /// uses the move throttle if that is lower.
     pub(crate) fn on_configs(&self, config: &Config, image: &Image) {
         let layers = [image.broker_configs(&config.node_id.to_string()), image.broker_configs("")];
         let rate = layers.into_iter().find_map(|configs| configs.get(CATCH_UP_RATE)?.trim().parse().ok());

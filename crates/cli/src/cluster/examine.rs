@@ -76,7 +76,7 @@ fn nodes(found: &Found) -> Vec<NodeFacts> {
     nodes.into_values().collect()
 }
 
-fn stage(member: &MemberNode) -> Stage {
+pub(super) fn stage(member: &MemberNode) -> Stage {
     match member.stage() {
         members::Stage::Member => Stage::Member,
         members::Stage::Joining => Stage::Joining,
@@ -87,7 +87,7 @@ fn stage(member: &MemberNode) -> Stage {
     }
 }
 
-fn raft_role(member: &MemberNode) -> RaftRole {
+pub(super) fn raft_role(member: &MemberNode) -> RaftRole {
     match member.raft_role() {
         members::RaftRole::Absent => RaftRole::Absent,
         members::RaftRole::Voter => RaftRole::Voter,

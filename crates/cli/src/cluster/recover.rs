@@ -2,7 +2,6 @@
 
 mod report;
 
-use std::io::{IsTerminal, stderr, stdin};
 use std::path::PathBuf;
 
 use chronik_broker::{PreparedRecovery, RecoverError};
@@ -11,6 +10,7 @@ use clap::Args;
 use crate::arguments::{Output, OutputArgument};
 use crate::compact::foreign_owner;
 use crate::config::problem::{Code, Problem};
+use crate::confirm::{ask, has_terminal};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print;
@@ -74,18 +74,14 @@ fn check_owners(directories: &[PathBuf]) -> Result<(), Failure> {
 }
 
 fn confirm() -> Result<(), Failure> {
-    if !stdin().is_terminal() || !stderr().is_terminal() {
+    if !has_terminal() {
         let problem = Problem::error(Code::Unconfirmed, "a recovery needs --accept-data-loss")
             .why("it gives up the records that only the lost nodes had, and there is no terminal on which to ask")
             .fix("check that no other data directory has survived, then repeat the command with --accept-data-loss");
         return Err(Failure::new(problem, Exit::Refused));
     }
-    print::remark(&format!("The directories of the lost nodes can never return. Type `{WORD}` to continue:"));
-    let mut answer = String::new();
-    if stdin().read_line(&mut answer).is_ok() && answer.trim() == WORD {
-        return Ok(());
-    }
-    Err(Failure::new(Problem::error(Code::Unconfirmed, "not confirmed; nothing was changed"), Exit::Refused))
+    let question = format!("The directories of the lost nodes can never return. Type `{WORD}` to continue: ");
+    ask(&question, &|answer| answer.trim() == WORD)
 }
 
 fn explain(error: RecoverError, disk_fix: &str) -> Failure {

@@ -36,7 +36,9 @@ pub(crate) fn members_note(loaded: &Loaded) -> Option<String> {
     runtime.shutdown_background();
     let members = members.ok()?.filter(|members| *members != listed)?;
     let advice = match loaded.broker.node_id {
-        id if members.contains(&id) => "The cluster stores its members itself, so the configuration can stay as it is",
+        id if members.contains(&id) => {
+            "The cluster stores its members itself. Update the list before a node starts with an empty data directory"
+        }
         _ => "This node was removed, so it does not start with this data directory",
     };
     Some(format!("note: [[peers]] lists nodes {listed:?}, and the cluster has nodes {members:?}. {advice}"))

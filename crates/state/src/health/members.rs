@@ -155,7 +155,7 @@ pub(super) fn peers_note(examination: &Examination) -> Option<Problem> {
         severity: Severity::Note,
         code: "PEERS_DIFFER",
         title: format!("[[peers]] lists {}, and the cluster has {}", nodes_text(listed), nodes_text(&members)),
-        fix: "no action needed: the cluster stores its members itself".to_string(),
+        fix: "update the list before a node starts with an empty data directory".to_string(),
         count: differing.clone().count(),
         examples: differing.take(EXAMPLES_MAX).map(|id| format!("node {id}")).collect(),
     })

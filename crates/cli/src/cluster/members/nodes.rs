@@ -1,8 +1,9 @@
 //! Shows the nodes of a report, as a table and as JSON.
 
-use chronik_client::members::{Address, Addresses, MemberNode, MemberReport, RaftRole, Stage};
+use chronik_client::members::{Address, Addresses, MemberNode, MemberReport};
 use serde_json::{Value as Json, json};
 
+use crate::cluster::examine;
 use crate::print::{self, Column};
 
 pub(super) fn find(report: &MemberReport, id: i32) -> Option<&MemberNode> {
@@ -62,21 +63,9 @@ pub(super) fn json(report: &MemberReport) -> Json {
 }
 
 pub(super) fn stage(node: &MemberNode) -> &'static str {
-    match node.stage() {
-        Stage::Member => "member",
-        Stage::Joining => "joining",
-        Stage::Replacing => "replacing",
-        Stage::Leaving => "leaving",
-        Stage::Away => "away",
-        Stage::Returning => "returning",
-    }
+    examine::stage(node).as_str()
 }
 
 fn raft_role(node: &MemberNode) -> &'static str {
-    match node.raft_role() {
-        RaftRole::Absent => "none",
-        RaftRole::Voter => "voter",
-        RaftRole::Learner => "learner",
-        RaftRole::Observer => "observer",
-    }
+    examine::raft_role(node).as_str()
 }

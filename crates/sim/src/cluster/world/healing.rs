@@ -37,7 +37,7 @@ impl World {
         let (leader, member) = (self.raft_leader(), self.everybody_is_a_member());
         let unfinished = self.unfinished_change().map_or(String::new(), |change| change + "; ");
         format!(
-            "{unfinished}metadata leader {leader:?}, everybody is a member: {member}, in sync: {}, topics there: {}, group served: {}, decisions {} \
+            "{unfinished}metadata leader {leader:?}, all nodes are members: {member}, in sync: {}, topics there: {}, group served: {}, decisions {} \
              applied {applied:?}; producers served: {served:?}; {partitions:?}",
             self.everybody_is_in_sync(),
             self.all_topics_are_there(),
