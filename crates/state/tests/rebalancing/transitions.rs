@@ -172,3 +172,17 @@ fn a_replica_that_is_down_is_preferred_to_one_that_has_just_begun() {
     cluster.start(2);
     assert_eq!(cluster.leaders(), [0, 1, 0]);
 }
+
+#[test]
+fn a_rebalance_that_is_cancelled_and_started_between_two_steps_still_moves_replicas() {
+    for bytes in [1, 1 << 30] {
+        let mut cluster = Cluster::new(3, 0);
+        cluster.create(4, 3, |_| bytes);
+        cluster.add(4);
+        (0..2).for_each(|_| cluster.step());
+        cluster.command(Command::CancelRebalance).unwrap();
+        cluster.command(Command::Rebalance { copies: 0 }).unwrap();
+        cluster.settle();
+        assert_eq!((cluster.replicas(), cluster.is_at_rest()), (vec![3; 4], true), "{bytes} bytes");
+    }
+}

@@ -63,7 +63,8 @@ struct Execution {
     plan: Plan,
     planned_at_ms: i64,
     waiting: VecDeque<PlannedMove>,
-    /// A partition has changed since the plan was made, so that its move was dropped.
+    started: Vec<PlannedMove>,
+    /// A partition has changed since the plan was made, so that its move was dropped or cancelled.
     is_incomplete: bool,
 }
 
@@ -104,7 +105,8 @@ impl Reconciler {
     /// Carries out this plan from now on.
     pub fn set_plan(&mut self, mut plan: Plan, now_ms: i64) {
         let waiting = core::mem::take(&mut plan.moves).into();
-        self.execution = Some(Execution { plan, planned_at_ms: now_ms, waiting, is_incomplete: false });
+        self.execution =
+            Some(Execution { plan, planned_at_ms: now_ms, waiting, started: Vec::new(), is_incomplete: false });
     }
 
     /// Drops the plan, because this node does not lead the metadata or a step was not committed.
@@ -126,6 +128,9 @@ impl Reconciler {
             return plain(Vec::new());
         }
         self.observe(image, now_ms);
+        if let Some(execution) = self.execution.as_mut().filter(|execution| execution.waiting.is_empty()) {
+            execution.is_incomplete |= execution.has_cancelled_move(image);
+        }
         if let Some(step) = image.brokers().find_map(|broker| self.advance(image, broker, voters, now_ms)) {
             return with_preferred_leaders(controller, step, unheard);
         }
@@ -204,6 +209,16 @@ impl Execution {
         self.plan.waits_for.is_empty() && self.plan.stranded_replicas == 0 && !self.is_incomplete
     }
 
+    /// An operator can cancel a change and start it again between two steps. The plan then still fits the image.
+    fn has_cancelled_move(&self, image: &Image) -> bool {
+        self.started.iter().any(|started| {
+            let partition = image.partition(started.log.topic, started.log.partition);
+            partition.is_some_and(|held| {
+                held.target().count() != started.to.len() || held.target().any(|id| !started.to.contains(&id))
+            })
+        })
+    }
+
     fn start_moves(&mut self, image: &Image) -> Vec<Record> {
         let mut incoming: BTreeMap<BrokerId, (usize, u64)> = BTreeMap::new();
         let count = |incoming: &mut BTreeMap<BrokerId, (usize, u64)>, id: BrokerId, bytes: u64| {
@@ -243,6 +258,7 @@ impl Execution {
                 false => edit.reassign(&planned.to),
             }
             records.extend(edit.into_record(log));
+            self.started.push(planned.clone());
             false
         });
         records
