@@ -180,7 +180,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
         .collect();
     drop(dealt);
     observer.enter(Phase::Serving);
-    node.coordinator.begin();
+    crate::coordinator::begin(&node);
     // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
     runtime.block_on(async {
         for _ in 0..2 {
@@ -450,7 +450,7 @@ impl Prepared {
             partitions: Registry::default(),
             replication,
             versions: Versions::default(),
-            coordinator: Coordinator::new(&settings),
+            coordinator: Coordinator::default(),
             fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
             request_memory: RequestMemory::new(config.request_memory_bytes),
             tallies: Tallies::default(),

@@ -24,7 +24,8 @@ const FEATURES: i16 = 3;
 const LEVEL_ZERO: i16 = 4;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let advertised = advertise(table::keys());
+    let is_level_4 = request.node().metadata.image().is_level_4();
+    let advertised = advertise(table::keys().filter(|api| is_level_4 || !table::needs_level_4(*api)));
     if !request.header().is_supported() {
         let mut buffer = BytesMut::new();
         api_versions_unsupported(&mut buffer, request.header())?;
@@ -53,9 +54,9 @@ fn tell_features(request: &Request<'_>, response: &mut ApiVersionsResponse) {
     });
     response.supported_features = supported.collect();
     let image = metadata.image();
-    let finalized = image.features().iter().map(|(name, level)| {
-        let name = name.as_str().into();
-        message!(FinalizedFeatureKey { name, max_version_level: *level, min_version_level: *level })
+    let finalized = image.finalized_features().map(|(name, level)| {
+        let name = name.into();
+        message!(FinalizedFeatureKey { name, max_version_level: level, min_version_level: level })
     });
     response.finalized_features = finalized.collect();
 }

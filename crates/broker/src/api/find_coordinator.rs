@@ -1,12 +1,12 @@
-//! FindCoordinator (key 10): which node answers for a group. Versions 0 to 6.
+//! FindCoordinator (key 10): the node that coordinates a group, a transactional id or a share partition. Versions 0 to 6.
 //!
-//! The node that leads the group's partition of `__consumer_offsets`; the topic is made when somebody first asks. While nobody
-//! leads the partition, or its leader is not let in, the client is to ask again: COORDINATOR_NOT_AVAILABLE.
+//! That node leads the key's partition of an internal topic, which the first request creates. While the partition has no
+//! active leader, the client gets COORDINATOR_NOT_AVAILABLE and retries. A kind of coordinator that the level of the cluster
+//! does not allow is INVALID_REQUEST, which clients do not retry.
 //!
-//! A follower of a node that leads everything names itself, and passes on what concerns groups.
+//! A follower of a configured leader names itself, and forwards the requests of groups.
 //!
-//! KIP-699 (several keys at once, v4). Coordinators of transactions and of share groups are not served here: INVALID_REQUEST,
-//! which clients do not repeat, and a message that says so.
+//! KIP-699 (several keys at once, v4).
 
 use chronik_state::ids::BrokerId;
 use chronik_wire::messages::find_coordinator_response::Coordinator;
@@ -14,15 +14,12 @@ use chronik_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers;
-use crate::coordinator::offsets_topic::{self, OFFSETS_TOPIC};
-use crate::coordinator::runtime::partition_of;
+use crate::coordinator::InternalTopic;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
 serves!(FindCoordinator);
 
-/// Key type of groups; 1 is for transactions (KIP-98), 2 for share groups (KIP-932).
-const GROUP: i8 = 0;
 /// Node id and port of no node.
 const NO_NODE: i32 = -1;
 /// From here on several keys are asked for at once.
@@ -44,40 +41,36 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn locate(request: &Request<'_>, key_type: i8, key: &str) -> Located {
-    if key_type != GROUP {
+    let topic = usize::try_from(key_type).ok().and_then(|index| InternalTopic::ALL.get(index));
+    let topic = topic.ok_or((ErrorCode::InvalidRequest, "the key type is unknown"))?;
+    if !(topic.is_allowed)(&request.node().metadata.image()) {
         return Err((
             ErrorCode::InvalidRequest,
-            "this node coordinates only consumer groups; transactions and share groups are not supported",
+            "transactions and share groups need chronik.version 4: upgrade all nodes, then raise the level",
         ));
     }
     if request.node().config.follows() {
         let own = brokers::own(request);
         return Ok((own.id, own.host, own.port));
     }
-    if let Err(error) = offsets_topic::ensure(request.reactor).await {
-        tracing::warn!("the topic {OFFSETS_TOPIC} could not be created: {error}");
-        return Err((ErrorCode::CoordinatorNotAvailable, "the topic for consumer groups could not be created"));
+    if let Err(error) = topic.ensure(request.reactor).await {
+        tracing::warn!("the topic {} could not be created: {error}", topic.name);
+        return Err((ErrorCode::CoordinatorNotAvailable, "the topic of the coordinator could not be created"));
     }
     let image = request.node().metadata.image();
-    let leader = image.topic(OFFSETS_TOPIC).and_then(|topic| {
-        let partition = partition_of(key, topic.partitions.len() as i32);
-        topic.partitions.get(&partition).map(|partition| partition.leader)
-    });
+    let leader = topic.leader_of(&image, key);
     let brokers = brokers::active(request, &image);
     match brokers.into_iter().find(|broker| Some(broker.id) == leader) {
         Some(broker) => Ok((broker.id, broker.host, broker.port)),
-        None => Err((ErrorCode::CoordinatorNotAvailable, "the partition of the group has no leader")),
+        None => Err((ErrorCode::CoordinatorNotAvailable, "the partition of the coordinator has no leader")),
     }
 }
 
 fn one_response(located: Located) -> FindCoordinatorResponse {
     match located {
-        Ok((node_id, host, port)) => message!(FindCoordinatorResponse {
-            error_message: Some("NONE".into()),
-            node_id,
-            host,
-            port,
-        }),
+        Ok((node_id, host, port)) => {
+            message!(FindCoordinatorResponse { error_message: Some("NONE".into()), node_id, host, port })
+        }
         Err((error, why)) => message!(FindCoordinatorResponse {
             error_code: error.code(),
             error_message: Some(why.into()),

@@ -21,7 +21,7 @@ use chronik_wire::messages::{MetadataRequest, MetadataResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
-use crate::coordinator::offsets_topic::{self, OFFSETS_TOPIC};
+use crate::coordinator::InternalTopic;
 use crate::dispatch::authorize::{CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS};
 use crate::cluster::forward::create_topics;
 use crate::dispatch::table::serves;
@@ -147,9 +147,9 @@ async fn create_missing(request: &Request<'_>, wanted: &Wanted, allowed: bool) -
     if !(allowed && request.node().settings.auto_create_topics) || request.node().config.follows() {
         return BTreeMap::new();
     }
-    if names.iter().any(|name| **name == *OFFSETS_TOPIC) {
-        // The coordinator knows what this one has to look like; where it fails, it is unknown.
-        let _ = offsets_topic::ensure(request.reactor).await;
+    for topic in InternalTopic::ALL.iter().filter(|topic| names.iter().any(|name| **name == *topic.name)) {
+        // After a failure the response names the topic as unknown.
+        let _ = topic.ensure(request.reactor).await;
     }
     let image = request.node().metadata.image();
     let can_be_created = |name: &&StrBytes| {

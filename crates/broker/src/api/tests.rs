@@ -15,7 +15,7 @@ use chronik_wire::messages::{
 use chronik_wire::{encode_request, message};
 
 use crate::api::produce::{self, Produced};
-use crate::coordinator::offsets_topic;
+use crate::coordinator::OFFSETS;
 use crate::dispatch;
 use crate::net::reactor::Reactor;
 use crate::net::turn::STEPS_MAX;
@@ -46,7 +46,7 @@ fn others_are_served_during_a_request_over_many_partitions() {
         let (image, node) = (reactor.node.metadata.image(), &reactor.node);
         let turns = turns_of_others(node.metadata.publish(node, (*image).clone(), &image.to_records())).await;
         assert!(turns >= TURNS, "CreateTopics");
-        offsets_topic::ensure(reactor).await.unwrap();
+        OFFSETS.ensure(reactor).await.unwrap();
         // Reads the groups, which also gives way to others.
         reactor.node.coordinator.look(reactor, "g", |_| ()).await.unwrap();
         for (what, frame) in requests().into_iter().chain(requests_in_parts()) {

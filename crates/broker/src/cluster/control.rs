@@ -66,6 +66,8 @@ pub(crate) enum Event {
     Forward { frame: Bytes, tell: oneshot::Sender<ForwardResponse> },
     /// This node coordinates groups that read partitions of another one.
     AskGroupLags { leader: BrokerId, request: GroupLagsRequest, tell: oneshot::Sender<GroupLagsResponse> },
+    /// This node has a Kafka request for another node.
+    AskPeer { to: BrokerId, frame: Bytes, tell: oneshot::Sender<Option<Bytes>> },
     /// This node needs producer ids.
     Allocate { tell: oneshot::Sender<ProducerIdBlock> },
     /// This node wants to stop.
@@ -299,8 +301,10 @@ impl Control {
                         let _ = tell.send(response);
                     }
                 }
+                Event::AskPeer { to, frame, tell } => _ = tell.send(super::peer_request::send(&control, to, frame).await),
                 Event::Forward { frame, tell } => {
-                    let request = ForwardRequest { version: VERSION, frame };
+                    let addressee = Some(Addressee { cluster_id: control.node().cluster_id.clone(), node_id: None });
+                    let request = ForwardRequest { version: VERSION, frame, addressee };
                     // The client has gone if nobody listens; here as below.
                     if let Some(response) = lifecycle::forward(&control, request).await {
                         let _ = tell.send(response);

@@ -15,7 +15,7 @@ use tracing::{debug, info, warn};
 use super::control::Control;
 use super::bootstrap::endpoints;
 use super::messages::*;
-use crate::dispatch::{self, Connection, Reply};
+use super::peer_request;
 use crate::metadata::{SubmitError, offset_of};
 
 /// How often the leader looks for brokers that are silent.
@@ -352,21 +352,22 @@ pub(super) async fn allocate_producer_ids(
 
 /// Serves a client's request that came to another node.
 pub(super) async fn forwarded(control: &Control, request: ForwardRequest) -> ForwardResponse {
+    if let Some(to) = request.addressee.and_then(|addressee| addressee.node_id) {
+        return peer_request::answer(control, to, request.frame).await;
+    }
     let refuse = |refusal: Refusal| ForwardResponse { refusal: refusal.into(), ..ForwardResponse::default() };
     if !control.cluster().leads() {
         return refuse(Refusal::NotController);
     }
-    let nowhere = ([0, 0, 0, 0], 0).into();
-    let mut connection = Connection::new(nowhere, nowhere);
     // Served by whoever leads: it is not passed on twice.
-    match dispatch::serve_here(&control.reactor, &mut connection, request.frame).await {
-        Ok(Reply::Bytes(frame)) => {
+    match peer_request::serve(&control.reactor, request.frame).await {
+        Some(frame) => {
             // As for a client of this node's own: who is answered may ask any broker.
             until_seen(control.node(), control.cluster()).await;
             let applied_index = control.node().metadata.applied_index();
             ForwardResponse { refusal: Refusal::None.into(), frame, applied_index }
         }
-        Ok(Reply::Runs(_)) | Err(_) => refuse(Refusal::NotCommitted),
+        None => refuse(Refusal::NotCommitted),
     }
 }
 

@@ -419,6 +419,18 @@ pub(crate) struct ForwardRequest {
     /// Header and body, without the length in front.
     #[prost(bytes = "bytes", tag = "2")]
     pub(crate) frame: bytes::Bytes,
+    /// Absent before version 0.6.
+    #[prost(message, optional, tag = "3")]
+    pub(crate) addressee: Option<Addressee>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Addressee {
+    #[prost(string, tag = "1")]
+    pub(crate) cluster_id: String,
+    /// Absent for the metadata leader. Level 4.
+    #[prost(int32, optional, tag = "2")]
+    pub(crate) node_id: Option<i32>,
 }
 
 #[derive(Clone, PartialEq, Message)]

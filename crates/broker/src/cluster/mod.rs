@@ -22,6 +22,7 @@ mod lifecycle;
 mod links;
 pub(crate) mod members;
 pub(crate) mod messages;
+pub(crate) mod peer_request;
 mod service;
 mod sessions;
 mod waiting;

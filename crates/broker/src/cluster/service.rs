@@ -25,8 +25,8 @@ use super::messages::*;
 
 /// The largest message between nodes: a snapshot of the metadata of a very large cluster.
 pub(super) const MESSAGE_BYTES_MAX: usize = 256 << 20;
-/// Calls of one connection at a time.
-const CALLS_MAX: usize = 64;
+/// Calls of one connection at a time. Each transaction may have one call that waits for a commit.
+const CALLS_MAX: usize = 4096;
 
 /// A call that waits for its answer.
 pub(crate) struct Call<Q, A> {
@@ -159,6 +159,9 @@ impl Peer for Service {
 
     async fn forward(&self, request: Request<ForwardRequest>) -> Result<Response<ForwardResponse>, Status> {
         Self::check_version(request.get_ref().version)?;
+        if let Some(addressee) = &request.get_ref().addressee {
+            self.check_cluster(&addressee.cluster_id)?;
+        }
         self.ask(request, Event::Forwarded).await
     }
 

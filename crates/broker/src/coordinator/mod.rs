@@ -1,13 +1,41 @@
-//! The group coordinator: groups and their offsets, kept on the internal topic `__consumer_offsets`.
+//! Coordinators: state machines whose decisions are records of an internal topic.
 //!
-//! `codec` knows the bytes of that topic, `group` drives one partition's machine
-//! ([`chronik_state::group::Groups`]), `runtime` finds the partition of a group, loads it, and keeps time.
+//! `runtime`, `shard` and `machine` drive any such machine. `groups`, `group` and `codec` are the group coordinator.
 
 mod codec;
 mod group;
-pub(crate) mod offsets_topic;
+pub(crate) mod groups;
+mod internal_topic;
+mod machine;
 pub(crate) mod runtime;
+mod shard;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use runtime::Coordinator;
+use std::rc::Rc;
+
+use chronik_state::ids::LogId;
+pub(crate) use groups::Coordinator;
+pub(crate) use internal_topic::*;
+pub(crate) use machine::{LoadError, Machine};
+pub(crate) use runtime::Runtime;
+pub(crate) use shard::{Output, Shard};
+
+use crate::net::reactor::Reactor;
+use crate::node::Node;
+
+/// Runs the background work of all coordinators for as long as the node runs.
+pub(crate) async fn run(reactor: Rc<Reactor>) {
+    let node = &reactor.node;
+    tokio::join!(node.coordinator.run(&reactor), node.coordinator.forget_topics(&reactor));
+}
+
+/// The node serves clients from now on.
+pub(crate) fn begin(node: &Node) {
+    node.coordinator.begin();
+}
+
+/// The role of this node in a partition may have changed, or the partition was deleted.
+pub(crate) fn on_role(node: &Node, id: LogId) {
+    node.coordinator.on_role(id);
+}

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use chronik_log::records::BatchBuilder;
 use chronik_state::group::{
-    CommitPartition, CommitRequest, FetchedOffset, GroupConfig, JoinRequest, NO_GENERATION, Protocol, Reply,
+    CommitPartition, CommitRequest, FetchedOffset, Groups, JoinRequest, NO_GENERATION, Protocol, Reply,
 };
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
@@ -13,8 +13,7 @@ use chronik_state::metadata::{ConfigChange, ConfigOperation, CreatableTopic, Cre
 use chronik_state::partition::leader::AgreedPartition;
 use chronik_wire::ErrorCode;
 
-use super::group::Shard;
-use super::offsets_topic::{self, OFFSETS_TOPIC};
+use super::{OFFSETS, Shard};
 use super::runtime::partition_of;
 use crate::net::reactor::Reactor;
 use crate::metrics;
@@ -25,7 +24,7 @@ use crate::testing;
 /// Runs `test` on a node that has the offsets topic, and one called t.
 fn on_node(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&Rc<Reactor>)) {
     testing::on_node(data_dir, async |reactor| {
-        offsets_topic::ensure(reactor).await.unwrap();
+        OFFSETS.ensure(reactor).await.unwrap();
         if reactor.node.metadata.image().topic("t").is_none() {
             create_topic(reactor).await;
         }
@@ -113,7 +112,7 @@ fn an_answer_waits_until_what_it_says_is_committed() {
     let data_dir = tempfile::tempdir().unwrap();
     on_node(&data_dir, async |reactor| {
         commit(reactor, "g", "t", 1).await.unwrap();
-        let topic = reactor.node.metadata.image().topic(OFFSETS_TOPIC).unwrap().id;
+        let topic = reactor.node.metadata.image().topic(OFFSETS.name).unwrap().id;
         let partition = LogId { topic, partition: partition_of("g", 50) };
         let partition = reactor.node.partitions.partition(partition).unwrap();
         let mut asked = Box::pin(commit(reactor, "g", "t", 2));
@@ -133,15 +132,15 @@ fn offsets_of_a_deleted_topic_are_forgotten() {
     on_node(&data_dir, async |reactor| {
         commit(reactor, "g", "t", 1).await.unwrap();
         // One that has offsets committed for itself.
-        commit(reactor, "g", OFFSETS_TOPIC, 1).await.unwrap();
+        commit(reactor, "g", OFFSETS.name, 1).await.unwrap();
         let image = reactor.node.metadata.image();
-        let mut topic = (**image.topic(OFFSETS_TOPIC).unwrap()).clone();
+        let mut topic = (**image.topic(OFFSETS.name).unwrap()).clone();
         topic.name = "t".into();
         reactor.node.coordinator.on_topic_deleted(&reactor.node, &image, &topic);
         while committed(reactor, "g").await.unwrap().len() > 1 {
             tokio::task::yield_now().await;
         }
-        assert_eq!(committed(reactor, "g").await, Ok(vec![(OFFSETS_TOPIC.into(), 1)]));
+        assert_eq!(committed(reactor, "g").await, Ok(vec![(OFFSETS.name.into(), 1)]));
     });
 }
 
@@ -180,7 +179,7 @@ fn what_was_committed_for_a_topic_does_not_count_for_a_later_one_of_its_name() {
     let data_dir = tempfile::tempdir().unwrap();
     on_node(&data_dir, async |reactor| {
         commit(reactor, "g", "t", 5000).await.unwrap();
-        commit(reactor, "g", OFFSETS_TOPIC, 7).await.unwrap();
+        commit(reactor, "g", OFFSETS.name, 7).await.unwrap();
         let (partition, own_id) = (home(reactor, "g"), reactor.node.config.node_id);
         lead_anew(reactor, &partition, own_id + 1);
         let metadata = &reactor.node.metadata;
@@ -191,10 +190,10 @@ fn what_was_committed_for_a_topic_does_not_count_for_a_later_one_of_its_name() {
         }
         create_topic(reactor).await;
         lead_anew(reactor, &partition, own_id);
-        assert_eq!(committed(reactor, "g").await, Ok(vec![(OFFSETS_TOPIC.into(), 7)]));
+        assert_eq!(committed(reactor, "g").await, Ok(vec![(OFFSETS.name.into(), 7)]));
         commit(reactor, "g", "t", 3).await.unwrap();
         lead_anew(reactor, &partition, own_id);
-        assert_eq!(committed(reactor, "g").await, Ok(vec![(OFFSETS_TOPIC.into(), 7), ("t".into(), 3)]));
+        assert_eq!(committed(reactor, "g").await, Ok(vec![(OFFSETS.name.into(), 7), ("t".into(), 3)]));
     });
 }
 
@@ -212,7 +211,7 @@ fn who_waits_is_told_when_the_partition_goes() {
             std::future::poll_fn(|context| std::task::Poll::Ready(joining.as_mut().poll(context))).await.is_pending()
         );
         let image = reactor.node.metadata.image();
-        coordinator.on_topic_deleted(&reactor.node, &image, image.topic(OFFSETS_TOPIC).unwrap());
+        coordinator.on_topic_deleted(&reactor.node, &image, image.topic(OFFSETS.name).unwrap());
         let Ok(Reply::Join(reply)) = joining.await else { panic!("a join is answered") };
         assert_eq!(reply.error, Some(chronik_state::group::GroupError::NotCoordinator));
     });
@@ -232,7 +231,7 @@ fn a_partition_that_is_led_anew_is_read_anew() {
         );
         let node = &reactor.node;
         let image = node.metadata.image();
-        let topic = image.topic(OFFSETS_TOPIC).unwrap().id;
+        let topic = image.topic(OFFSETS.name).unwrap().id;
         let former = node.partitions.partition(LogId { topic, partition: partition_of("g", 50) }).unwrap();
         let agreed = AgreedPartition::of(image.partition(topic, former.id.partition).unwrap(), &image);
         let agreed = AgreedPartition { leader_epoch: 7, ..agreed };
@@ -246,7 +245,7 @@ fn a_partition_that_is_led_anew_is_read_anew() {
 
 /// The partition that the group lives on.
 fn home(reactor: &Rc<Reactor>, group_id: &str) -> Arc<Partition> {
-    let topic = reactor.node.metadata.image().topic(OFFSETS_TOPIC).unwrap().id;
+    let topic = reactor.node.metadata.image().topic(OFFSETS.name).unwrap().id;
     reactor.node.partitions.partition(LogId { topic, partition: partition_of(group_id, 50) }).unwrap()
 }
 
@@ -267,8 +266,8 @@ fn what_an_earlier_leadership_decides_is_not_written_in_a_later_one() {
     on_node(&data_dir, async |reactor| {
         commit(reactor, "g", "t", 1).await.unwrap();
         let partition = home(reactor, "g");
-        let shard = Shard::new(Arc::clone(&partition), partition.leads_in().unwrap());
-        shard.load(reactor, GroupConfig::default(), || 0).await.unwrap();
+        let shard = Shard::<Groups>::new(Arc::clone(&partition), partition.leads_in().unwrap());
+        shard.load(reactor, || 0).await.unwrap();
         lead_anew(reactor, &partition, reactor.node.config.node_id);
         let end_offset = partition.log.log_end_offset();
         let told = shard.ask(reactor, 0, |groups, ticket| groups.on_commit(ticket, &commit_request("g", "t", 2), 0));
@@ -283,7 +282,7 @@ fn a_commit_is_taken_though_more_replicas_are_asked_for_than_there_are() {
     let data_dir = tempfile::tempdir().unwrap();
     on_node(&data_dir, async |reactor| {
         commit(reactor, "g", "t", 1).await.unwrap();
-        let topic = ConfigResource { kind: ConfigResourceKind::Topic, name: OFFSETS_TOPIC.into() };
+        let topic = ConfigResource { kind: ConfigResourceKind::Topic, name: OFFSETS.name.into() };
         let change = ConfigChange { name: "min.insync.replicas".into(), operation: ConfigOperation::Set, value: Some("2".into()) };
         let changes = ResourceChanges { resource: topic, changes: vec![change] };
         let command = IncrementalAlterConfigs { resources: vec![changes], validate_only: false };
@@ -380,8 +379,8 @@ fn whoever_looks_leaves_the_deadlines_for_the_time_keeper_to_see() {
     let data_dir = tempfile::tempdir().unwrap();
     on_node(&data_dir, async |reactor| {
         let partition = home(reactor, "g");
-        let shard = Shard::new(Arc::clone(&partition), partition.leads_in().unwrap());
-        shard.load(reactor, GroupConfig::default(), || 0).await.unwrap();
+        let shard = Shard::<Groups>::new(Arc::clone(&partition), partition.leads_in().unwrap());
+        shard.load(reactor, || 0).await.unwrap();
         let joined = shard.ask(reactor, 0, |groups, ticket| groups.on_join(ticket, join_request("g"), 0));
         assert!(joined.is_ok() && shard.next_deadline() < i64::MAX);
         // On another thread: the keeper may look at this very moment, and would sleep for ever.

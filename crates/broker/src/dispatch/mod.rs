@@ -209,7 +209,8 @@ pub(crate) async fn serve_here(
 ) -> Result<Reply, BadRequest> {
     let inner = chronik_wire::Request::parse(frame)?;
     let (api_key, api_version) = (inner.header.api_key, inner.header.api_version);
-    let api = table::api(api_key).ok_or(FrameError::UnsupportedVersion { api_key, api_version })?;
+    let is_allowed = !table::needs_level_4(api_key) || reactor.node.metadata.image().is_level_4();
+    let api = table::api(api_key).filter(|_| is_allowed).ok_or(FrameError::UnsupportedVersion { api_key, api_version })?;
     let request = Request { reactor, connection, inner };
     tracing::trace!(api = ?api_key, version = api_version, client = request.client_id(), "request");
     (api.serve)(request).await

@@ -79,3 +79,11 @@ pub(crate) fn api(key: ApiKey) -> Option<&'static Api> {
 pub(crate) fn keys() -> impl Iterator<Item = ApiKey> {
     std::iter::once(ApiKey::Produce).chain(TABLE.iter().map(|api| api.key))
 }
+
+/// Tells whether an API is neither advertised nor served below `chronik.version` 4, where other nodes may lack it.
+pub(crate) fn needs_level_4(api: ApiKey) -> bool {
+    let within = |first: ApiKey, last: ApiKey| (first..=last).contains(&api);
+    within(ApiKey::AddPartitionsToTxn, ApiKey::TxnOffsetCommit)
+        || within(ApiKey::DescribeTransactions, ApiKey::PushTelemetry)
+        || api >= ApiKey::ShareGroupHeartbeat
+}

@@ -387,6 +387,3 @@ impl Drop for Unfinished<'_> {
         self.node.fail(&"a metadata change was written to the log but could not be applied; the next start applies it");
     }
 }
-
-/// Where groups keep their members and offsets.
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";

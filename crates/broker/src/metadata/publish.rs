@@ -6,13 +6,15 @@
 use std::sync::Arc;
 
 use chronik_state::ids::{LogId, PartitionIndex, TopicId};
+use chronik_state::metadata::topic_name;
 use chronik_state::metadata::{self as state, Image, Topic};
 use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, NO_LEADER, Record};
 use chronik_state::partition::leader::AgreedPartition;
 use tracing::{error, info};
 
-use super::{LoadError, Metadata, OFFSETS_TOPIC, changes};
+use super::{LoadError, Metadata, changes};
+use crate::coordinator;
 use crate::config::Config;
 use crate::net::turn::Turns;
 use crate::node::{Node, format_id};
@@ -39,8 +41,8 @@ impl Metadata {
                     // Held already, where a snapshot took the place of what was known: its settings may be others now.
                     node.partitions.partition(id).into_iter().for_each(|held| held.configure(Arc::clone(&settings)));
                     assign(node, &image, id, partition, &settings)?;
-                    if *topic.name == *OFFSETS_TOPIC {
-                        node.coordinator.on_role(id);
+                    if topic_name::is_internal(&topic.name) {
+                        coordinator::on_role(node, id);
                     }
                 }
             }
@@ -156,8 +158,8 @@ fn replica_changed(
         let settings = last.of(topic, || topic_settings(node, image, &topic.configs));
         let id = LogId { topic: topic_id, partition: index };
         assign(node, image, id, partition, settings)?;
-        if *topic.name == *OFFSETS_TOPIC {
-            node.coordinator.on_role(id);
+        if topic_name::is_internal(&topic.name) {
+            coordinator::on_role(node, id);
         }
     } else if node.partitions.partition(LogId { topic: topic_id, partition: index }).is_some() {
         info!(topic = %topic.name, partition = index, "replica removed from this node: the partition was reassigned");
@@ -242,7 +244,7 @@ fn remove_partition(node: &Node, topic: TopicId, partition: PartitionIndex) {
     let Some(partition) = node.partitions.remove(LogId { topic, partition }) else { return };
     node.replication.remove(partition.id);
     partition.retire();
-    node.coordinator.on_role(partition.id);
+    coordinator::on_role(node, partition.id);
     if let Err(error) = node.storage.delete(partition.id) {
         error!(partition = %partition.id, "the files of a removed replica could not be deleted: {error}");
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::catalogue::*;
 use super::text::Text;
 use crate::cluster::messages::{CommittedOffsets, OffsetLag};
-use crate::coordinator::runtime::GroupNumbers;
+use crate::coordinator::groups::GroupNumbers;
 use crate::node::Node;
 
 /// How long a scrape waits for the leaders of other partitions. What they have not answered by then is left out.

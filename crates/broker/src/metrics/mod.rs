@@ -105,6 +105,7 @@ pub(crate) enum Rpc {
     AllocateProducerIds,
     Forward,
     GroupLags,
+    PeerRequest,
 }
 
 #[derive(Default)]
@@ -218,8 +219,8 @@ impl Outcome {
 }
 
 impl Rpc {
-    const ALL: [Rpc; 6] =
-        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags];
+    const ALL: [Rpc; 7] =
+        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest];
 
     fn as_str(self) -> &'static str {
         match self {
@@ -229,6 +230,7 @@ impl Rpc {
             Rpc::AllocateProducerIds => "allocate_producer_ids",
             Rpc::Forward => "forward",
             Rpc::GroupLags => "group_lags",
+            Rpc::PeerRequest => "peer_request",
         }
     }
 }

@@ -156,7 +156,7 @@ impl Reactor {
             }
         });
         if self.index == 0 {
-            spawn_local(keep_groups_time(Rc::clone(&self)));
+            spawn_local(run_coordinators(Rc::clone(&self)));
         }
         let ended = Rc::new(Notify::new());
         while let Some(accepted) = accepted.recv().await {
@@ -371,16 +371,8 @@ fn said(panic: &(dyn Any + Send)) -> String {
 }
 
 /// One task of the node, on its first thread.
-async fn keep_groups_time(reactor: Rc<Reactor>) {
-    let keeper = Rc::clone(&reactor);
-    let task = spawn_local(async move {
-        let coordinator = &keeper.node.coordinator;
-        tokio::join!(
-            coordinator.keep_time(&keeper),
-            coordinator.forget_topics(&keeper),
-            coordinator.keep_read(&keeper)
-        );
-    });
+async fn run_coordinators(reactor: Rc<Reactor>) {
+    let task = spawn_local(crate::coordinator::run(Rc::clone(&reactor)));
     if task.await.is_err_and(|error| error.is_panic()) {
         reactor.node.fail(&"the task for group timeouts panicked; this is a bug, and the lines above show where");
     }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::ids::BrokerId;
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::{CHRONIK_VERSION, Controller, Decision, LevelRange, MetadataError};
+use crate::metadata::{CHRONIK_VERSION, Controller, Decision, Image, LevelRange, MetadataError, topic_name};
 
 /// A feature, and the levels of it that this version of the server can take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,8 +26,45 @@ pub struct SupportedFeature {
 /// every level can be left in both directions without a loss. What does depend on a level is of [`CHRONIK_VERSION`].
 pub const SUPPORTED_FEATURES: &[SupportedFeature] = &[
     SupportedFeature { name: CHRONIK_VERSION, min_level: LevelRange::OURS.min, max_level: LevelRange::OURS.max },
-    SupportedFeature { name: "metadata.version", min_level: 7, max_level: 30 },
+    SupportedFeature { name: GROUP_VERSION, min_level: 0, max_level: 1 },
+    SupportedFeature { name: METADATA_VERSION, min_level: 7, max_level: 30 },
+    SupportedFeature { name: SHARE_VERSION, min_level: 0, max_level: 1 },
+    SupportedFeature { name: STREAMS_VERSION, min_level: 0, max_level: 1 },
+    SupportedFeature { name: TRANSACTION_VERSION, min_level: 0, max_level: 2 },
 ];
+
+const METADATA_VERSION: &str = "metadata.version";
+/// Level 1 enables the consumer groups of KIP-848.
+pub const GROUP_VERSION: &str = "group.version";
+/// Level 1 enables share groups (KIP-932).
+pub const SHARE_VERSION: &str = "share.version";
+/// Level 1 enables streams groups (KIP-1071).
+pub const STREAMS_VERSION: &str = "streams.version";
+/// At level 2 clients use a new producer epoch for each transaction (KIP-890).
+pub const TRANSACTION_VERSION: &str = "transaction.version";
+
+/// Returns the level that a feature has at `chronik.version` 4 without a record, so that one step finishes an upgrade.
+/// These numbers are part of the stored format.
+pub(super) fn implied_level(name: &str) -> i16 {
+    match name {
+        GROUP_VERSION | SHARE_VERSION | STREAMS_VERSION => 1,
+        TRANSACTION_VERSION => 2,
+        _ => 0,
+    }
+}
+
+impl Image {
+    /// Returns the finalized level of a feature, or 0.
+    pub fn feature_level(&self, name: &str) -> i16 {
+        self.features().get(name).copied().unwrap_or_else(|| if self.is_level_4() { implied_level(name) } else { 0 })
+    }
+
+    /// Returns the features with a level above 0.
+    pub fn finalized_features(&self) -> impl Iterator<Item = (&'static str, i16)> {
+        let levels = SUPPORTED_FEATURES.iter().map(|feature| (feature.name, self.feature_level(feature.name)));
+        levels.filter(|(_, level)| *level > 0)
+    }
+}
 
 /// Move these features, all or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,7 +103,7 @@ impl SupportedFeature {
     /// The levels that are final as soon as a broker registers. `chronik.version` is not among them: whichever node leads then, others may be of
     /// an earlier version.
     pub fn levels_at_birth() -> BTreeMap<String, i16> {
-        let of_kafka = SUPPORTED_FEATURES.iter().filter(|feature| feature.name != CHRONIK_VERSION);
+        let of_kafka = SUPPORTED_FEATURES.iter().filter(|feature| feature.name == METADATA_VERSION);
         of_kafka.map(|feature| (feature.name.to_string(), feature.max_level)).collect()
     }
 }
@@ -98,11 +135,12 @@ impl Controller {
         if update.level < 0 {
             return Err(invalid(update, "A feature version cannot be less than 0."));
         }
-        let current = self.image.features().get(&update.name).copied().unwrap_or_default();
+        let current = self.image.feature_level(&update.name);
         check_supported(update, command.controller_id)?;
         if update.name == CHRONIK_VERSION {
             self.check_understood(update, &command.understood)?;
         }
+        let lowers_version = command.updates.iter().any(|other| other.name == CHRONIK_VERSION && other.level < 4);
         match direction {
             FeatureDirection::Upgrade if update.level < current => Err(invalid(
                 update,
@@ -112,13 +150,13 @@ impl Controller {
                 Err(invalid(update, "Can't downgrade to a newer version."))
             }
             _ if update.level == current => Ok(None),
-            _ if update.name == CHRONIK_VERSION && self.needs_more_than(update.level) => {
+            _ if update.name == CHRONIK_VERSION && let Some(why) = self.needs_more_than(update.level) => {
                 // In Kafka's words, of a downgrade of metadata.version.
-                Err(invalid(
-                    update,
-                    "Refusing to perform the requested downgrade because it might delete metadata information. A change of \
-                     the members or a rebalance has not ended: see chronik-server cluster list-nodes.",
-                ))
+                let refusal = "Refusing to perform the requested downgrade because it might delete metadata information.";
+                Err(invalid(update, &format!("{refusal} {why}")))
+            }
+            _ if implied_level(&update.name) > 0 && (lowers_version || !self.image.is_level_4()) => {
+                Err(invalid(update, "This feature needs chronik.version 4, which also enables it."))
             }
             _ => Ok(Some(Record::FeatureLevel(FeatureLevelRecord { name: update.name.clone(), level: update.level }))),
         }
@@ -144,9 +182,19 @@ impl Controller {
         Ok(())
     }
 
-    /// Is there anything in the metadata that a lower level cannot express?
-    fn needs_more_than(&self, level: i16) -> bool {
-        level < self.image.chronik_version() && self.image.to_records().iter().any(|record| record.level() > level)
+    /// Returns the reason if the cluster stores something that a program of a lower level would misread.
+    fn needs_more_than(&self, level: i16) -> Option<&'static str> {
+        if level >= self.image.chronik_version() {
+            return None;
+        }
+        let topics = [topic_name::TRANSACTION_STATE, topic_name::SHARE_GROUP_STATE];
+        if self.image.is_level_4() && topics.iter().any(|name| self.image.topic(name).is_some()) {
+            return Some("Clients have used transactions or share groups, whose records need level 4.");
+        }
+        match self.image.to_records().iter().map(Record::level).max().filter(|needed| *needed > level)? {
+            4.. => Some("Delete the configs of groups and client metrics, and raise the other features to their highest levels first."),
+            _ => Some("A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes."),
+        }
     }
 }
 
@@ -231,6 +279,23 @@ mod tests {
         refused(&mut controller, &[update(NAME, 9, Upgrade), update("x", 1, Upgrade)], "does not support this feature.");
         refused(&mut controller, &[update(NAME, 9, Upgrade), update(NAME, 9, Upgrade)], "named twice.");
         refused(&mut controller, &[update("x", 0, Downgrade)], "Feature x not found.");
+    }
+
+    #[test]
+    fn level_4_enables_the_features_of_kafka_and_an_operator_can_lower_them() {
+        let mut controller = born();
+        assert_eq!(controller.image().feature_level(TRANSACTION_VERSION), 0);
+        refused(&mut controller, &[update(TRANSACTION_VERSION, 2, Upgrade)], "which also enables it.");
+        asked(&mut controller, &[update(CHRONIK_VERSION, 4, Upgrade)]).unwrap();
+        assert_eq!(controller.image().feature_level(TRANSACTION_VERSION), 2);
+        asked(&mut controller, &[update(TRANSACTION_VERSION, 0, Downgrade)]).unwrap();
+        let mut restored = Controller::default();
+        controller.image().to_records().iter().for_each(|record| restored.apply(record));
+        assert_eq!(restored.image().feature_level(TRANSACTION_VERSION), 0);
+        refused(&mut controller, &[update(CHRONIK_VERSION, 3, Downgrade)], "highest levels first.");
+        asked(&mut controller, &[update(TRANSACTION_VERSION, 2, Upgrade)]).unwrap();
+        asked(&mut controller, &[update(CHRONIK_VERSION, 3, Downgrade)]).unwrap();
+        assert_eq!(controller.image().feature_level(TRANSACTION_VERSION), 0);
     }
 
     #[test]

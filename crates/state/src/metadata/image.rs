@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
 use crate::metadata::configs::ConfigMap;
+use crate::metadata::features::implied_level;
 use crate::metadata::record::*;
 use crate::metadata::shared_map::SharedMap;
 use crate::metadata::topic_name::{may_collide, unified};
@@ -256,7 +257,7 @@ impl Image {
             records.push(Record::Cluster(ClusterRecord { cluster_id: cluster_id.to_string() }));
         }
         for name in self.features.keys().filter(|name| !after.features.contains_key(*name)) {
-            records.push(Record::FeatureLevel(FeatureLevelRecord { name: name.clone(), level: 0 }));
+            records.push(Record::FeatureLevel(FeatureLevelRecord { name: name.clone(), level: implied_level(name) }));
         }
         for (name, level) in after.features.iter().filter(|(name, level)| self.features.get(*name) != Some(level)) {
             records.push(Record::FeatureLevel(FeatureLevelRecord { name: name.clone(), level: *level }));
@@ -300,7 +301,7 @@ impl Image {
     fn apply_feature(&mut self, record: &FeatureLevelRecord) {
         let features = Arc::make_mut(&mut self.features);
         match record.level {
-            0 => features.remove(&record.name),
+            level if level == implied_level(&record.name) => features.remove(&record.name),
             level => features.insert(record.name.clone(), level),
         };
     }

@@ -12,7 +12,13 @@ const NAME_LENGTH_MAX: usize = 249;
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Topics the server keeps its own state on.
-const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+const INTERNAL_TOPICS: [&str; 3] = [CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE];
+/// Stores groups and their offsets.
+pub const CONSUMER_OFFSETS: &str = "__consumer_offsets";
+/// Stores the state of each transactional id.
+pub const TRANSACTION_STATE: &str = "__transaction_state";
+/// Stores the delivery state of share groups.
+pub const SHARE_GROUP_STATE: &str = "__share_group_state";
 
 /// True for a topic the server itself writes.
 pub fn is_internal(name: &str) -> bool {

@@ -6,12 +6,14 @@
 //!   level 1            room for later fields and frames
 //!   level 2            references in the write-ahead log
 //!   level 3            nodes join and leave
+//!   level 4            compaction, transactions, and consumer, share and streams groups
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
 use alloc::format;
 
 use crate::ids::BrokerId;
+use crate::metadata::features::implied_level;
 use crate::metadata::record::{FeatureLevelRecord, Record};
 use crate::metadata::{Controller, Image, MetadataError, members};
 
@@ -31,7 +33,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 3 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 4 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -50,6 +52,21 @@ impl Image {
         self.chronik_version() >= 2
     }
 
+    /// Do all nodes know the records and requests of level 4?
+    pub fn is_level_4(&self) -> bool {
+        self.chronik_version() >= 4
+    }
+
+    /// May logs be compacted, which leaves gaps in their offsets?
+    pub fn allows_compaction(&self) -> bool {
+        self.is_level_4()
+    }
+
+    /// May logs hold transactional batches and markers?
+    pub fn allows_transactions(&self) -> bool {
+        self.is_level_4()
+    }
+
     /// May these records, decided upon this image, be written? A node of an earlier version would stop at one that is not of its level.
     pub fn may_write(&self, records: &[Record]) -> bool {
         let mut level = self.chronik_version();
@@ -66,6 +83,7 @@ impl Record {
         match self {
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
+            Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,
             Record::Cluster(_)
             | Record::FeatureLevel(_)
             | Record::Broker(_)
