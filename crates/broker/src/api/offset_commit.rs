@@ -33,6 +33,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let (answer, committed) = examine(&image, topic, request.version(), &mut turns).await;
         if let Some(committed) = committed {
             places.push(response.topics.len());
+            commit.topic_ids.extend(image.topic(&committed.0).map(|topic| topic.id));
             commit.topics.push(committed);
         }
         response.topics.push(answer);
@@ -58,6 +59,8 @@ fn commit_request(body: &OffsetCommitRequest, version: i16) -> CommitRequest {
         group_instance_id: body.group_instance_id.as_ref().map(ToString::to_string),
         retention_time_ms: Some(body.retention_time_ms).filter(|retention_ms| *retention_ms != -1),
         knows_group_id_not_found: version >= 9,
+        topic_ids: Vec::new(),
+        is_transactional: false,
         topics: Vec::new(),
     }
 }

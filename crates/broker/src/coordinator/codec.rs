@@ -3,23 +3,21 @@
 //! A key begins with its version, which also says what it is the key of: 0 and 1 a committed offset, 2 a classic group.
 //! A value begins with its own version. Written as Kafka 4.x writes them: offsets in version 4, which says of which topic they are, as another
 //! may come to have its name (or in 3 where that is not known, or 1, which alone can say when an offset expires), groups in version 3;
-//! versions 0 to 4 are read. Numbers are big-endian; strings
-//! have an int16 length (−1: null), bytes and arrays an int32. In the flexible versions (4) lengths are unsigned
-//! varints plus one, 0 for null, and each structure ends with tagged fields.
+//! versions 0 to 4 are read.
 //!
 //! Source: `OffsetCommitKey`, `OffsetCommitValue`, `GroupMetadataKey`, `GroupMetadataValue` of Apache Kafka's
 //! group coordinator.
 
-use bytes::{Buf, BufMut};
+pub(crate) mod fields;
+
 use chronik_state::group::{GroupRecord, GroupValue, MemberValue, OffsetValue};
 use chronik_state::ids::TopicId;
+use fields::{Reader, Writer};
 use thiserror::Error;
 
 const OFFSET_KEY_VERSIONS: std::ops::RangeInclusive<i16> = 0..=1;
 const GROUP_KEY_VERSION: i16 = 2;
 const FLEXIBLE_VERSION: i16 = 4;
-/// In the value of an offset.
-const TOPIC_ID_TAG: u32 = 0;
 
 /// Why a record of the topic cannot be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -42,19 +40,13 @@ pub(crate) struct Found {
 
 /// Key and value; no value for a tombstone. `topic_id`: of the topic that an offset is of.
 pub(crate) fn encode(record: &GroupRecord, topic_id: Option<TopicId>) -> (Vec<u8>, Option<Vec<u8>>) {
-    let mut key = Vec::new();
     match record {
         GroupRecord::Offset { group_id, topic, partition, value } => {
-            key.put_i16(*OFFSET_KEY_VERSIONS.end());
-            put_string(&mut key, group_id);
-            put_string(&mut key, topic);
-            key.put_i32(*partition);
+            let key = Writer::key(*OFFSET_KEY_VERSIONS.end()).string(group_id).string(topic).i32(*partition).finish();
             (key, value.as_ref().map(|value| encode_offset(value, topic_id)))
         }
         GroupRecord::Group { group_id, value } => {
-            key.put_i16(GROUP_KEY_VERSION);
-            put_string(&mut key, group_id);
-            (key, value.as_ref().map(encode_group))
+            (Writer::key(GROUP_KEY_VERSION).string(group_id).finish(), value.as_ref().map(encode_group))
         }
     }
 }
@@ -62,90 +54,68 @@ pub(crate) fn encode(record: &GroupRecord, topic_id: Option<TopicId>) -> (Vec<u8
 /// The record, or nothing if it is of a kind that this version does not know: such records are passed over, as
 /// Kafka does, so that a newer node's log can be read.
 pub(crate) fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<Found>, CodecError> {
-    let mut key = Reader { rest: key.ok_or(CodecError::NoKey)?, flexible: false };
-    let version = key.i16()?;
-    if OFFSET_KEY_VERSIONS.contains(&version) {
-        let (group_id, topic, partition) = (key.string()?, key.string()?, key.i32()?);
-        let (value, topic_id) = value.map(decode_offset).transpose()?.unzip();
-        Ok(Some(Found { record: GroupRecord::Offset { group_id, topic, partition, value }, topic_id: topic_id.flatten() }))
-    } else if version == GROUP_KEY_VERSION {
-        let group_id = key.string()?;
-        let record = GroupRecord::Group { group_id, value: value.map(decode_group).transpose()? };
-        Ok(Some(Found { record, topic_id: None }))
-    } else {
-        Ok(None)
-    }
+    let (mut key, record_type) = Reader::key(key)?;
+    let mut topic_id = None;
+    let record = match record_type {
+        _ if OFFSET_KEY_VERSIONS.contains(&record_type) => {
+            let (group_id, topic, partition) = (key.string()?, key.string()?, key.i32()?);
+            let (value, id) = value.map(decode_offset).transpose()?.unzip();
+            topic_id = id.flatten();
+            GroupRecord::Offset { group_id, topic, partition, value }
+        }
+        GROUP_KEY_VERSION => GroupRecord::Group { group_id: key.string()?, value: value.map(decode_group).transpose()? },
+        _ => return Ok(None),
+    };
+    Ok(Some(Found { record, topic_id }))
 }
 
 fn encode_offset(value: &OffsetValue, topic_id: Option<TopicId>) -> Vec<u8> {
-    let mut out = Vec::new();
     let version = match (value.expire_timestamp_ms, topic_id) {
         (Some(_), _) => 1,
         (None, None) => 3,
         (None, Some(_)) => FLEXIBLE_VERSION,
     };
-    out.put_i16(version);
-    out.put_i64(value.offset);
+    let mut out = Writer::value(version, version == FLEXIBLE_VERSION);
+    out.i64(value.offset);
     if version >= 3 {
-        out.put_i32(value.leader_epoch);
+        out.i32(value.leader_epoch);
     }
-    match version {
-        FLEXIBLE_VERSION => {
-            put_unsigned_varint(&mut out, value.metadata.len() as u32 + 1);
-            out.put_slice(value.metadata.as_bytes());
-        }
-        _ => put_string(&mut out, &value.metadata),
+    out.string(&value.metadata).i64(value.commit_timestamp_ms);
+    if let Some(expire_timestamp_ms) = value.expire_timestamp_ms {
+        out.i64(expire_timestamp_ms);
     }
-    out.put_i64(value.commit_timestamp_ms);
-    match (value.expire_timestamp_ms, topic_id) {
-        (Some(expire_timestamp_ms), _) => out.put_i64(expire_timestamp_ms),
-        (None, None) => {}
-        (None, Some(TopicId(id))) => {
-            for number in [1, TOPIC_ID_TAG, id.len() as u32] {
-                put_unsigned_varint(&mut out, number);
-            }
-            out.put_slice(&id);
-        }
-    }
-    out
+    out.tagged_fields(&[topic_id.map(|id| id.0.to_vec())]).finish()
 }
 
 fn decode_offset(bytes: &[u8]) -> Result<(OffsetValue, Option<TopicId>), CodecError> {
-    let (mut reader, version) = Reader::of_value(bytes)?;
+    let (mut reader, version) = Reader::value(bytes, FLEXIBLE_VERSION, FLEXIBLE_VERSION)?;
     let offset = reader.i64()?;
     let leader_epoch = if version >= 3 { reader.i32()? } else { -1 };
     let metadata = reader.string()?;
     let commit_timestamp_ms = reader.i64()?;
     let expires = if version == 1 { reader.i64()? } else { -1 };
     let expire_timestamp_ms = (expires != -1).then_some(expires);
-    let topic_id = reader.tagged_field(TOPIC_ID_TAG)?.and_then(|id| id.try_into().ok()).map(TopicId);
+    let [topic_id] = reader.tagged_fields()?;
+    let topic_id = topic_id.and_then(|mut field| field.topic_id().ok());
     Ok((OffsetValue { offset, leader_epoch, metadata, commit_timestamp_ms, expire_timestamp_ms }, topic_id))
 }
 
 fn encode_group(value: &GroupValue) -> Vec<u8> {
-    let mut out = Vec::new();
-    out.put_i16(3);
-    put_string(&mut out, &value.protocol_type);
-    out.put_i32(value.generation_id);
-    put_nullable_string(&mut out, value.protocol_name.as_deref());
-    put_nullable_string(&mut out, value.leader.as_deref());
-    out.put_i64(value.state_timestamp_ms.unwrap_or(-1));
-    out.put_i32(value.members.len() as i32);
-    for member in &value.members {
-        put_string(&mut out, &member.member_id);
-        put_nullable_string(&mut out, member.group_instance_id.as_deref());
-        put_string(&mut out, &member.client_id);
-        put_string(&mut out, &member.client_host);
-        out.put_i32(member.rebalance_timeout_ms);
-        out.put_i32(member.session_timeout_ms);
-        put_bytes(&mut out, &member.subscription);
-        put_bytes(&mut out, &member.assignment);
-    }
-    out
+    let mut out = Writer::value(3, false);
+    out.string(&value.protocol_type).i32(value.generation_id);
+    out.nullable_string(value.protocol_name.as_deref()).nullable_string(value.leader.as_deref());
+    out.i64(value.state_timestamp_ms.unwrap_or(-1));
+    out.structs(&value.members, |out, member| {
+        out.string(&member.member_id).nullable_string(member.group_instance_id.as_deref());
+        out.string(&member.client_id).string(&member.client_host);
+        out.i32(member.rebalance_timeout_ms).i32(member.session_timeout_ms);
+        out.bytes(&member.subscription).bytes(&member.assignment)
+    });
+    out.finish()
 }
 
 fn decode_group(bytes: &[u8]) -> Result<GroupValue, CodecError> {
-    let (mut reader, version) = Reader::of_value(bytes)?;
+    let (mut reader, version) = Reader::value(bytes, FLEXIBLE_VERSION, FLEXIBLE_VERSION)?;
     let protocol_type = reader.string()?;
     let generation_id = reader.i32()?;
     let protocol_name = reader.nullable_string()?;
@@ -174,123 +144,8 @@ fn decode_member(reader: &mut Reader<'_>, version: i16) -> Result<MemberValue, C
         subscription: reader.bytes()?,
         assignment: reader.bytes()?,
     };
-    reader.tagged_field(u32::MAX)?;
+    reader.end()?;
     Ok(member)
-}
-
-fn put_string(out: &mut Vec<u8>, text: &str) {
-    put_nullable_string(out, Some(text));
-}
-
-/// Requests carry no strings longer than an int16 can say, and member ids are cut to fit where they are made.
-fn put_nullable_string(out: &mut Vec<u8>, text: Option<&str>) {
-    let Some(text) = text else { return out.put_i16(-1) };
-    let length = i16::try_from(text.len()).expect("a string that came over the wire has an int16 length");
-    out.put_i16(length);
-    out.put_slice(text.as_bytes());
-}
-
-fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
-    while value >= 0x80 {
-        out.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
-}
-
-fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    out.put_i32(bytes.len() as i32);
-    out.put_slice(bytes);
-}
-
-/// Reads one structure in the encoding of its version.
-struct Reader<'a> {
-    rest: &'a [u8],
-    flexible: bool,
-}
-
-impl<'a> Reader<'a> {
-    fn of_value(bytes: &'a [u8]) -> Result<(Self, i16), CodecError> {
-        let mut reader = Reader { rest: bytes, flexible: false };
-        let version = reader.i16()?;
-        if !(0..=FLEXIBLE_VERSION).contains(&version) {
-            return Err(CodecError::ValueVersion(version));
-        }
-        reader.flexible = version >= FLEXIBLE_VERSION;
-        Ok((reader, version))
-    }
-
-    fn i16(&mut self) -> Result<i16, CodecError> {
-        self.rest.try_get_i16().map_err(|_| CodecError::Malformed)
-    }
-
-    fn i32(&mut self) -> Result<i32, CodecError> {
-        self.rest.try_get_i32().map_err(|_| CodecError::Malformed)
-    }
-
-    fn i64(&mut self) -> Result<i64, CodecError> {
-        self.rest.try_get_i64().map_err(|_| CodecError::Malformed)
-    }
-
-    fn string(&mut self) -> Result<String, CodecError> {
-        self.nullable_string()?.ok_or(CodecError::Malformed)
-    }
-
-    fn nullable_string(&mut self) -> Result<Option<String>, CodecError> {
-        let length = if self.flexible { self.compact_length()? } else { i32::from(self.i16()?) };
-        if length < 0 {
-            return Ok(None);
-        }
-        let text = std::str::from_utf8(self.take(length)?).map_err(|_| CodecError::Malformed)?;
-        Ok(Some(text.to_owned()))
-    }
-
-    fn bytes(&mut self) -> Result<Vec<u8>, CodecError> {
-        let length = if self.flexible { self.compact_length()? } else { self.i32()? };
-        Ok(self.take(length)?.to_vec())
-    }
-
-    /// Of an array; no more than could possibly be there.
-    fn count(&mut self) -> Result<usize, CodecError> {
-        let count = if self.flexible { self.compact_length()? } else { self.i32()? };
-        usize::try_from(count).ok().filter(|count| *count <= self.rest.len()).ok_or(CodecError::Malformed)
-    }
-
-    /// Passes over the tagged fields at the end of a structure; the bytes of the one with this tag, if it is there.
-    fn tagged_field(&mut self, wanted: u32) -> Result<Option<&'a [u8]>, CodecError> {
-        let mut found = None;
-        let count = if self.flexible { self.unsigned_varint()? } else { 0 };
-        for _ in 0..count {
-            let tag = self.unsigned_varint()?;
-            let length = self.unsigned_varint()?;
-            let field = self.take(i32::try_from(length).map_err(|_| CodecError::Malformed)?)?;
-            found = found.or((tag == wanted).then_some(field));
-        }
-        Ok(found)
-    }
-
-    fn take(&mut self, length: i32) -> Result<&'a [u8], CodecError> {
-        let length = usize::try_from(length).map_err(|_| CodecError::Malformed)?;
-        let (head, rest) = self.rest.split_at_checked(length).ok_or(CodecError::Malformed)?;
-        self.rest = rest;
-        Ok(head)
-    }
-
-    fn compact_length(&mut self) -> Result<i32, CodecError> {
-        i32::try_from(i64::from(self.unsigned_varint()?) - 1).map_err(|_| CodecError::Malformed)
-    }
-
-    fn unsigned_varint(&mut self) -> Result<u32, CodecError> {
-        let mut value = 0;
-        for shift in (0..35).step_by(7) {
-            let byte = self.take(1)?[0];
-            value |= u32::from(byte & 0x7f).checked_shl(shift).unwrap_or(0);
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(CodecError::Malformed)
-    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! `runtime`, `shard` and `machine` drive any such machine. `groups`, `group` and `codec` are the group coordinator.
 
-mod codec;
+pub(crate) mod codec;
 mod group;
 pub(crate) mod groups;
 mod internal_topic;

@@ -61,6 +61,8 @@ fn commit_request(group_id: &str, topic: &str, offset: i64) -> CommitRequest {
         group_instance_id: None,
         retention_time_ms: None,
         knows_group_id_not_found: true,
+        topic_ids: Vec::new(),
+        is_transactional: false,
         topics: vec![(topic.into(), vec![partition])],
     }
 }

@@ -191,6 +191,22 @@ pub(crate) fn group(error: GroupError) -> ErrorCode {
         GroupError::GroupSubscribedToTopic => ErrorCode::GroupSubscribedToTopic,
         GroupError::OffsetMetadataTooLarge => ErrorCode::OffsetMetadataTooLarge,
         GroupError::UnknownServerError => ErrorCode::UnknownServerError,
+        GroupError::InvalidRequest => ErrorCode::InvalidRequest,
+        GroupError::UnsupportedVersion => ErrorCode::UnsupportedVersion,
+        GroupError::FencedMemberEpoch => ErrorCode::FencedMemberEpoch,
+        GroupError::StaleMemberEpoch => ErrorCode::StaleMemberEpoch,
+        GroupError::UnreleasedInstanceId => ErrorCode::UnreleasedInstanceId,
+        GroupError::UnsupportedAssignor => ErrorCode::UnsupportedAssignor,
+        GroupError::InvalidRegularExpression => ErrorCode::InvalidRegularExpression,
+        GroupError::StreamsInvalidTopology => ErrorCode::StreamsInvalidTopology,
+        GroupError::StreamsInvalidTopologyEpoch => ErrorCode::StreamsInvalidTopologyEpoch,
+        GroupError::StreamsTopologyFenced => ErrorCode::StreamsTopologyFenced,
+    }
+}
+
+impl From<chronik_state::group::Refusal> for Failure {
+    fn from(refusal: chronik_state::group::Refusal) -> Self {
+        Failure { code: group(refusal.error), message: Some(refusal.message) }
     }
 }
 

@@ -54,6 +54,8 @@ impl Coordinator {
             generation_id: chronik_state::group::NO_GENERATION,
             retention_time_ms: None,
             knows_group_id_not_found: true,
+            topic_ids: Vec::new(),
+            is_transactional: false,
             topics: vec![(READS.into(), vec![commit])],
         };
         let mut effects = self.groups.on_commit(Ticket(attempt), &request, now_ms);

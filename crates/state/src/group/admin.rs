@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::classic::GroupState;
 use super::event::Effects;
-use super::message::{GroupCensus, GroupDescription, GroupError, GroupType, ListedGroup, Reply, Ticket};
+use super::message::{GroupCensus, GroupDescription, GroupError, ListedGroup, Reply, Ticket};
 use super::purge::Purge;
 use super::{Group, Groups};
 
@@ -16,11 +16,11 @@ impl Groups {
         let admits = |filter: &[String], name: &str| {
             filter.is_empty() || filter.iter().any(|wanted| wanted.trim().eq_ignore_ascii_case(name))
         };
-        let listed = |(group_id, Group::Classic(group)): (&String, &Group)| ListedGroup {
+        let listed = |(group_id, group): (&String, &Group)| ListedGroup {
             group_id: group_id.clone(),
-            protocol_type: group.protocol_type.clone().unwrap_or_default(),
-            state: group.state,
-            group_type: GroupType::Classic,
+            protocol_type: group.kind().protocol_type().to_string(),
+            state: group.kind().state(),
+            group_type: group.kind().group_type(),
         };
         let mut groups: Vec<ListedGroup> = self.groups.iter().map(listed).collect();
         groups.retain(|group| admits(states, group.state.name()) && admits(types, group.group_type.name()));
@@ -29,16 +29,16 @@ impl Groups {
 
     /// Every group in numbers, in the order of their ids.
     pub fn census(&self) -> impl Iterator<Item = GroupCensus<'_>> {
-        self.groups.iter().map(|(group_id, Group::Classic(group))| GroupCensus {
+        self.groups.iter().map(|(group_id, group)| GroupCensus {
             group_id,
-            members: group.members.len(),
-            generation_id: group.generation_id,
+            members: group.kind().member_count(),
+            generation_id: group.kind().epoch(),
         })
     }
 
-    /// DescribeGroups. None if there is no such group.
+    /// DescribeGroups. None if there is no such classic group.
     pub fn describe(&self, group_id: &str) -> Option<GroupDescription> {
-        let Group::Classic(group) = self.groups.get(group_id)?;
+        let group = self.classic(group_id)?;
         let protocol_name = group.protocol_name.as_deref().filter(|_| group.is(GroupState::Stable));
         Some(GroupDescription {
             state: group.state,
@@ -51,9 +51,9 @@ impl Groups {
     /// DeleteGroups, for one group: only if nobody is in it (KIP-229).
     pub fn on_delete_group(&mut self, ticket: Ticket, group_id: &str) -> Effects {
         let mut effects = Effects::default();
-        let error = match self.groups.get(group_id) {
+        let error = match self.kind(group_id) {
             None => GroupError::GroupIdNotFound,
-            Some(Group::Classic(group)) if !group.is(GroupState::Empty) => GroupError::NonEmptyGroup,
+            Some(group) if group.state() != GroupState::Empty => GroupError::NonEmptyGroup,
             Some(_) => {
                 let answer = (ticket, Reply::DeleteGroup(Ok(())));
                 self.purge(Purge::Group { group_id: group_id.to_string() }, Some(answer), &mut effects);

@@ -22,7 +22,7 @@ use crate::ids::TimestampMs;
 /// The protocol type of Kafka's own consumers, whose metadata the coordinator can read.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// Stages of a classic group.
+/// The state of a group of any type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum GroupState {
     Empty,
@@ -30,6 +30,12 @@ pub enum GroupState {
     CompletingRebalance,
     Stable,
     Dead,
+    /// The target assignment is older than the group epoch (KIP-848).
+    Assigning,
+    /// Some members have not reached their target assignment (KIP-848).
+    Reconciling,
+    /// The topics of a streams group are missing or do not fit its topology (KIP-1071).
+    NotReady,
 }
 
 impl GroupState {
@@ -41,6 +47,9 @@ impl GroupState {
             GroupState::CompletingRebalance => "CompletingRebalance",
             GroupState::Stable => "Stable",
             GroupState::Dead => "Dead",
+            GroupState::Assigning => "Assigning",
+            GroupState::Reconciling => "Reconciling",
+            GroupState::NotReady => "NotReady",
         }
     }
 }
@@ -148,14 +157,6 @@ impl ClassicGroup {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
 
-    /// Where nobody knows what the members read, they may read anything.
-    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
-        match &self.subscribed_topics {
-            Some(topics) => topics.contains(topic),
-            None => self.uses_consumer_protocol(),
-        }
-    }
-
     pub(super) fn transition_to(&mut self, state: GroupState, now: TimestampMs) {
         self.previous_state = self.state;
         self.state = state;
@@ -218,29 +219,6 @@ impl ClassicGroup {
             }
         }
         if self.members.contains_key(member_id) { Ok(()) } else { Err(GroupError::UnknownMemberId) }
-    }
-
-    pub(super) fn validate_commit(
-        &self,
-        member_id: &str,
-        instance_id: Option<&str>,
-        generation_id: i32,
-    ) -> Result<(), GroupError> {
-        if generation_id < 0 && self.is(GroupState::Empty) {
-            return Ok(());
-        }
-        if generation_id < 0 && member_id.is_empty() && instance_id.is_none() {
-            // A caller who is no member must not move the offsets of those who are.
-            return Err(GroupError::UnknownMemberId);
-        }
-        self.validate_member(member_id, instance_id)?;
-        if generation_id != self.generation_id {
-            return Err(GroupError::IllegalGeneration);
-        }
-        if self.is(GroupState::CompletingRebalance) {
-            return Err(GroupError::RebalanceInProgress);
-        }
-        Ok(())
     }
 
     pub(super) fn count_awaiting_join(&self) -> usize {

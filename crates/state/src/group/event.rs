@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::classic::{ClassicGroup, GroupState};
-use super::message::{GroupError, JoinReply, Reply, Ticket};
+use super::message::{GroupError, JoinReply, JoinRequest, Reply, Ticket};
 use super::purge::Purge;
 use super::record::GroupRecord;
 use super::{Group, Groups};
@@ -41,6 +41,8 @@ pub(super) enum Then {
     Tell(Option<(Ticket, Reply)>),
     /// A group was made by this ticket's join, whose answer is here if it has one already.
     Create { group_id: String, creator: Ticket, reply: Option<JoinReply> },
+    /// The records replace an empty group of another type with a classic group: apply them, then handle the join.
+    Join(Ticket, Box<JoinRequest>),
     /// The leader has assigned.
     Stabilise { group_id: String, assignments: Vec<(String, Vec<u8>)>, decided_at: TimestampMs },
     /// A static member came back under a new id; before that the group was so.
@@ -51,6 +53,13 @@ impl Effects {
     pub(super) fn append(&mut self, records: Vec<GroupRecord>, then: Then) {
         debug_assert!(self.append.is_none() && !records.is_empty());
         self.append = Some(Append { records, then });
+    }
+
+    /// Appends the records, if there are any, and applies them once the log has accepted them.
+    pub(super) fn apply(&mut self, records: Vec<GroupRecord>) {
+        if !records.is_empty() {
+            self.append(records, Then::Apply(None));
+        }
     }
 
     /// Answers: with the records if there are any, whose failure is then the answer's failure.
@@ -105,6 +114,13 @@ impl Groups {
                 effects.replies.extend(reply.map(|reply| (creator, Reply::Join(reply))));
                 self.arrange_expiry(now);
             }
+            Then::Join(ticket, request) => match outcome {
+                Ok(base_offset) => {
+                    self.apply_all(&append.records, base_offset);
+                    return self.on_join(ticket, *request, now);
+                }
+                Err(error) => effects.replies.push((ticket, Reply::Join(JoinReply::refused(error, "")))),
+            },
             Then::Stabilise { group_id, assignments, decided_at } => {
                 if let Some(mut session) = self.session(&group_id, now, &mut effects) {
                     session.on_assignment_appended(assignments, decided_at, outcome.err());

@@ -2,8 +2,8 @@
 
 use alloc::string::String;
 
-use super::classic::{ClassicGroup, GroupState};
 use super::event::{Effects, Then};
+use super::kind::Kind;
 use super::purge::Tombstones;
 use super::record::OffsetValue;
 use super::timers::Timer;
@@ -29,8 +29,8 @@ impl Groups {
     /// Writes the next batch of tombstones, if any are due.
     pub(super) fn expire(&mut self, now: TimestampMs, effects: &mut Effects) {
         let mut batch = self.tombstones();
-        for (group_id, Group::Classic(group)) in &self.groups {
-            if self.expire_group(group_id, group, now, &mut batch).is_none() {
+        for (group_id, group) in &self.groups {
+            if self.expire_group(group_id, group.kind(), now, &mut batch).is_none() {
                 break;
             }
         }
@@ -40,14 +40,8 @@ impl Groups {
     }
 
     /// None if the batch is full before all is in it.
-    fn expire_group(
-        &self,
-        group_id: &str,
-        group: &ClassicGroup,
-        now: TimestampMs,
-        batch: &mut Tombstones,
-    ) -> Option<()> {
-        let mut is_needed = !group.is(GroupState::Empty) || !group.pending_joins.is_empty();
+    fn expire_group(&self, group_id: &str, group: &dyn Kind, now: TimestampMs, batch: &mut Tombstones) -> Option<()> {
+        let mut is_needed = !group.may_expire();
         for (topic, partitions) in self.offsets.of_group(group_id).into_iter().flatten() {
             for (partition, offset) in partitions {
                 if !group.is_subscribed_to(topic) && self.has_expired(group, &offset.value, now) {
@@ -57,11 +51,11 @@ impl Groups {
                 }
             }
         }
-        if is_needed { Some(()) } else { batch.add_group(group_id) }
+        if is_needed { Some(()) } else { batch.add_group(group_id, group) }
     }
 
-    fn has_expired(&self, group: &ClassicGroup, offset: &OffsetValue, now: TimestampMs) -> bool {
-        match (retention_start(group, offset), offset.expire_timestamp_ms) {
+    fn has_expired(&self, group: &dyn Kind, offset: &OffsetValue, now: TimestampMs) -> bool {
+        match (group.retention_start(offset), offset.expire_timestamp_ms) {
             (None, _) => false,
             (Some(_), Some(expires_at)) => now >= expires_at,
             (Some(start), None) => now.saturating_sub(start) >= self.config.offsets_retention_ms,
@@ -76,18 +70,5 @@ impl Groups {
         }
         self.timers.cancel(&Timer::Join { group_id: group_id.clone() });
         self.timers.cancel(&Timer::Sync { group_id });
-    }
-}
-
-/// From when on an offset of this group ages; None while it does not: retention begins when a group becomes
-/// empty, and for topics it no longer reads at their last commit.
-fn retention_start(group: &ClassicGroup, offset: &OffsetValue) -> Option<TimestampMs> {
-    match (&group.protocol_type, group.state) {
-        (None, _) => Some(offset.commit_timestamp_ms),
-        (Some(_), GroupState::Empty) => Some(group.state_timestamp_ms.unwrap_or(offset.commit_timestamp_ms)),
-        (Some(_), GroupState::Stable) if group.uses_consumer_protocol() && group.subscribed_topics.is_some() => {
-            Some(offset.commit_timestamp_ms)
-        }
-        _ => None,
     }
 }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::classic::{ClassicGroup, GroupState};
 use super::event::{Append, Effects, Then};
 use super::member::Member;
-use super::message::{GroupError, JoinReply, JoinRequest, Reply, Ticket};
+use super::message::{GroupError, GroupType, JoinReply, JoinRequest, Reply, Ticket};
 use super::record::GroupRecord;
 use super::session::Session;
 use super::{Group, Groups};
@@ -37,6 +37,20 @@ impl Groups {
             return effects;
         }
         let group_id = request.group_id.clone();
+        match self.make_room(&group_id, GroupType::Classic) {
+            Ok(tombstones) if tombstones.is_empty() => {}
+            Ok(mut tombstones) => {
+                // The offsets keep a group even if the join is refused.
+                tombstones.push(GroupRecord::Group { group_id, value: Some(ClassicGroup::new().record()) });
+                effects.append(tombstones, Then::Join(ticket, Box::new(request)));
+                return effects;
+            }
+            Err(_) => {
+                let reply = JoinReply::refused(GroupError::InconsistentGroupProtocol, &request.member_id);
+                effects.answer(ticket, Reply::Join(reply));
+                return effects;
+            }
+        }
         let is_new_group = !self.groups.contains_key(&group_id);
         let group = || Group::Classic(Box::new(ClassicGroup { state_timestamp_ms: Some(now), ..ClassicGroup::new() }));
         self.groups.entry(group_id.clone()).or_insert_with(group);
@@ -68,7 +82,7 @@ impl Groups {
             Err(GroupError::InvalidGroupId)
         } else if !session_timeouts_ms.contains(&request.session_timeout_ms) {
             Err(GroupError::InvalidSessionTimeout)
-        } else if !request.member_id.is_empty() && !self.groups.contains_key(&request.group_id) {
+        } else if !request.member_id.is_empty() && self.classic(&request.group_id).is_none() {
             // Only who has no id yet makes a group.
             Err(GroupError::UnknownMemberId)
         } else {
@@ -99,7 +113,6 @@ impl Session<'_> {
     fn has_room_for(&self, member_id: &str) -> bool {
         let member = self.group.members.get(member_id);
         match self.group.state {
-            GroupState::Empty | GroupState::Dead => true,
             GroupState::PreparingRebalance => {
                 member.is_some_and(|member| member.awaiting_join.is_some())
                     || self.group.count_awaiting_join() < self.config.size_max
@@ -107,6 +120,7 @@ impl Session<'_> {
             GroupState::CompletingRebalance | GroupState::Stable => {
                 member.is_some() || self.group.members.len() < self.config.size_max
             }
+            _ => true,
         }
     }
 
@@ -151,7 +165,7 @@ impl Session<'_> {
                 self.rebalance_or_complete_join();
                 Ok(None)
             }
-            GroupState::Empty | GroupState::Dead => Err(GroupError::UnknownMemberId),
+            _ => Err(GroupError::UnknownMemberId),
         }
     }
 

@@ -1,10 +1,10 @@
 //! What is asked of a group and what it answers: Kafka's requests without their bytes and versions.
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::classic::GroupState;
-use crate::ids::{LeaderEpoch, Offset, PartitionIndex};
+use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 
 /// The generation of a caller that is no member (KIP-211: "simple" groups and administrators).
 pub const NO_GENERATION: i32 = -1;
@@ -50,6 +50,46 @@ pub enum GroupError {
     OffsetMetadataTooLarge,
     #[error("the request is malformed")]
     UnknownServerError,
+    #[error("the request is invalid")]
+    InvalidRequest,
+    #[error("the request version is too old for this type of group")]
+    UnsupportedVersion,
+    #[error("the member epoch is fenced: give up all partitions and join again")]
+    FencedMemberEpoch,
+    #[error("the member epoch is stale: retry after the next heartbeat")]
+    StaleMemberEpoch,
+    #[error("another member still uses this group instance ID")]
+    UnreleasedInstanceId,
+    #[error("the server has no such assignor")]
+    UnsupportedAssignor,
+    #[error("the subscription pattern is invalid")]
+    InvalidRegularExpression,
+    #[error("the topology is invalid")]
+    StreamsInvalidTopology,
+    #[error("the topology changed without a new topology epoch")]
+    StreamsInvalidTopologyEpoch,
+    #[error("the topology epoch is older than that of the group")]
+    StreamsTopologyFenced,
+}
+
+impl GroupError {
+    /// Adds the message for the client.
+    pub fn because(self, message: impl Into<String>) -> Refusal {
+        Refusal { error: self, message: message.into() }
+    }
+}
+
+/// An error for a response that has room for a message.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Refusal {
+    pub error: GroupError,
+    pub message: String,
+}
+
+impl From<GroupError> for Refusal {
+    fn from(error: GroupError) -> Self {
+        error.because(error.to_string())
+    }
 }
 
 /// One way to assign, and what a member has to say under it.
@@ -220,6 +260,17 @@ pub struct CommitRequest {
     pub knows_group_id_not_found: bool,
     /// By topic name.
     pub topics: Vec<(String, Vec<CommitPartition>)>,
+    /// The IDs of `topics`, in the same order. A member with an older epoch may commit its own partitions (KIP-1251).
+    pub topic_ids: Vec<TopicId>,
+    /// True for TxnOffsetCommit.
+    pub is_transactional: bool,
+}
+
+impl CommitRequest {
+    /// Returns whether the request names no member.
+    pub(super) fn is_anonymous(&self) -> bool {
+        self.generation_id < 0 && self.member_id.is_empty() && self.group_instance_id.is_none()
+    }
 }
 
 /// Where a group has come to in one partition.
@@ -268,6 +319,12 @@ pub struct GroupCensus<'a> {
 pub enum GroupType {
     /// Join, sync, heartbeat: the clients assign.
     Classic,
+    /// The coordinator assigns partitions (KIP-848).
+    Consumer,
+    /// The members share partitions and acknowledge single records (KIP-932).
+    Share,
+    /// The coordinator assigns the tasks of Kafka Streams (KIP-1071).
+    Streams,
 }
 
 impl GroupType {
@@ -275,6 +332,9 @@ impl GroupType {
     pub fn name(self) -> &'static str {
         match self {
             GroupType::Classic => "classic",
+            GroupType::Consumer => "consumer",
+            GroupType::Share => "share",
+            GroupType::Streams => "streams",
         }
     }
 }

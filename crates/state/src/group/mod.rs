@@ -20,6 +20,7 @@ mod classic;
 mod event;
 mod expire;
 mod join;
+mod kind;
 mod member;
 mod message;
 mod offsets;
@@ -30,6 +31,7 @@ mod session;
 mod subscription;
 mod sync;
 mod timers;
+pub mod topics;
 
 #[cfg(test)]
 mod tests;
@@ -96,10 +98,18 @@ pub struct Groups {
     timers: Timers,
 }
 
-/// The kinds of group that share one name space; the consumer protocol of KIP-848 will be the second.
+/// The kinds of group that share one name space.
 #[derive(Clone, Debug)]
 enum Group {
     Classic(Box<ClassicGroup>),
+}
+
+impl Group {
+    fn kind(&self) -> &dyn kind::Kind {
+        match self {
+            Group::Classic(group) => group.as_ref(),
+        }
+    }
 }
 
 impl Groups {
@@ -133,7 +143,7 @@ impl Groups {
     pub fn resign(&mut self) -> Vec<(Ticket, Reply)> {
         let mut effects = Effects::default();
         for group in self.groups.values_mut() {
-            let Group::Classic(group) = group;
+            let Group::Classic(group) = group else { continue };
             for member in group.members.values_mut() {
                 member.dismiss(&mut effects, GroupError::NotCoordinator);
             }
@@ -173,13 +183,18 @@ impl Groups {
         effects
     }
 
+    fn classic(&self, group_id: &str) -> Option<&ClassicGroup> {
+        let Some(Group::Classic(group)) = self.groups.get(group_id) else { return None };
+        Some(group)
+    }
+
     fn session<'a>(
         &'a mut self,
         group_id: &'a str,
         now: TimestampMs,
         effects: &'a mut Effects,
     ) -> Option<session::Session<'a>> {
-        let Group::Classic(group) = self.groups.get_mut(group_id)?;
+        let Some(Group::Classic(group)) = self.groups.get_mut(group_id) else { return None };
         Some(session::Session { group_id, group, timers: &mut self.timers, config: &self.config, now, effects })
     }
 }

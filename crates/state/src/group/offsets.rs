@@ -6,7 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::classic::{ClassicGroup, GroupState};
-use super::event::{Effects, Then};
+use super::event::Effects;
 use super::message::{CommitPartition, CommitRequest, FetchedOffset, GroupError, PartitionResults, Reply, Ticket};
 use super::purge::Purge;
 use super::record::{GroupRecord, GroupValue, OffsetValue, offset_bytes};
@@ -76,9 +76,7 @@ impl Groups {
             }
         }
         let (records, results) = self.commit(request, now);
-        if !records.is_empty() {
-            effects.append(records, Then::Apply(None));
-        }
+        effects.apply(records);
         effects.answer(ticket, Reply::Commit(Ok(results)));
         effects
     }
@@ -155,7 +153,8 @@ impl Groups {
     pub(super) fn apply(&mut self, record: &GroupRecord, record_offset: Offset) {
         match record {
             GroupRecord::Group { group_id, value: Some(value) } => self.apply_group(group_id, value),
-            GroupRecord::Group { group_id, value: None } => self.remove_group(group_id),
+            GroupRecord::Group { group_id, value: None } if self.classic(group_id).is_some() => self.remove_group(group_id),
+            GroupRecord::Group { .. } => {}
             GroupRecord::Offset { group_id, topic, partition, value: Some(value) } => {
                 let group = || Group::Classic(Box::new(ClassicGroup::new()));
                 self.groups.entry(group_id.clone()).or_insert_with(group);
@@ -173,11 +172,13 @@ impl Groups {
         self.groups.insert(group_id.to_string(), group);
     }
 
-    fn validate_commit(&self, request: &CommitRequest) -> Result<(), GroupError> {
-        match self.groups.get(&request.group_id) {
-            Some(Group::Classic(group)) => {
-                group.validate_commit(&request.member_id, request.group_instance_id.as_deref(), request.generation_id)
-            }
+    pub(super) fn validate_commit(&self, request: &CommitRequest) -> Result<(), GroupError> {
+        match self.kind(&request.group_id) {
+            Some(group) => group.validate_commit(request).map_err(|error| match error {
+                // TxnOffsetCommit does not know the errors of KIP-848.
+                GroupError::StaleMemberEpoch if request.is_transactional => GroupError::IllegalGeneration,
+                error => error,
+            }),
             None if request.generation_id < 0 => Ok(()),
             None if request.knows_group_id_not_found => Err(GroupError::GroupIdNotFound),
             None => Err(GroupError::IllegalGeneration),
@@ -225,10 +226,8 @@ impl Groups {
         if group_id.is_empty() {
             return Err(GroupError::InvalidGroupId);
         }
-        let Some(Group::Classic(group)) = self.groups.get(group_id) else { return Err(GroupError::GroupIdNotFound) };
-        if !group.is(GroupState::Empty) && !group.uses_consumer_protocol() {
-            return Err(GroupError::NonEmptyGroup);
-        }
+        let group = self.kind(group_id).ok_or(GroupError::GroupIdNotFound)?;
+        group.validate_offset_delete()?;
         let mut deleted: BTreeMap<String, BTreeSet<PartitionIndex>> = BTreeMap::new();
         let mut results = Vec::new();
         for (topic, partitions) in topics {

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::Groups;
 use super::event::{Effects, Then};
+use super::kind::Kind;
 use super::message::{Reply, Ticket};
 use super::record::GroupRecord;
 use super::offsets::CommittedOffset;
@@ -95,32 +96,33 @@ impl Groups {
                 batch.add_offset(group_id, topic, *partition)?;
             }
         }
-        if self.groups.contains_key(group_id) { batch.add_group(group_id) } else { Some(()) }
+        self.kind(group_id).map_or(Some(()), |group| batch.add_group(group_id, group))
     }
 }
 
 impl Tombstones {
     pub(super) fn add_offset(&mut self, group_id: &str, topic: &str, partition: PartitionIndex) -> Option<()> {
-        self.add(GroupRecord::Offset {
+        self.add(alloc::vec![GroupRecord::Offset {
             group_id: group_id.to_string(),
             topic: topic.to_string(),
             partition,
             value: None,
-        })
+        }])
     }
 
-    pub(super) fn add_group(&mut self, group_id: &str) -> Option<()> {
-        self.add(GroupRecord::Group { group_id: group_id.to_string(), value: None })
+    /// The tombstones of a group go into one batch, so that the log never holds a part of a group.
+    pub(super) fn add_group(&mut self, group_id: &str, group: &dyn Kind) -> Option<()> {
+        self.add(group.tombstones(group_id))
     }
 
-    fn add(&mut self, record: GroupRecord) -> Option<()> {
-        let bytes = record.bytes();
+    fn add(&mut self, records: Vec<GroupRecord>) -> Option<()> {
+        let bytes: usize = records.iter().map(GroupRecord::bytes).sum();
         // The first always fits: else nothing would ever be forgotten.
         if bytes > self.bytes_left && !self.records.is_empty() {
             return None;
         }
         self.bytes_left = self.bytes_left.saturating_sub(bytes);
-        self.records.push(record);
+        self.records.extend(records);
         Some(())
     }
 }

@@ -123,7 +123,7 @@ impl Session<'_> {
             match self.group.state {
                 GroupState::Stable | GroupState::CompletingRebalance => self.rebalance_or_complete_join(),
                 GroupState::PreparingRebalance => self.complete_join_if_all_joined(),
-                GroupState::Empty | GroupState::Dead => {}
+                _ => {}
             }
         }
         left

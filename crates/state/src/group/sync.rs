@@ -52,7 +52,7 @@ impl Session<'_> {
                 self.effects.answer(ticket, Reply::Sync(reply));
                 Ok(())
             }
-            GroupState::Empty | GroupState::Dead => Err(GroupError::UnknownMemberId),
+            _ => Err(GroupError::UnknownMemberId),
         }
     }
 

@@ -128,6 +128,8 @@ impl World {
                     group_instance_id: None,
                     retention_time_ms: None,
                     knows_group_id_not_found: true,
+                    topic_ids: Vec::new(),
+                    is_transactional: false,
                     topics: vec![(TOPICS[topic].into(), vec![commit])],
                 };
                 let effects = self.groups.on_commit(ticket, &request, self.now);

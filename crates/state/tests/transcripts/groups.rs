@@ -156,6 +156,8 @@ impl Session {
             group_instance_id: command.text("instance").map(String::from),
             retention_time_ms: command.maybe("retention"),
             knows_group_id_not_found: command.maybe("version").unwrap_or(9) >= 9,
+            topic_ids: Vec::new(),
+            is_transactional: false,
             topics: vec![(topic(command), command.list::<String>("offsets").into_iter().map(commit).collect())],
         };
         let effects = self.groups.on_commit(ticket, &request, self.now_ms);
