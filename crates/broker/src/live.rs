@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use chronik_state::metadata::Image;
-use chronik_state::metadata::configs::{BROKER_CONFIGS, BrokerLayers, ConfigMap, TOPIC_CONFIGS};
+use chronik_state::metadata::configs::{
+    BROKER_CONFIGS, BrokerLayers, ConfigMap, ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings,
+    TOPIC_CONFIGS,
+};
 
 use crate::config::{Config, MetricsConfig};
+use crate::node::Node;
 
 /// Topic defaults that the metadata leader decides by: every node of the cluster reads them at its start and goes on with them.
 const DECIDED_BY_CONTROLLER: &[&str] = &["chronik.sync", "min.insync.replicas", "unclean.leader.election.enable"];
@@ -67,6 +71,26 @@ impl Live {
             kafka,
         }));
         topics_change
+    }
+}
+
+impl Node {
+    pub(crate) fn consumer_group_settings(&self, group_id: &str) -> ConsumerGroupSettings {
+        self.with_group_configs(group_id, ConsumerGroupSettings::resolve)
+    }
+
+    pub(crate) fn share_group_settings(&self, group_id: &str) -> ShareGroupSettings {
+        self.with_group_configs(group_id, ShareGroupSettings::resolve)
+    }
+
+    pub(crate) fn streams_group_settings(&self, group_id: &str) -> StreamsGroupSettings {
+        self.with_group_configs(group_id, StreamsGroupSettings::resolve)
+    }
+
+    /// Calls `read` with the current configs of a group and the layers below them.
+    pub(crate) fn with_group_configs<T>(&self, group_id: &str, read: fn(&ConfigMap, BrokerLayers<'_>) -> T) -> T {
+        let image = self.metadata.image();
+        read(image.group_configs(group_id), self.live.load().layers(&image, &self.config.node_id.to_string()))
     }
 }
 

@@ -1,8 +1,10 @@
 //! The settings that go by Kafka's names, parsed once into what the code asks for.
 
 use std::collections::BTreeMap;
+use std::str::FromStr;
 use std::time::Duration;
 
+use chronik_state::metadata::configs::broker_config;
 use thiserror::Error;
 
 /// A value that does not fit its setting.
@@ -58,6 +60,36 @@ pub struct Settings {
     pub group_initial_rebalance_delay_ms: i32,
     /// `group.max.size`
     pub group_members_max: usize,
+    /// `offsets.topic.segment.bytes`
+    pub offsets_topic_segment_bytes: u64,
+    /// `log.cleaner.enable`
+    pub cleaner_enabled: bool,
+    /// `log.cleaner.backoff.ms`
+    pub cleaner_backoff: Duration,
+    /// `log.cleaner.dedupe.buffer.size`
+    pub cleaner_buffer_bytes: usize,
+    /// `log.cleaner.io.max.bytes.per.second`
+    pub cleaner_bytes_per_second_max: Option<u64>,
+    /// `transaction.max.timeout.ms`
+    pub transaction_timeout_ms_max: i32,
+    /// `transactional.id.expiration.ms`
+    pub transactional_id_expiration_ms: i64,
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`
+    pub transaction_expiration_check_interval: Duration,
+    /// `transaction.partition.verification.enable`
+    pub transaction_partition_verification: bool,
+    /// `transaction.state.log.num.partitions`
+    pub transaction_topic_partitions: i32,
+    /// `transaction.state.log.segment.bytes`
+    pub transaction_topic_segment_bytes: u64,
+    /// `share.coordinator.state.topic.num.partitions`
+    pub share_topic_partitions: i32,
+    /// `share.coordinator.state.topic.segment.bytes`
+    pub share_topic_segment_bytes: u64,
+    /// `share.coordinator.snapshot.update.records.per.snapshot`
+    pub share_updates_per_snapshot: usize,
+    /// `group.share.max.share.sessions`
+    pub share_sessions_max: usize,
 }
 
 /// Names of the settings above, so that the command line knows what is heard.
@@ -81,6 +113,21 @@ pub const NAMES: &[&str] = &[
     "group.max.session.timeout.ms",
     "group.initial.rebalance.delay.ms",
     "group.max.size",
+    "offsets.topic.segment.bytes",
+    "log.cleaner.enable",
+    "log.cleaner.backoff.ms",
+    "log.cleaner.dedupe.buffer.size",
+    "log.cleaner.io.max.bytes.per.second",
+    "transaction.max.timeout.ms",
+    "transactional.id.expiration.ms",
+    "transaction.remove.expired.transaction.cleanup.interval.ms",
+    "transaction.partition.verification.enable",
+    "transaction.state.log.num.partitions",
+    "transaction.state.log.segment.bytes",
+    "share.coordinator.state.topic.num.partitions",
+    "share.coordinator.state.topic.segment.bytes",
+    "share.coordinator.snapshot.update.records.per.snapshot",
+    "group.share.max.share.sessions",
 ];
 
 impl Settings {
@@ -111,6 +158,21 @@ impl Settings {
             group_session_timeout_ms_max: reader.number("group.max.session.timeout.ms", 1_800_000, 0, i32::MAX.into()) as i32,
             group_initial_rebalance_delay_ms: reader.number("group.initial.rebalance.delay.ms", 3_000, 0, i32::MAX.into()) as i32,
             group_members_max: reader.number("group.max.size", i32::MAX.into(), 1, i32::MAX.into()) as usize,
+            offsets_topic_segment_bytes: reader.described("offsets.topic.segment.bytes"),
+            cleaner_enabled: reader.described("log.cleaner.enable"),
+            cleaner_backoff: Duration::from_millis(reader.described("log.cleaner.backoff.ms")),
+            cleaner_buffer_bytes: reader.described("log.cleaner.dedupe.buffer.size"),
+            cleaner_bytes_per_second_max: rate_limit(reader.described("log.cleaner.io.max.bytes.per.second")),
+            transaction_timeout_ms_max: reader.described("transaction.max.timeout.ms"),
+            transactional_id_expiration_ms: reader.described("transactional.id.expiration.ms"),
+            transaction_expiration_check_interval: Duration::from_millis(reader.described("transaction.remove.expired.transaction.cleanup.interval.ms")),
+            transaction_partition_verification: reader.described("transaction.partition.verification.enable"),
+            transaction_topic_partitions: reader.described("transaction.state.log.num.partitions"),
+            transaction_topic_segment_bytes: reader.described("transaction.state.log.segment.bytes"),
+            share_topic_partitions: reader.described("share.coordinator.state.topic.num.partitions"),
+            share_topic_segment_bytes: reader.described("share.coordinator.state.topic.segment.bytes"),
+            share_updates_per_snapshot: reader.described("share.coordinator.snapshot.update.records.per.snapshot"),
+            share_sessions_max: reader.described("group.share.max.share.sessions"),
         };
         if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }
     }
@@ -122,6 +184,16 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    /// Reads a setting with the range and the default that DescribeConfigs reports.
+    fn described<T: FromStr + Default>(&mut self, name: &str) -> T {
+        let key = broker_config(name).expect("callers name configs of the table");
+        let value = self.kafka.get(name).map_or(key.default.unwrap_or_default(), String::as_str);
+        match (key.rule.check(name, key.config_type, value), value.trim().to_ascii_lowercase().parse()) {
+            (Ok(()), Ok(parsed)) => parsed,
+            _ => self.refuse(name, "a value of the type and range that Kafka allows", T::default()),
+        }
+    }
+
     fn boolean(&mut self, name: &str, default: bool) -> bool {
         match self.kafka.get(name).map(|value| value.trim().to_ascii_lowercase()) {
             None => default,
@@ -152,6 +224,11 @@ impl Reader<'_> {
         self.errors.push(InvalidSetting { name: name.to_owned(), value, expected });
         default
     }
+}
+
+/// Kafka writes "unlimited" as the largest `f64`.
+fn rate_limit(bytes_per_second: f64) -> Option<u64> {
+    (bytes_per_second < u64::MAX as f64).then_some(bytes_per_second as u64)
 }
 
 /// Long enough to be never, short enough to be added to a clock.

@@ -217,6 +217,8 @@ fn configure(node: &Node, image: &Image, resource: &ConfigResource) {
             node.replication.on_configs(&node.config, image);
             image.topics().for_each(|topic| configure_topic(node, image, &topic.name));
         }
+        // Read from the image with each request.
+        ConfigResourceKind::Group => {}
     }
 }
 

@@ -243,6 +243,9 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
             }
             kind.parse(text, false)
         }
+        (Kind::Number { .. } | Kind::Choices(_), DeValue::String(text)) => kind.parse(text, false),
+        (Kind::Number { .. }, DeValue::Float(number)) => kind.parse(number.as_str(), false),
+        (Kind::Number { .. }, DeValue::Integer(number)) => kind.parse(&number.to_string(), false),
         (Kind::Addresses, DeValue::Array(items)) if items.is_empty() => Err(Mismatch {
             reason: Reason::Syntax,
             what: "the list is empty".to_owned(),
@@ -271,12 +274,13 @@ fn wrong_type(kind: Kind, value: &DeValue<'_>) -> Mismatch {
         }
         (Kind::Boolean, _) => "write true or false".to_owned(),
         (Kind::Integer { .. }, _) => "write a whole number".to_owned(),
+        (Kind::Number { .. }, _) => "write a number".to_owned(),
         (Kind::Bytes { .. }, _) => "write a size with its unit in quotes, for example \"64MiB\"".to_owned(),
         (Kind::Duration { .. }, _) => "write a time with its unit in quotes, for example \"10s\"".to_owned(),
         (Kind::Delay, _) => "write \"never\", or a time with its unit in quotes, for example \"30m\"".to_owned(),
         (Kind::Address, _) => "write host:port in quotes, for example \"0.0.0.0:9092\"".to_owned(),
         (Kind::Addresses, _) => "write them as a list, for example [\"node2.example.com:9291\"]".to_owned(),
-        (Kind::Path | Kind::Text | Kind::Choice(_), _) => "write it in quotes".to_owned(),
+        (Kind::Path | Kind::Text | Kind::Choice(_) | Kind::Choices(_), _) => "write it in quotes".to_owned(),
     };
     Mismatch { reason: Reason::Type, what: format!("expected {}, found {}", kind.describe(), type_name(value)), fix }
 }

@@ -1,6 +1,8 @@
 //! The one table of keys. It drives the reading of files and variables, `config show`, `config env` and the
 //! reference page; a key that is not here does not exist.
 
+use chronik_state::metadata::configs::{ConfigType, Rule, known_broker_config};
+
 use super::value::Kind;
 
 /// A key of the configuration.
@@ -661,6 +663,85 @@ pub(crate) static KEYS: &[&Key] = &[
         Some("2147483647"),
         "Maximum number of members in a group.",
     ),
+    &Key {
+        about: "Whether old segments are deleted, compacted, or both. Topics override it with `cleanup.policy`.",
+        ..described("log.cleanup.policy", NO_UNIT)
+    },
+    &Key {
+        about: "Time for which compaction keeps a tombstone. Topics override it with `delete.retention.ms`.",
+        ..described("log.cleaner.delete.retention.ms", MS)
+    },
+    &Key {
+        about: "Minimum age of a record before compaction can remove it. Topics override it with `min.compaction.lag.ms`.",
+        ..described("log.cleaner.min.compaction.lag.ms", MS)
+    },
+    &Key {
+        about: "Age of a record at which its partition is compacted regardless of the dirty ratio. Topics override it with `max.compaction.lag.ms`.",
+        ..described("log.cleaner.max.compaction.lag.ms", MS)
+    },
+    &Key {
+        about: "Share of uncompacted bytes, from 0 to 1, at which a partition is compacted. Topics override it with `min.cleanable.dirty.ratio`.",
+        ..described("log.cleaner.min.cleanable.ratio", NO_UNIT)
+    },
+    &described("log.cleaner.enable", NO_UNIT),
+    &described("log.cleaner.backoff.ms", MS),
+    &described("log.cleaner.dedupe.buffer.size", BYTES),
+    &described("log.cleaner.io.max.bytes.per.second", NO_UNIT),
+    &described("offsets.topic.segment.bytes", BYTES),
+    &described("transaction.max.timeout.ms", MS),
+    &described("transactional.id.expiration.ms", MS),
+    &described("transaction.remove.expired.transaction.cleanup.interval.ms", MS),
+    &described("transaction.partition.verification.enable", NO_UNIT),
+    &described("transaction.state.log.num.partitions", NO_UNIT),
+    &described("transaction.state.log.segment.bytes", BYTES),
+    &described("share.coordinator.state.topic.num.partitions", NO_UNIT),
+    &described("share.coordinator.state.topic.segment.bytes", BYTES),
+    &described("share.coordinator.snapshot.update.records.per.snapshot", NO_UNIT),
+    &described("group.consumer.session.timeout.ms", MS),
+    &described("group.consumer.min.session.timeout.ms", MS),
+    &described("group.consumer.max.session.timeout.ms", MS),
+    &described("group.consumer.heartbeat.interval.ms", MS),
+    &described("group.consumer.min.heartbeat.interval.ms", MS),
+    &described("group.consumer.max.heartbeat.interval.ms", MS),
+    &described("group.consumer.assignment.interval.ms", MS),
+    &described("group.consumer.min.assignment.interval.ms", MS),
+    &described("group.consumer.max.assignment.interval.ms", MS),
+    &described("group.consumer.max.size", NO_UNIT),
+    &described("group.consumer.assignors", NO_UNIT),
+    &described("group.consumer.migration.policy", NO_UNIT),
+    &described("group.share.session.timeout.ms", MS),
+    &described("group.share.min.session.timeout.ms", MS),
+    &described("group.share.max.session.timeout.ms", MS),
+    &described("group.share.heartbeat.interval.ms", MS),
+    &described("group.share.min.heartbeat.interval.ms", MS),
+    &described("group.share.max.heartbeat.interval.ms", MS),
+    &described("group.share.assignment.interval.ms", MS),
+    &described("group.share.min.assignment.interval.ms", MS),
+    &described("group.share.max.assignment.interval.ms", MS),
+    &described("group.share.max.size", NO_UNIT),
+    &described("group.share.record.lock.duration.ms", MS),
+    &described("group.share.min.record.lock.duration.ms", MS),
+    &described("group.share.max.record.lock.duration.ms", MS),
+    &described("group.share.delivery.count.limit", NO_UNIT),
+    &described("group.share.min.delivery.count.limit", NO_UNIT),
+    &described("group.share.max.delivery.count.limit", NO_UNIT),
+    &described("group.share.partition.max.record.locks", NO_UNIT),
+    &described("group.share.min.partition.max.record.locks", NO_UNIT),
+    &described("group.share.max.partition.max.record.locks", NO_UNIT),
+    &described("group.share.max.share.sessions", NO_UNIT),
+    &described("group.streams.session.timeout.ms", MS),
+    &described("group.streams.min.session.timeout.ms", MS),
+    &described("group.streams.max.session.timeout.ms", MS),
+    &described("group.streams.heartbeat.interval.ms", MS),
+    &described("group.streams.min.heartbeat.interval.ms", MS),
+    &described("group.streams.max.heartbeat.interval.ms", MS),
+    &described("group.streams.assignment.interval.ms", MS),
+    &described("group.streams.min.assignment.interval.ms", MS),
+    &described("group.streams.max.assignment.interval.ms", MS),
+    &described("group.streams.max.size", NO_UNIT),
+    &described("group.streams.num.standby.replicas", NO_UNIT),
+    &described("group.streams.max.standby.replicas", NO_UNIT),
+    &described("group.streams.initial.rebalance.delay.ms", MS),
 ];
 
 impl Key {
@@ -743,6 +824,22 @@ const fn cluster_key(table: &'static str, name: &'static str) -> Key {
     Key { only_in_cluster: true, ..key(table, name) }
 }
 
+/// A key with the type, range, default and documentation that DescribeConfigs reports.
+const fn described(name: &'static str, unit: &'static str) -> Key {
+    let config = known_broker_config(name);
+    let kind = match (config.config_type, config.rule) {
+        (ConfigType::Boolean, _) => Kind::Boolean,
+        (ConfigType::Int | ConfigType::Long, Rule::AtLeast(min)) => Kind::Integer { min, max: config.config_type.range().1, unit },
+        (_, Rule::Between(min, max)) => Kind::Integer { min, max, unit },
+        (_, Rule::OneOf(choices)) => Kind::Choice(choices),
+        (_, Rule::ListOf(choices)) => Kind::Choices(choices),
+        (_, Rule::Fraction) => Kind::Number { min: 0.0, max: 1.0 },
+        (ConfigType::Double, Rule::AtLeast(min)) => Kind::Number { min: min as f64, max: f64::MAX },
+        _ => panic!("the file has no kind of value for this config"),
+    };
+    Key { kind, default: config.default, about: config.documentation, ..key(KAFKA, name) }
+}
+
 const fn kafka_boolean(name: &'static str, default: &'static str, about: &'static str) -> Key {
     Key { default: Some(default), about, ..key(KAFKA, name) }
 }
@@ -805,7 +902,9 @@ mod tests {
             .flat_map(|topic| topic.broker_names.iter().map(|broker| broker.name))
             .collect();
         for key in KEYS.iter().filter(|key| key.is_kafka()) {
-            let heard = settings::NAMES.contains(&key.name) || of_topics.contains(&key.name);
+            // The state crate tests that each of these reaches the settings of a group.
+            let of_groups = ["group.consumer.", "group.share.", "group.streams."].iter().any(|kind| key.name.starts_with(kind));
+            let heard = settings::NAMES.contains(&key.name) || of_topics.contains(&key.name) || of_groups;
             assert!(heard, "nobody reads {}", key.name);
             match broker_config(key.name) {
                 Some(described) => assert_eq!(key.default, described.default, "{}", key.name),

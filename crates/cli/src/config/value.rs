@@ -22,6 +22,11 @@ pub(crate) enum Kind {
         max: i64,
         unit: &'static str,
     },
+    /// A number that can have a fraction.
+    Number {
+        min: f64,
+        max: f64,
+    },
     /// A size with its unit: `"64MiB"`.
     Bytes {
         min: u64,
@@ -35,6 +40,8 @@ pub(crate) enum Kind {
     /// The time after which something happens, or `"never"`.
     Delay,
     Choice(&'static [&'static str]),
+    /// One or more of these words, separated by commas.
+    Choices(&'static [&'static str]),
     /// `host:port`; flags and short variables may leave out the port.
     Address,
     /// Several of them: a list in the file, with commas between them elsewhere.
@@ -119,6 +126,18 @@ impl Kind {
                 .parse_plain(text, false)
                 .map_err(|wrong| Mismatch { fix: format!("{}\nto disable it, write \"{NEVER}\"", wrong.fix), ..wrong }),
             Kind::Choice(choices) => parse_choice(text, choices),
+            Kind::Choices(choices) => {
+                text.split(',').try_for_each(|item| parse_choice(item.trim(), choices).map(drop))?;
+                Ok(Value::Text(text.to_owned()))
+            }
+            Kind::Number { min, max } => match text.parse::<f64>() {
+                Ok(number) if (min..=max).contains(&number) => Ok(Value::Text(text.to_owned())),
+                parsed => Err(mismatch(
+                    if parsed.is_ok() { Reason::Range } else { Reason::Type },
+                    format!("expected a {}, found `{text}`", self.describe()),
+                    "write a number in that range, with a point before its fraction".to_owned(),
+                )),
+            },
             Kind::Address => Address::parse(text, port_optional).map(Value::Address),
             Kind::Addresses => Kind::addresses(listed(text)),
         }
@@ -165,6 +184,9 @@ impl Kind {
                     (last, others) => format!("{} or {last}", others.join(", ")),
                 }
             }
+            Kind::Choices(choices) => format!("{}, or several with commas", Kind::Choice(choices).describe()),
+            Kind::Number { min, max: f64::MAX } => format!("number of at least {min}"),
+            Kind::Number { min, max } => format!("number from {min} to {max}"),
             Kind::Address => "host:port".to_owned(),
             Kind::Addresses => "list of host:port".to_owned(),
         }

@@ -9,10 +9,13 @@ use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
-use crate::metadata::configs::{ConfigType, SyncPolicy, topic_config, validate_dynamic_broker_configs, validate_topic_configs};
+use crate::metadata::configs::{
+    ConfigType, SyncPolicy, items_of, topic_config, validate_dynamic_broker_configs, validate_group_configs,
+    validate_topic_configs,
+};
 use crate::metadata::elect::Edit;
 use crate::metadata::record::{BrokerRecord, ConfigRecord, ConfigResource, ConfigResourceKind, Record, Unsynced};
-use crate::metadata::{ConfigMap, Controller, Decision, MIN_IN_SYNC, MetadataError, Topic, UNCLEAN_ELECTIONS, min_in_sync_replicas, resolve};
+use crate::metadata::{ConfigMap, Controller, Decision, MIN_IN_SYNC, MetadataError, Topic, UNCLEAN_ELECTIONS, layers, min_in_sync_replicas, resolve};
 use crate::rule::{Rule, upheld};
 
 /// Change these configs, each resource for itself.
@@ -206,6 +209,7 @@ impl Controller {
         match resource.kind {
             ConfigResourceKind::Topic => self.image.topic(&resource.name).map_or(&NONE, |topic| &*topic.configs),
             ConfigResourceKind::Broker => self.image.broker_configs(&resource.name),
+            ConfigResourceKind::Group => self.image.group_configs(&resource.name),
         }
     }
 
@@ -228,6 +232,9 @@ impl Controller {
                     return Err(MetadataError::InvalidConfig(text.into()));
                 }
                 validate_dynamic_broker_configs(configs)
+            }
+            ConfigResourceKind::Group => {
+                validate_group_configs(configs, layers(&self.settings, &self.image)).map_err(MetadataError::InvalidConfig)
             }
         }
     }
@@ -296,10 +303,6 @@ fn changed_list(
         }
     }
     Ok(items.join(","))
-}
-
-fn items_of(list: &str) -> impl Iterator<Item = &str> {
-    list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 /// The records that lead from one set of configs to another; none for what stays the same.

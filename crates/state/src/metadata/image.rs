@@ -24,6 +24,7 @@ pub struct Image {
     features: Arc<BTreeMap<String, i16>>,
     brokers: Arc<BTreeMap<BrokerId, Arc<BrokerRecord>>>,
     broker_configs: Arc<BTreeMap<String, ConfigMap>>,
+    group_configs: ConfigsByName,
     topics: SharedMap<TopicId, Arc<Topic>>,
     topic_ids: SharedMap<Arc<str>, TopicId>,
     /// Names that hold '.' or '_', by the form in which they could collide in a metric's name.
@@ -35,6 +36,11 @@ pub struct Image {
     rebalance: RebalanceRecord,
     move_origins: SharedMap<LogId, Arc<[BrokerId]>>,
 }
+
+/// The configs of resources that exist in the metadata only while they have a config.
+type ConfigsByName = SharedMap<Arc<str>, Arc<ConfigMap>>;
+
+static NO_CONFIGS: ConfigMap = ConfigMap::new();
 
 /// One creation of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -151,8 +157,17 @@ impl Image {
 
     /// Dynamic configs of one broker, or of all brokers if `name` is empty.
     pub fn broker_configs(&self, name: &str) -> &ConfigMap {
-        static NONE: ConfigMap = ConfigMap::new();
-        self.broker_configs.get(name).unwrap_or(&NONE)
+        self.broker_configs.get(name).unwrap_or(&NO_CONFIGS)
+    }
+
+    /// Returns the configs that are set on a group. The group itself need not exist.
+    pub fn group_configs(&self, group_id: &str) -> &ConfigMap {
+        configs_of(&self.group_configs, group_id)
+    }
+
+    /// Returns the ids of the groups that have configs, in ascending order.
+    pub fn configured_groups(&self) -> impl Iterator<Item = &str> {
+        self.group_configs.iter().map(|(group_id, _)| &**group_id)
     }
 
     /// The first producer id that nobody has.
@@ -240,6 +255,7 @@ impl Image {
             let resource = ConfigResource { kind: ConfigResourceKind::Broker, name: name.clone() };
             push_configs(&mut records, &resource, configs);
         }
+        Image::default().named_configs_towards(self, &mut records);
         self.topics().for_each(|topic| topic.push_records(&mut records));
         records.extend((self.rebalance != RebalanceRecord::default()).then_some(Record::Rebalance(self.rebalance)));
         let origin = |(log, replicas): (LogId, &[BrokerId])| MoveOriginRecord { log, replicas: replicas.to_vec() };
@@ -267,6 +283,7 @@ impl Image {
             let resource = ConfigResource { kind: ConfigResourceKind::Broker, name: name.clone() };
             configs_towards(&mut records, &resource, self.broker_configs(name), after.broker_configs(name));
         }
+        self.named_configs_towards(after, &mut records);
         let gone = self.topics().filter(|topic| after.topic_by_id(topic.id).is_none());
         records.extend(gone.map(|topic| Record::RemoveTopic(RemoveTopicRecord { topic_id: topic.id })));
         for topic in after.topics() {
@@ -279,6 +296,16 @@ impl Image {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: after.next_producer_id }));
         }
         records
+    }
+
+    fn named_configs_towards(&self, after: &Image, records: &mut Vec<Record>) {
+        let kinds = [(ConfigResourceKind::Group, &self.group_configs, &after.group_configs)];
+        for (kind, before, after) in kinds {
+            for name in before.iter().chain(after.iter()).map(|(name, _)| name).collect::<BTreeSet<_>>() {
+                let resource = ConfigResource { kind, name: name.to_string() };
+                configs_towards(records, &resource, configs_of(before, name), configs_of(after, name));
+            }
+        }
     }
 
     /// A broker's epoch never goes back by a record of its own: another leader counts them in its own way, so it is forgotten first.
@@ -395,6 +422,7 @@ impl Image {
                 set_config(configs.entry(name.clone()).or_default(), record);
                 configs.retain(|_, configs| !configs.is_empty());
             }
+            ConfigResourceKind::Group => set_named_config(&mut self.group_configs, record),
         }
     }
 
@@ -539,6 +567,19 @@ impl Partition {
 /// Nearly always empty, and then it costs nothing.
 fn shared(brokers: &[BrokerId]) -> Arc<[BrokerId]> {
     if brokers.is_empty() { Arc::default() } else { brokers.into() }
+}
+
+fn configs_of<'a>(all: &'a ConfigsByName, name: &str) -> &'a ConfigMap {
+    all.get(name).map_or(&NO_CONFIGS, |configs| configs)
+}
+
+fn set_named_config(all: &mut ConfigsByName, record: &ConfigRecord) {
+    let name = record.resource.name.as_str();
+    let mut configs = all.remove(name).unwrap_or_default();
+    set_config(Arc::make_mut(&mut configs), record);
+    if !configs.is_empty() {
+        all.insert(name.into(), configs);
+    }
 }
 
 fn set_config(configs: &mut ConfigMap, record: &ConfigRecord) {

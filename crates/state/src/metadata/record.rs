@@ -318,6 +318,8 @@ pub enum ConfigResourceKind {
     Topic,
     /// 4
     Broker,
+    /// 32
+    Group,
 }
 
 impl ConfigResourceKind {
@@ -326,12 +328,13 @@ impl ConfigResourceKind {
         match self {
             ConfigResourceKind::Topic => 2,
             ConfigResourceKind::Broker => 4,
+            ConfigResourceKind::Group => 32,
         }
     }
 
     /// The kind of that number, if configs of it are kept here.
     pub fn from_code(code: i8) -> Option<Self> {
-        [ConfigResourceKind::Topic, ConfigResourceKind::Broker].into_iter().find(|kind| kind.code() == code)
+        [Self::Topic, Self::Broker, Self::Group].into_iter().find(|kind| kind.code() == code)
     }
 }
 

@@ -20,7 +20,8 @@ pub struct BrokerConfig {
     pub rule: Rule,
     /// True if it can be changed while the node runs.
     pub dynamic: bool,
-    documentation: &'static str,
+    /// Empty if the documentation is that of the topic config which inherits it.
+    pub documentation: &'static str,
 }
 
 impl BrokerConfig {
@@ -41,6 +42,18 @@ pub(super) const WITHOUT_EFFECT: &str = "Has no effect";
 pub fn broker_config(name: &str) -> Option<&'static BrokerConfig> {
     let index = BROKER_CONFIGS.binary_search_by(|key| key.name.cmp(name)).ok()?;
     Some(&BROKER_CONFIGS[index])
+}
+
+/// Looks up a config at compile time, for tables that are derived from this one.
+///
+/// # Panics
+/// If no config has that name.
+pub const fn known_broker_config(name: &str) -> &'static BrokerConfig {
+    let mut index = 0;
+    while !BROKER_CONFIGS[index].name.eq_ignore_ascii_case(name) {
+        index += 1;
+    }
+    &BROKER_CONFIGS[index]
 }
 
 /// What the node is told at its start.
@@ -92,14 +105,63 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("delete.topic.enable", Boolean, "true", Any, "Whether topics can be deleted."),
     node("fetch.max.bytes", Int, "57671680", AtLeast(1024), "Maximum size of a fetch response. Clients can request less, but not more."),
     dynamic("follower.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), "Maximum rate at which throttled followers receive records, in bytes per second. Has no effect: replication is throttled on the leader, see leader.replication.throttled.rate."),
+    dynamic("group.consumer.assignment.interval.ms", Int, "1000", AtLeast(0), "Minimum time between two assignments of a KIP-848 consumer group. Group config: `consumer.assignment.interval.ms`."),
+    node("group.consumer.assignors", List, "uniform,range", ListOf(&["uniform", "range"]), "Assignors that the members of a KIP-848 consumer group can choose. The first is the default."),
+    node("group.consumer.heartbeat.interval.ms", Int, "5000", AtLeast(1), "Interval between the heartbeats of a member of a KIP-848 consumer group. Group config: `consumer.heartbeat.interval.ms`."),
+    node("group.consumer.max.assignment.interval.ms", Int, "15000", AtLeast(0), "Maximum of the group config `consumer.assignment.interval.ms`."),
+    node("group.consumer.max.heartbeat.interval.ms", Int, "15000", AtLeast(1), "Maximum of the group config `consumer.heartbeat.interval.ms`."),
+    node("group.consumer.max.session.timeout.ms", Int, "60000", AtLeast(1), "Maximum of the group config `consumer.session.timeout.ms`."),
+    node("group.consumer.max.size", Int, "2147483647", AtLeast(1), "Maximum number of members in a KIP-848 consumer group."),
+    node("group.consumer.migration.policy", String, "bidirectional", OneOf(&["bidirectional", "upgrade", "downgrade", "disabled"]), "Directions in which a group with members can change its protocol: from classic to KIP-848 (upgrade), or back (downgrade)."),
+    node("group.consumer.min.assignment.interval.ms", Int, "0", AtLeast(0), "Minimum of the group config `consumer.assignment.interval.ms`."),
+    node("group.consumer.min.heartbeat.interval.ms", Int, "5000", AtLeast(1), "Minimum of the group config `consumer.heartbeat.interval.ms`."),
+    node("group.consumer.min.session.timeout.ms", Int, "45000", AtLeast(1), "Minimum of the group config `consumer.session.timeout.ms`."),
+    node("group.consumer.session.timeout.ms", Int, "45000", AtLeast(1), "Time without a heartbeat after which a member is removed from a KIP-848 consumer group. Group config: `consumer.session.timeout.ms`."),
     node("group.initial.rebalance.delay.ms", Int, "3000", AtLeast(0), "Time that a new group waits for further members before its first rebalance."),
     node("group.max.session.timeout.ms", Int, "1800000", AtLeast(0), "Maximum session timeout that a group member can request."),
     node("group.max.size", Int, "2147483647", AtLeast(1), "Maximum number of members in a group."),
     node("group.min.session.timeout.ms", Int, "6000", AtLeast(0), "Minimum session timeout that a group member can request."),
+    dynamic("group.share.assignment.interval.ms", Int, "1000", AtLeast(0), "Minimum time between two assignments of a share group. Group config: `share.assignment.interval.ms`."),
+    node("group.share.delivery.count.limit", Int, "5", Between(2, 25), "Maximum number of deliveries of a record to a share group. Group config: `share.delivery.count.limit`."),
+    node("group.share.heartbeat.interval.ms", Int, "5000", AtLeast(1), "Interval between the heartbeats of a member of a share group. Group config: `share.heartbeat.interval.ms`."),
+    node("group.share.max.assignment.interval.ms", Int, "15000", AtLeast(0), "Maximum of the group config `share.assignment.interval.ms`."),
+    node("group.share.max.delivery.count.limit", Int, "10", Between(2, 25), "Maximum of the group config `share.delivery.count.limit`."),
+    node("group.share.max.heartbeat.interval.ms", Int, "15000", AtLeast(1), "Maximum of the group config `share.heartbeat.interval.ms`."),
+    node("group.share.max.partition.max.record.locks", Int, "4000", Between(100, 10_000), "Maximum of the group config `share.partition.max.record.locks`."),
+    node("group.share.max.record.lock.duration.ms", Int, "60000", Between(1000, 3_600_000), "Maximum of the group config `share.record.lock.duration.ms`."),
+    node("group.share.max.session.timeout.ms", Int, "60000", AtLeast(1), "Maximum of the group config `share.session.timeout.ms`."),
+    node("group.share.max.share.sessions", Int, "2000", AtLeast(1), "Maximum number of share sessions on the node."),
+    node("group.share.max.size", Int, "200", Between(1, 1000), "Maximum number of members in a share group."),
+    node("group.share.min.assignment.interval.ms", Int, "0", AtLeast(0), "Minimum of the group config `share.assignment.interval.ms`."),
+    node("group.share.min.delivery.count.limit", Int, "2", Between(2, 25), "Minimum of the group config `share.delivery.count.limit`."),
+    node("group.share.min.heartbeat.interval.ms", Int, "5000", AtLeast(1), "Minimum of the group config `share.heartbeat.interval.ms`."),
+    node("group.share.min.partition.max.record.locks", Int, "100", Between(100, 10_000), "Minimum of the group config `share.partition.max.record.locks`."),
+    node("group.share.min.record.lock.duration.ms", Int, "15000", Between(1000, 3_600_000), "Minimum of the group config `share.record.lock.duration.ms`."),
+    node("group.share.min.session.timeout.ms", Int, "45000", AtLeast(1), "Minimum of the group config `share.session.timeout.ms`."),
+    node("group.share.partition.max.record.locks", Int, "2000", Between(100, 10_000), "Maximum number of records of a partition that are in flight to a share group. Group config: `share.partition.max.record.locks`."),
+    node("group.share.record.lock.duration.ms", Int, "30000", Between(1000, 3_600_000), "Time that a member of a share group has to acknowledge a record before it is delivered again. Group config: `share.record.lock.duration.ms`."),
+    node("group.share.session.timeout.ms", Int, "45000", AtLeast(1), "Time without a heartbeat after which a member is removed from a share group. Group config: `share.session.timeout.ms`."),
+    dynamic("group.streams.assignment.interval.ms", Int, "1000", AtLeast(0), "Minimum time between two assignments of a streams group. Group config: `streams.assignment.interval.ms`."),
+    node("group.streams.heartbeat.interval.ms", Int, "5000", AtLeast(1), "Interval between the heartbeats of a member of a streams group. Group config: `streams.heartbeat.interval.ms`."),
+    node("group.streams.initial.rebalance.delay.ms", Int, "3000", AtLeast(0), "Time that a new streams group waits for further members before its first assignment. Group config: `streams.initial.rebalance.delay.ms`."),
+    node("group.streams.max.assignment.interval.ms", Int, "15000", AtLeast(0), "Maximum of the group config `streams.assignment.interval.ms`."),
+    node("group.streams.max.heartbeat.interval.ms", Int, "15000", AtLeast(1), "Maximum of the group config `streams.heartbeat.interval.ms`."),
+    node("group.streams.max.session.timeout.ms", Int, "60000", AtLeast(1), "Maximum of the group config `streams.session.timeout.ms`."),
+    node("group.streams.max.size", Int, "2147483647", AtLeast(1), "Maximum number of members in a streams group."),
+    node("group.streams.max.standby.replicas", Int, "2", AtLeast(0), "Maximum of the group config `streams.num.standby.replicas`."),
+    node("group.streams.min.assignment.interval.ms", Int, "0", AtLeast(0), "Minimum of the group config `streams.assignment.interval.ms`."),
+    node("group.streams.min.heartbeat.interval.ms", Int, "5000", AtLeast(1), "Minimum of the group config `streams.heartbeat.interval.ms`."),
+    node("group.streams.min.session.timeout.ms", Int, "45000", AtLeast(1), "Minimum of the group config `streams.session.timeout.ms`."),
+    node("group.streams.num.standby.replicas", Int, "0", AtLeast(0), "Number of standby replicas of each stateful task of a streams group. Group config: `streams.num.standby.replicas`."),
+    node("group.streams.session.timeout.ms", Int, "45000", AtLeast(1), "Time without a heartbeat after which a member is removed from a streams group. Group config: `streams.session.timeout.ms`."),
     unset("inter.broker.listener.name", String, Any, "Listener for connections between nodes."),
     dynamic("leader.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), "Maximum rate at which the node sends records to followers outside the in-sync set, in bytes per second. Applies to the partitions in leader.replication.throttled.replicas."),
     unset("listeners", List, Any, "Addresses on which the node listens for clients."),
+    node("log.cleaner.backoff.ms", Long, "15000", AtLeast(0), "Interval between checks for partitions that need compaction."),
+    node("log.cleaner.dedupe.buffer.size", Long, "134217728", AtLeast(1024), "Maximum memory for the keys of one compaction pass. A partition with more keys takes several passes."),
     topic("log.cleaner.delete.retention.ms", Long, "86400000", AtLeast(0)),
+    node("log.cleaner.enable", Boolean, "true", Any, "Whether the node compacts topics in the background."),
+    node("log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308", AtLeast(1), "Maximum rate at which compaction reads and writes, in bytes per second. The default means unlimited."),
     topic("log.cleaner.max.compaction.lag.ms", Long, "9223372036854775807", AtLeast(1)),
     topic("log.cleaner.min.cleanable.ratio", Double, "0.5", Fraction),
     topic("log.cleaner.min.compaction.lag.ms", Long, "0", AtLeast(0)),
@@ -142,10 +204,20 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("offsets.retention.minutes", Int, "10080", AtLeast(1), "Time for which the committed offsets of a group without members are kept."),
     node("offsets.topic.num.partitions", Int, "50", AtLeast(1), "Number of partitions of the topic with the committed offsets."),
     node("offsets.topic.replication.factor", Short, "3", AtLeast(1), "Number of replicas of the topic with the committed offsets. With fewer nodes, each node has a replica."),
+    node("offsets.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__consumer_offsets`."),
     unset("process.roles", List, ListOf(&["broker", "controller"]), "Roles of the node. Every node is both broker and controller."),
     node("producer.id.expiration.ms", Int, "86400000", AtLeast(1), "Time after which the state of an inactive idempotent producer is deleted."),
     node("replica.lag.time.max.ms", Long, "30000", AtLeast(1), "Time after which a follower that has not caught up with its leader leaves the in-sync set."),
     node("request.timeout.ms", Int, "30000", AtLeast(1), "Timeout of requests to other nodes."),
+    node("share.coordinator.snapshot.update.records.per.snapshot", Int, "500", Between(0, 500), "Number of updates to the state of a share partition between two snapshots of it."),
+    node("share.coordinator.state.topic.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__share_group_state`. Fixed when that topic is created."),
+    node("share.coordinator.state.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__share_group_state`. Applies when that topic is created."),
     node("socket.request.max.bytes", Int, "104857600", AtLeast(1), "Maximum size of a request."),
+    node("transaction.max.timeout.ms", Int, "900000", AtLeast(1), "Maximum transaction timeout that a producer can request."),
+    node("transaction.partition.verification.enable", Boolean, "true", Any, "Whether a leader checks with the coordinator that a partition is part of a transaction before it appends the first batch (KIP-890)."),
+    node("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", AtLeast(1), "Interval between checks for expired transactional IDs."),
+    node("transaction.state.log.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__transaction_state`. Fixed when that topic is created."),
+    node("transaction.state.log.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__transaction_state`. Applies when that topic is created."),
+    node("transactional.id.expiration.ms", Int, "604800000", AtLeast(1), "Time after which the coordinator forgets an unused transactional ID."),
     topic("unclean.leader.election.enable", Boolean, "false", Any),
 ];

@@ -55,6 +55,10 @@ pub enum ConfigSource {
     StaticBroker,
     /// 5: what holds where nobody says anything.
     Default,
+    /// 7: set on the client metrics subscription.
+    DynamicClientMetrics,
+    /// 8: set on the group.
+    DynamicGroup,
 }
 
 impl ConfigSource {
@@ -66,6 +70,8 @@ impl ConfigSource {
             ConfigSource::DynamicDefaultBroker => 3,
             ConfigSource::StaticBroker => 4,
             ConfigSource::Default => 5,
+            ConfigSource::DynamicClientMetrics => 7,
+            ConfigSource::DynamicGroup => 8,
         }
     }
 }
@@ -105,7 +111,7 @@ fn describe_topic_config(key: &'static TopicConfig, topic: &ConfigMap, brokers: 
     }
 }
 
-fn describe_broker_config(key: &'static BrokerConfig, brokers: BrokerLayers<'_>) -> ConfigDescription {
+pub(super) fn describe_broker_config(key: &'static BrokerConfig, brokers: BrokerLayers<'_>) -> ConfigDescription {
     let given = brokers.in_order().into_iter().filter_map(|(source, configs)| {
         Some(ConfigSynonym { name: key.name, value: configs.get(key.name)?.clone(), source })
     });

@@ -6,6 +6,9 @@
 
 mod broker;
 mod describe;
+mod group;
+mod group_settings;
+mod offset_reset;
 mod rule;
 mod settings;
 mod suggest;
@@ -16,8 +19,12 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub use broker::{BROKER_CONFIGS, BrokerConfig, broker_config};
+pub use broker::{BROKER_CONFIGS, BrokerConfig, broker_config, known_broker_config};
 pub use describe::{ConfigDescription, ConfigSource, ConfigSynonym, describe_broker, describe_topic};
+pub(crate) use group::validate_group_configs;
+pub use group::{GROUP_CONFIGS, GroupConfigKey, HEARTBEATS_AND_SESSIONS, describe_group};
+pub use group_settings::{ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings};
+pub use offset_reset::OffsetReset;
 pub use rule::{ConfigType, Rule};
 pub use settings::{
     CompressionType, SyncPolicy, ThrottledLeaders, TimestampType, TopicSettings, allows_unclean_elections,
@@ -50,6 +57,17 @@ impl<'a> BrokerLayers<'a> {
     pub fn of_node(node: &'a ConfigMap) -> Self {
         static NONE: ConfigMap = ConfigMap::new();
         BrokerLayers { broker: &NONE, cluster: &NONE, node }
+    }
+
+    /// Returns the first valid value of `key` in the layers, or else its default.
+    pub fn value(&self, key: &BrokerConfig) -> &'a str {
+        let mut given = self.in_order().into_iter().filter_map(|(_, configs)| configs.get(key.name));
+        let valid = given.find(|value| key.rule.check(key.name, key.config_type, value).is_ok());
+        valid.map_or(key.default.unwrap_or_default(), |value| value.trim())
+    }
+
+    fn number(&self, key: &BrokerConfig) -> i32 {
+        self.value(key).parse().unwrap_or_default()
     }
 
     fn in_order(&self) -> [(ConfigSource, &'a ConfigMap); 3] {
@@ -110,6 +128,11 @@ pub(crate) fn validate_dynamic_broker_configs(configs: &ConfigMap) -> Result<(),
         check_broker_config(name, value).map_err(MetadataError::InvalidRequest)?;
     }
     Ok(())
+}
+
+/// Splits the value of a list config.
+pub(crate) fn items_of(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 fn check_lengths(configs: &ConfigMap) -> Result<(), String> {

@@ -4,6 +4,8 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use super::OffsetReset;
+
 /// How a value is written; the numbers are those of DescribeConfigs (KIP-569).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigType {
@@ -49,10 +51,11 @@ impl ConfigType {
         }
     }
 
-    fn range(self) -> (i64, i64) {
+    /// Returns the lowest and the highest value of an integer type.
+    pub const fn range(self) -> (i64, i64) {
         match self {
-            ConfigType::Short => (i16::MIN.into(), i16::MAX.into()),
-            ConfigType::Int => (i32::MIN.into(), i32::MAX.into()),
+            ConfigType::Short => (i16::MIN as i64, i16::MAX as i64),
+            ConfigType::Int => (i32::MIN as i64, i32::MAX as i64),
             _ => (i64::MIN, i64::MAX),
         }
     }
@@ -77,6 +80,8 @@ pub enum Rule {
     ListOf(&'static [&'static str]),
     /// `partition:broker` pairs, or `*` for all.
     ThrottledReplicas,
+    /// An [`OffsetReset`].
+    OffsetReset,
 }
 
 impl Rule {
@@ -115,6 +120,9 @@ impl Rule {
     /// Kafka lets pass what is not a number at all; nothing could come of it.
     fn check_double(&self, number: f64) -> Result<(), String> {
         match self {
+            Rule::AtLeast(min) if number.is_nan() || number < *min as f64 => {
+                Err(format!("Value must be at least {min}"))
+            }
             Rule::Fraction if number > 1.0 => Err("Value must be no more than 1".into()),
             Rule::Fraction if number.is_nan() || number < 0.0 => Err("Value must be at least 0".into()),
             _ => Ok(()),
@@ -123,6 +131,9 @@ impl Rule {
 
     fn check_word(&self, value: &str) -> Result<(), (String, String)> {
         match self {
+            Rule::OffsetReset if OffsetReset::parse(value).is_none() => {
+                Err((value.to_string(), "Value must be earliest, latest or by_duration:PnDTnHnMn.nS".into()))
+            }
             Rule::OneOf(words) | Rule::ListOf(words) if !words.contains(&value) => {
                 Err((value.to_string(), format!("String must be one of: {}", words.join(", "))))
             }
