@@ -1,7 +1,8 @@
 """Runs suites that others wrote, against our broker or Apache Kafka, and compares with what their lists say.
 
 Called by `cargo xtask conformance`, which prepares what the environment variables name:
-E2E_SERVER, E2E_KAFKA_JARS, CONFORMANCE_CACHE. One line of JSON for each test on standard output; the rest on standard error.
+E2E_SERVER, E2E_KAFKA_JARS, CONFORMANCE_CACHE. Logs go to CONFORMANCE_RUNS, by default in the cache.
+One line of JSON for each test on standard output; the rest on standard error.
 """
 
 import argparse
@@ -55,6 +56,7 @@ def parse(suites):
     parser.add_argument("--list", action="store_true", help="name the tests")
     parser.add_argument("--quiet", action="store_true", help="no line for each test")
     parser.add_argument("--jobs", type=int, default=1, help="how many suites at a time")
+    parser.add_argument("--parallel", type=int, default=1, help="how many tests at a time (librdkafka, kafka-clients)")
     arguments = parser.parse_intermixed_args()
     arguments.suites = [word for word in arguments.words if word in suites]
     arguments.tests = [word for word in arguments.words if word not in suites]
@@ -115,12 +117,12 @@ class Run:
             self.say(f"{name}: no part of the short run")
             return [], {}
         cache = registry.prepare(name, self.suites, self.say)
-        directory = Path(os.environ["CONFORMANCE_CACHE"]) / "runs" / f"{name}.{self.arguments.against}"
+        directory = Path(os.environ.get("CONFORMANCE_RUNS") or registry.cache_of("runs")) / f"{name}.{self.arguments.against}"
         if not self.arguments.list:
             alone(directory)
             shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True, exist_ok=True)
-        context = Suite(name, module, self.arguments.against, cache, directory)
+        context = Suite(name, module, self.arguments.against, cache, directory, self.arguments.parallel)
         try:
             names = list(module.tests(context))
             selected = self.selected(name, module, names)
@@ -130,7 +132,7 @@ class Run:
             return self.judge(name, module, names, selected, self.collect(context, module, selected))
         finally:
             context.close()
-            for broker in directory.glob("broker-*/data"):
+            for broker in directory.glob("broker-*/**/data"):
                 shutil.rmtree(broker, ignore_errors=True)
 
     def selected(self, name, module, names):

@@ -1,7 +1,9 @@
 """What a suite is given: its cache, a directory of this run, brokers, and a way to start programs that ends all they leave behind."""
 
+import concurrent.futures
 import contextlib
 import os
+import queue
 import signal
 import subprocess
 import time
@@ -9,6 +11,7 @@ from pathlib import Path
 
 from core import pins
 from harness.broker import PATIENCE, Chronik, Kafka
+from harness.cluster import Cluster
 
 BROKERS = {"chronik": Chronik, "kafka": Kafka}
 
@@ -20,12 +23,13 @@ RUNNING = []
 class Suite:
     """One run of one suite against one kind of broker."""
 
-    def __init__(self, name, module, against, cache, directory):
+    def __init__(self, name, module, against, cache, directory, parallel=1):
         self.name = name
         self.module = module
         self.against = against
         self.cache = cache
         self.directory = Path(directory)
+        self.parallel = parallel
         self._brokers = []
         self._broker = None
 
@@ -59,6 +63,33 @@ class Suite:
         self._brokers.append(broker)
         RUNNING.append(broker)
         return broker.start()
+
+    def start_cluster(self, settings, size):
+        """The same with several nodes."""
+        directory = self.directory / f"broker-{len(self._brokers)}"
+        cluster = Cluster(self.against, directory, {**self.module.SETTINGS, **settings}, size)
+        self._brokers.append(cluster)
+        RUNNING.append(cluster)
+        cluster.start()
+        return cluster
+
+    def in_parallel(self, generators):
+        """Runs `parallel` of the generators at a time, and yields their outcomes as they arrive."""
+        arrived = queue.SimpleQueue()
+
+        def drain(generator):
+            try:
+                for outcome in generator:
+                    arrived.put(outcome)
+            finally:
+                arrived.put(None)
+
+        with concurrent.futures.ThreadPoolExecutor(self.parallel) as pool:
+            futures = [pool.submit(drain, generator) for generator in generators]
+            for _ in futures:
+                yield from iter(arrived.get, None)
+        for future in futures:
+            future.result()
 
     def stop_broker(self, broker):
         """Ends it and takes its data away."""

@@ -14,16 +14,13 @@ PINS = [MODULE / "go.mod", MODULE / "go.sum"]
 TITLE = "franz-go"
 VERSION = re.search(r"github\.com/twmb/franz-go v(\S+)", PINS[0].read_text()).group(1)
 ABOUT = (
-    "A client library in Go. The suite consists of the tests of its package `kgo` that need a broker, from the Go module "
-    "proxy. Subtests are listed separately. Not run: `TestTxnEtl` and `TestShareGroupETL`, which take minutes and need "
-    "transactions or share groups."
+    "A client library in Go. The suite consists of the tests of its package `kgo` that need a broker, from the Go module proxy. Subtests are listed separately."
 )
 SETTINGS = {}
 SUBSET = ["TestGroupETL*", "TestGroupSimple*", "TestIssue*", "TestClient_*", "TestPause*", "TestAdd*", "TestPing"]
 
 RECORDS = 10_000
 TIMEOUT_S = 600
-LEFT_OUT = ("TestTxnEtl", "TestShareGroupETL")
 # What its tests reach a broker with.
 HELPERS = re.compile(r"\b(getSeedBrokers|newTestClient|tmp\w*Topic\w*|tmp\w*Group|adm|testChainETL)\(")
 FUNCTION = re.compile(r"^func (Test\w+)\(t \*testing\.T\) \{\n(.*?)^\}", re.MULTILINE | re.DOTALL)
@@ -37,7 +34,7 @@ def prepare(cache):
     found = subprocess.run(["go", "list", "-f", "{{.Dir}}", package], cwd=MODULE, check=True, capture_output=True, text=True)
     names = []
     for file in sorted(Path(found.stdout.strip()).glob("*_test.go")):
-        names += [name for name, body in FUNCTION.findall(file.read_text()) if HELPERS.search(body) and name not in LEFT_OUT]
+        names += [name for name, body in FUNCTION.findall(file.read_text()) if HELPERS.search(body)]
     (cache / "tests.json").write_text(json.dumps(names))
 
 

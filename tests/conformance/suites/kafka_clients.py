@@ -7,7 +7,7 @@ import subprocess
 import xml.etree.ElementTree as xml
 from pathlib import Path
 
-from core.outcome import FAIL, SKIP, Outcome
+from core.outcome import FAIL, Outcome
 
 HERE = Path(__file__).resolve().parents[1] / "kafka-clients"
 SOURCES = sorted((HERE / "src").rglob("*.java"))
@@ -32,9 +32,6 @@ SUBSET = [
     ).split()
 ] + ["PlaintextConsumerTest.testClassic*"]
 
-# Classes whose set-up, before every test, looks at objects inside the broker: nothing of them can be asked of another process.
-LOOKS_INSIDE = ("ShareConsumerTest.",)
-
 # Below the range that the system takes outgoing ports from, and beside the one of the other suites' brokers. CONFORMANCE_PORTS
 # (`FIRST-LAST`) moves it, for two runs on one machine that shall not meet.
 FIRST_PORT, LAST_PORT = map(int, os.environ.get("CONFORMANCE_PORTS", "22600-22699").split("-"))
@@ -57,14 +54,23 @@ def tests(cx):
 
 
 def run(cx, names):
-    """One machine for all of them; when a test hangs and takes it down, another for the rest."""
-    for name in names:
-        if name.startswith(LOOKS_INSIDE):
-            yield Outcome(name, SKIP, 0, "its class looks at objects inside the broker before every test")
-    remaining = {name for name in names if not name.startswith(LOOKS_INSIDE)}
+    """Distributes the tests over `cx.parallel` JVMs. All invocations of a method run in the same one."""
+    methods = sorted({method_of(name) for name in names})
+    lanes = [set(methods[lane :: cx.parallel]) for lane in range(cx.parallel)]
+    return cx.in_parallel(
+        run_lane(cx, lane, {name for name in names if method_of(name) in own}) for lane, own in enumerate(lanes)
+    )
+
+
+def method_of(name):
+    return name.partition("[")[0]
+
+
+def run_lane(cx, lane, remaining):
+    """Runs the tests in one JVM. If a test hangs and ends the JVM, another JVM runs the rest."""
     while remaining:
         before = len(remaining)
-        for outcome in machine(cx, cx.against, remaining, SUITE_TIMEOUT_S):
+        for outcome in machine(cx, cx.against, remaining, SUITE_TIMEOUT_S, lane):
             if outcome.test in remaining:
                 remaining.discard(outcome.test)
                 yield outcome
@@ -74,25 +80,26 @@ def run(cx, names):
             return
 
 
-def machine(cx, against, names, timeout_s):
+def machine(cx, against, names, timeout_s, lane=0):
     """Outcomes as a Java machine tells them. Its class path begins with the classes of ours that replace the suite's."""
     arguments = []
     if names is not None:
-        (cx.directory / "names").write_text("".join(f"{name}\n" for name in sorted(names)))
-        arguments = [cx.directory / "names"]
+        (cx.directory / f"names-{lane}").write_text("".join(f"{name}\n" for name in sorted(names)))
+        arguments = [cx.directory / f"names-{lane}"]
+    ports = (LAST_PORT + 1 - FIRST_PORT) // cx.parallel
     settings = {
         "conformance.against": against,
         "conformance.directory": cx.directory,
         "conformance.server": os.environ["E2E_SERVER"],
         "conformance.kafka.path": f"{cx.cache / 'classes'}:{os.environ['E2E_KAFKA_JARS']}/*",
-        "conformance.port.first": FIRST_PORT,
-        "conformance.port.last": LAST_PORT,
+        "conformance.port.first": FIRST_PORT + lane * ports,
+        "conformance.port.last": FIRST_PORT + (lane + 1) * ports - 1,
         "log4j2.configurationFile": HERE.parents[1] / "kafka" / "log4j2.properties",
     }
     command = [*JAVA, *(f"-D{key}={value}" for key, value in settings.items())]
     jars = [str(path) for path in sorted((cx.cache / "lib").glob("*.jar"))]
     command += ["-cp", ":".join([str(cx.cache / "classes"), *jars]), "chronik.conformance.Run", *arguments]
-    for line in cx.lines(command, timeout_s, log=f"machine-{against}"):
+    for line in cx.lines(command, timeout_s, log=f"machine-{against}-{lane}"):
         if line.startswith('{"test":'):
             told = json.loads(line)
             yield Outcome(told["test"], told["outcome"], told["seconds"], told["note"])

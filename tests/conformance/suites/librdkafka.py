@@ -4,22 +4,23 @@ sub-tests pass without doing anything)."""
 import os
 import re
 import subprocess
+import threading
 import time
 from pathlib import Path
 
-from core import npm
+from core import npm, registry
 from core.outcome import FAIL, PASS, SKIP, Outcome
 
 TITLE = "librdkafka"
 VERSION = "2.15.1"
 ABOUT = (
     "The C client library that confluent-kafka, kcat and others use. Its sources come with the npm package "
-    "`@confluentinc/kafka-javascript`. Not run: tests without a broker, tests that emulate a bad network, tests marked as "
-    "manual, and the 14 tests of share groups, each of which waits for minutes if share groups are missing. Two tests of "
-    "groups run with Kafka's default `group.initial.rebalance.delay.ms`."
+    "`@confluentinc/kafka-javascript`. Not run: tests without a broker, tests that emulate a bad network, and tests marked as "
+    "manual. Two tests of groups run with Kafka's default `group.initial.rebalance.delay.ms`. Tests that create topics with three "
+    "replicas, such as `0103_transactions`, run on three nodes. `0098_consumer_txn` skips itself without the library RapidJSON."
 )
 PACKAGE = "@confluentinc/kafka-javascript@1.10.1"
-SETTINGS = {}
+SETTINGS = {"group.share.min.record.lock.duration.ms": "1000"}
 # Those that take seconds. What a test does is in its number's file.
 SUBSET = [
     f"{number}_*"
@@ -65,6 +66,8 @@ PARTS = {
 # They count on members that start together to be in one generation: Kafka's own delay, not none as for the rest.
 GATHERING = ("0113", "0118")
 INITIAL_REBALANCE_DELAY_MS = "3000"
+# These create topics with three replicas.
+ON_THREE_NODES = ("0103", "0107", "0111")
 
 NOT_RUN = re.compile(r"TEST_F_(LOCAL|SOCKEM|MANUAL)")
 # The last declaration before a sub-test begins names it.
@@ -92,7 +95,7 @@ def sources_in(cache):
 
 
 def sources(cx):
-    return sources_in(cx.cache)
+    return sources_in(registry.cache_of("librdkafka"))
 
 
 def tests(cx):
@@ -105,7 +108,7 @@ def declared(cx):
     text = (directory / "test.c").read_text()
     for test, rest in DECLARED.findall(text[text.index("struct test tests[] = {") :]):
         # Some that bring a broker of their own are not marked as local.
-        if NOT_RUN.search(rest) or test.endswith("_mock") or "_share_consumer_" in test:
+        if NOT_RUN.search(rest) or test.endswith("_mock"):
             continue
         scenario = SCENARIO.search(rest)
         scenario = scenario.group(1).split(",")[0] if scenario else "default"
@@ -122,16 +125,20 @@ def parts(directory, test):
     return FUNCTION.findall(source.read_text())
 
 
-def run(cx, names):
+def run(cx, names, protocol="classic"):
     home = kafka_home(cx.directory / "kafka")
     chosen = [(name, scenario) for name, scenario in declared(cx) if name in names]
-    brokers = {}
-    for (scenario, number, part), wanted in processes(chosen).items():
-        settings = settings_of(scenario, number)
-        broker = brokers.get(str(settings))
-        if broker is None or not broker.running():
-            broker = brokers[str(settings)] = cx.start_broker(settings)
-        yield from one_process(cx, broker, home, number, part, scenario, wanted)
+    brokers, starting = {}, threading.Lock()
+
+    def process(scenario, number, part, wanted):
+        settings, is_cluster = settings_of(scenario, number), number in ON_THREE_NODES
+        key = (str(settings), is_cluster)
+        with starting:
+            if key not in brokers or not brokers[key].running():
+                brokers[key] = cx.start_cluster(settings, 3) if is_cluster else cx.start_broker(settings)
+        yield from one_process(cx, brokers[key], home, number, part, scenario, wanted, protocol)
+
+    return cx.in_parallel(process(*key, wanted) for key, wanted in processes(chosen).items())
 
 
 def settings_of(scenario, number):
@@ -150,9 +157,10 @@ def processes(chosen):
     return found
 
 
-def one_process(cx, broker, home, number, part, scenario, wanted):
+def one_process(cx, broker, home, number, part, scenario, wanted, protocol):
     """The outcomes of those of its tests that were asked for."""
-    configuration = cx.directory / "test.conf"
+    log = "-".join([number, scenario, re.sub(r"\W+", "_", part)]).rstrip("-")
+    configuration = cx.directory / f"{log}.conf"
     configuration.write_text(
         f"bootstrap.servers={broker.bootstrap}\ntest.topic.random=true\ntest.timeout.multiplier={TIMEOUT_MULTIPLIER * cx.patience}\n"
     )
@@ -161,6 +169,7 @@ def one_process(cx, broker, home, number, part, scenario, wanted):
         "TESTS": number,
         "RDKAFKA_TEST_CONF": str(configuration),
         "TEST_KAFKA_VERSION": cx.kafka_version,
+        "TEST_CONSUMER_GROUP_PROTOCOL": protocol,
         "LD_LIBRARY_PATH": f"{source / 'src'}:{source / 'src-cpp'}",
         "KAFKA_PATH": str(home),
         "BROKERS": broker.bootstrap,
@@ -169,7 +178,6 @@ def one_process(cx, broker, home, number, part, scenario, wanted):
         # A sub-test is described as "function:line: text".
         environment["SUBTESTS"] = f"{part}:" if PARTS[wanted[0].partition("/")[0]] is None else part
     command = ["env", "--unset=CI", "./test-runner", "-p1", "-E", "-L", "-s", scenario]
-    log = "-".join([number, scenario, re.sub(r"\W+", "_", part)]).rstrip("-")
     started = time.monotonic()
     code, output = cx.execute(command, PROCESS_TIMEOUT_S * cx.patience, log=log, environment=environment, cwd=source / "tests")
     output = COLOUR.sub("", output)

@@ -118,7 +118,13 @@ public final class BrokerCluster implements ClusterInstance {
 
     @Override
     public Map<Integer, KafkaBroker> brokers() {
-        return new OutsideMap<>("a broker", Set.of(Settings.NODE_ID));
+        return new OutsideMap<>("a broker", Set.of(Settings.NODE_ID)) {
+            @Override
+            public KafkaBroker get(Object id) {
+                requireKnown((Integer) id);
+                return OutsideBroker.of(() -> List.copyOf(ask(admin -> admin.describeCluster().nodes().get())));
+            }
+        };
     }
 
     @Override

@@ -5,6 +5,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
+import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -23,8 +24,11 @@ final class Chronik extends BrokerProcess {
      * nothing of what they are about; a test that does use it fails by itself.
      */
     private static final List<String> NOT_HANDED_ON = List.of(
-        // transactions; the newer group protocol; share groups
-        "transaction.", "transactional.", "group.consumer.", "group.coordinator.", "group.streams.", "group.share.", "share.coordinator.",
+        // the replicas of internal topics, which follow replication_factor
+        "transaction.state.log.replication.factor", "transaction.state.log.min.isr",
+        "share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
+        // threads, batching and polling of Apache Kafka's coordinators
+        "group.coordinator.", "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         // several brokers: copies, elections, heartbeats between nodes, a stop that hands partitions over
         "offsets.topic.replication.factor", "default.replication.factor", "min.insync.replicas", "replica.", "controlled.shutdown.",
         "unclean.leader.election.", "auto.leader.rebalance.", "broker.heartbeat.interval.ms", "broker.session.timeout.ms",
@@ -80,20 +84,33 @@ final class Chronik extends BrokerProcess {
             Thread.sleep(5);
         }
         if (!broughtDown) {
-            bringDown(settings.config().metadataVersion());
+            bringDown();
             broughtDown = true;
         }
     }
 
     /** Apache Kafka gets an older level of its features when its data are formatted; ours begins with the newest. */
-    private void bringDown(MetadataVersion version) throws Exception {
-        if (!version.isLessThan(MetadataVersion.latestProduction())) {
+    private void bringDown() throws Exception {
+        Map<String, FeatureUpdate> updates = new TreeMap<>();
+        MetadataVersion version = settings.config().metadataVersion();
+        if (version.isLessThan(MetadataVersion.latestProduction())) {
+            updates.put(MetadataVersion.FEATURE_NAME, downgrade(version.featureLevel()));
+        }
+        settings.config().features().forEach((feature, level) -> {
+            if (level < feature.latestProduction()) {
+                updates.put(feature.featureName(), downgrade(level));
+            }
+        });
+        if (updates.isEmpty()) {
             return;
         }
-        FeatureUpdate down = new FeatureUpdate(version.featureLevel(), FeatureUpdate.UpgradeType.SAFE_DOWNGRADE);
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap()))) {
-            admin.updateFeatures(Map.of(MetadataVersion.FEATURE_NAME, down)).all().get();
+            admin.updateFeatures(updates).all().get();
         }
+    }
+
+    private static FeatureUpdate downgrade(short level) {
+        return new FeatureUpdate(level, FeatureUpdate.UpgradeType.SAFE_DOWNGRADE);
     }
 
     /** A setting that the server does not know or take is a reason to skip; anything else is a failure. */

@@ -5,7 +5,7 @@ import java.util.Collection;
 import java.util.Set;
 
 /** Numbers of nodes whose objects live in another process: counting and naming them works, having one does not. */
-final class OutsideMap<V> extends AbstractMap<Integer, V> {
+class OutsideMap<V> extends AbstractMap<Integer, V> {
     private final String what;
     private final Set<Integer> ids;
 
