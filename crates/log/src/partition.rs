@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use chronik_state::ids::{LeaderEpoch, LogId, Offset, TimestampMs};
 use chronik_state::partition::epochs::{EpochEnd, LeaderEpochs};
@@ -24,6 +24,7 @@ use crate::chunk::ChunkSlice;
 use crate::storage::Shared;
 use crate::wal::{Lsn, SyncClass};
 
+mod aborted;
 mod adopt;
 mod append;
 mod behind;
@@ -39,6 +40,7 @@ mod reset;
 mod retain;
 mod segment;
 mod time;
+mod transactions;
 
 pub use append::{Append, Appended, Replicate};
 pub use behind::Behind;
@@ -54,6 +56,7 @@ use reference::Referring;
 pub(crate) use segment::Segment;
 use segment::{Bounds, ReadContext, SegmentView};
 pub use time::TimestampOffset;
+pub use transactions::Admission;
 
 /// What a topic's configuration says about its logs. Names as Kafka's topic configs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -101,6 +104,10 @@ pub struct PartitionLog {
     log_start: AtomicI64,
     log_end: AtomicI64,
     high_watermark: AtomicI64,
+    /// Set before the log's end passes the first transactional batch. Until then the last stable offset needs no lock.
+    has_transactions: AtomicBool,
+    /// Held while the transactions are read from the log again.
+    rebuilder: Mutex<()>,
     /// Held by whoever changes segments, before `state`.
     segments_writer: Mutex<()>,
     state: Mutex<State>,
@@ -111,6 +118,10 @@ struct State {
     epochs: Arc<LeaderEpochs>,
     producers: Producers,
     late_beginnings: LateBeginnings,
+    /// Identifies the files of the aborted index that were kept when the others were last removed.
+    aborted_files_checksum: u32,
+    /// Counts truncations, so that a rebuild of the transactions notices them.
+    truncations: u16,
     /// The last batches in segments, still in memory for those who read close behind the end. May be emptied at any time.
     recent: VecDeque<TailBatch>,
     tail: VecDeque<TailBatch>,
@@ -182,6 +193,8 @@ impl PartitionLog {
             log_start: AtomicI64::new(0),
             log_end: AtomicI64::new(0),
             high_watermark: AtomicI64::new(0),
+            has_transactions: AtomicBool::new(false),
+            rebuilder: Mutex::new(()),
             segments_writer: Mutex::new(()),
             state: Mutex::new(State::empty(config)),
         })
@@ -329,6 +342,8 @@ impl State {
             epochs: Arc::default(),
             producers: Producers::default(),
             late_beginnings: LateBeginnings::default(),
+            aborted_files_checksum: 0,
+            truncations: 0,
             recent: VecDeque::new(),
             tail: VecDeque::new(),
             tail_bytes: 0,

@@ -3,6 +3,7 @@
 mod builder;
 mod check;
 mod inflate;
+mod marker;
 mod reader;
 mod rebuild;
 mod unpack;
@@ -10,5 +11,6 @@ mod walk;
 
 pub use builder::{BatchBuilder, Header, OwnedBatch};
 pub use check::{Checked, Fault, FaultKind, Faults, Rules, check, decompress, first_since};
+pub use marker::{marker_batch, marker_of};
 pub use reader::{Record, RecordError, Records, read, read_from};
 pub use rebuild::{Codec, rebuild};

@@ -153,6 +153,22 @@ pub enum Rule {
     EnoughStayInSync,
     /// A follower with damaged records is not fed, so that its leader does not take it into the in-sync set. Else it is elected before it is mended.
     MendsBeforeItFollows,
+    /// The last stable offset stays before an open transaction (KIP-98). Else consumers read records that are aborted later.
+    OpenTransactionsAreUnstable,
+    /// A transaction is unstable until its marker is below the high watermark. Else a new leader lowers the last stable offset.
+    MarkersCountWhenCommitted,
+    /// An aborted transaction is listed for each fetch that overlaps it, also if its marker comes later. Else consumers read its records.
+    AbortsCoverTheirRange,
+    /// A truncation that removes a marker reopens its transaction. Else the marker of the next leader ends nothing.
+    TruncationReopensTransactions,
+    /// A marker raises the epoch of its producer. Else a fenced producer opens a transaction that no coordinator ends.
+    MarkersFenceProducers,
+    /// A marker of an earlier coordinator is refused. Else it ends the producer's next transaction.
+    OldCoordinatorsAreFenced,
+    /// A marker of transaction version 2 ends only a transaction of a lower epoch (KIP-1228). Else a late copy ends the next one.
+    LateMarkersAreRefused,
+    /// A marker cancels the verifications that are under way (KIP-890). Else a late batch opens a transaction that no coordinator ends.
+    MarkersCancelVerifications,
     /// The directory of a running node is not retired. Else a wrong number in a command costs a vote and a copy.
     OnlyDeadNodesAreRetired,
     /// A directory with the only complete copy of a partition is retired only if the operator accepts the loss.
@@ -178,7 +194,19 @@ pub enum Rule {
 }
 
 impl Rule {
-    /// All of them.
+    /// The rules for transactions in a partition.
+    pub const OF_TRANSACTIONS: [Rule; 8] = [
+        Rule::OpenTransactionsAreUnstable,
+        Rule::MarkersCountWhenCommitted,
+        Rule::AbortsCoverTheirRange,
+        Rule::TruncationReopensTransactions,
+        Rule::MarkersFenceProducers,
+        Rule::OldCoordinatorsAreFenced,
+        Rule::LateMarkersAreRefused,
+        Rule::MarkersCancelVerifications,
+    ];
+
+    /// The rules of replication and membership.
     pub const ALL: [Rule; 69] = [
         Rule::StrictMinimum,
         Rule::GrowthCountsAtOnce,

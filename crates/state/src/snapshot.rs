@@ -65,6 +65,10 @@ impl<'a> SnapshotReader<'a> {
         }
     }
 
+    pub(crate) fn version(&self) -> u8 {
+        self.bytes[0]
+    }
+
     pub(crate) fn unsigned(&mut self) -> Result<u64, SnapshotError> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {

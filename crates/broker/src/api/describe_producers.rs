@@ -1,7 +1,7 @@
 //! DescribeProducers (key 61): the idempotent producers that a partition remembers. Version 0.
 //!
-//! By ascending id: epoch, sequence and time of the last batch, each −1 where it is not known. Coordinator epoch and start of an open
-//! transaction are −1 as long as nothing is transactional. A partition that is not there is UNKNOWN_TOPIC_OR_PARTITION, as is its
+//! By ascending id: epoch, sequence and time of the last batch, each −1 where it is not known. The same holds for the coordinator epoch
+//! of the last marker and the first offset of the open transaction. A partition that is not there is UNKNOWN_TOPIC_OR_PARTITION, as is its
 //! topic, with a message then; a name that no topic can have is INVALID_TOPIC_EXCEPTION. Followers answer with what they know; a broker
 //! without a replica says NOT_LEADER_OR_FOLLOWER.
 //!

@@ -8,8 +8,8 @@
 //!
 //! Who does not lead is NOT_LEADER_OR_FOLLOWER; who leads and does not know yet how far the leader before came, OFFSET_NOT_AVAILABLE
 //! (before version 5 LEADER_NOT_AVAILABLE, KIP-207) for −1 and for what is not found. A leader epoch that is not this leader's is FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH (version 4 on, KIP-320). A partition
-//! named twice is INVALID_REQUEST, answered once. read_committed (version 2 on, KIP-98) is the same as read_uncommitted as long as
-//! nothing is transactional. For replica id −2 the −1 means the end of the replica that this node has.
+//! named twice is INVALID_REQUEST, answered once. read_committed (version 2 on, KIP-98) sees the log up to the last
+//! stable offset. For replica id −2 the −1 means the end of the replica that this node has.
 
 use std::collections::BTreeSet;
 
@@ -53,6 +53,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         image: &image,
         version: request.version(),
         isolation_known: matches!(body.isolation_level, 0 | 1),
+        read_committed: body.isolation_level == 1,
         repeated: repeated(&body.topics),
         any_replica: body.replica_id == ANY_REPLICA,
     };
@@ -87,6 +88,7 @@ struct Lookup<'a> {
     image: &'a Image,
     version: i16,
     isolation_known: bool,
+    read_committed: bool,
     repeated: FxHashSet<(&'a str, i32)>,
     any_replica: bool,
 }
@@ -120,12 +122,15 @@ impl Lookup<'_> {
         }
         let partition = read_here(self.node, self.image, topic, asked.partition_index)?;
         partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
-        let (timestamp, version) = (asked.timestamp, self.version);
+        let (timestamp, version, read_committed) = (asked.timestamp, self.version, self.read_committed);
+        if read_committed && partition.rebuilds_transactions() {
+            return Err(ErrorCode::LeaderNotAvailable);
+        }
         if !reads_records(timestamp) {
-            return find(&partition, timestamp, version);
+            return find(&partition, timestamp, version, read_committed);
         }
         // From disk, and all that a large compressed batch holds.
-        self.node.examiner.run(move || find(&partition, timestamp, version)).await
+        self.node.examiner.run(move || find(&partition, timestamp, version, read_committed)).await
     }
 
     fn response(
@@ -168,7 +173,7 @@ fn reads_records(timestamp: i64) -> bool {
     timestamp >= 0 || timestamp == MAX_TIMESTAMP
 }
 
-fn find(partition: &Partition, timestamp: i64, version: i16) -> Result<Option<Found>, ErrorCode> {
+fn find(partition: &Partition, timestamp: i64, version: i16, read_committed: bool) -> Result<Option<Found>, ErrorCode> {
     // Until it knows how far an earlier leader came, a new one must not say that there is no more (KIP-207). Before the high
     // watermark is read: one that is known then is known of that one.
     let end = match (partition.high_watermark_is_known(), version) {
@@ -176,17 +181,17 @@ fn find(partition: &Partition, timestamp: i64, version: i16) -> Result<Option<Fo
         (false, 5..) => Err(ErrorCode::OffsetNotAvailable),
         (false, _) => Err(ErrorCode::LeaderNotAvailable),
     };
-    let high_watermark = partition.high_watermark();
+    let end_offset = if read_committed { partition.last_stable_offset() } else { partition.high_watermark() };
     let record = match timestamp {
         LATEST => {
             end?;
             let leader_epoch = partition.leader_epoch();
-            return Ok(Some(Found { offset: high_watermark, timestamp_ms: NONE, leader_epoch, is_damaged: false }));
+            return Ok(Some(Found { offset: end_offset, timestamp_ms: NONE, leader_epoch, is_damaged: false }));
         }
         EARLIEST | EARLIEST_LOCAL => return Ok(Some(start(partition))),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(None),
-        MAX_TIMESTAMP => partition.log.max_timestamp(high_watermark),
-        timestamp => partition.log.offset_for_timestamp(timestamp, high_watermark),
+        MAX_TIMESTAMP => partition.log.max_timestamp(end_offset),
+        timestamp => partition.log.offset_for_timestamp(timestamp, end_offset),
     };
     match record.map_err(|error| errors::read(&error))? {
         Some(record) => Ok(Some(found(record))),

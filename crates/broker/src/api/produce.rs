@@ -293,7 +293,7 @@ impl Work<'_> {
         }
         let partition = self.reactor.node.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
         let records = records.ok_or_else(|| Refused::Invalid("a produce request must have records".to_owned()))?;
-        let Some(taken) = partition.append(records, self.origin, examined.transpose()?)? else { return Ok(None) };
+        let Some(taken) = partition.append(records, self.origin, examined.transpose()?, None)? else { return Ok(None) };
         if !taken.duplicate {
             let (bytes, count) = (records.len() as u64, (taken.end_offset - taken.base_offset).unsigned_abs());
             self.reactor.metrics().taken(bytes, count);

@@ -49,7 +49,7 @@ impl From<Refused> for Failure {
             Refused::CompressionNotAllowed => ErrorCode::UnsupportedCompressionType,
             Refused::NotLeader => ErrorCode::NotLeaderOrFollower,
             Refused::NotEnoughReplicas(_) => ErrorCode::NotEnoughReplicas,
-            Refused::Transactional => ErrorCode::InvalidTxnState,
+            Refused::NoTransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
             Refused::Producer(error) => producer(error),
             Refused::Log(error) => append(error),
         };
@@ -134,7 +134,8 @@ fn producer(error: &ProducerError) -> ErrorCode {
         // What every client sends again, in its order, and without looking for another leader.
         ProducerError::BeginsLate { .. } => ErrorCode::NotEnoughReplicas,
         ProducerError::Malformed { .. } => ErrorCode::InvalidRecord,
-        ProducerError::TransactionOpen { .. } => ErrorCode::InvalidTxnState,
+        ProducerError::TransactionOpen { .. } | ProducerError::NotInTransaction { .. } => ErrorCode::InvalidTxnState,
+        ProducerError::CoordinatorFenced { .. } => ErrorCode::TransactionCoordinatorFenced,
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use chronik_log::batch::{BatchError, BatchView, ValidBatch};
 use chronik_log::records::Faults;
-use chronik_log::{Append, AppendError, LogConfig, SyncClass};
+use chronik_log::{Admission, Append, AppendError, LogConfig, SyncClass};
 use chronik_state::ids::{LeaderEpoch, TimestampMs};
 use chronik_state::metadata::configs::{SyncPolicy, TimestampType, TopicSettings};
 use chronik_state::partition::leader::NotEnoughReplicas;
@@ -33,6 +33,15 @@ pub(crate) struct Taken {
     pub(crate) leader_epoch: LeaderEpoch,
 }
 
+/// The conditions of an append.
+pub(super) struct Terms {
+    /// Also while the disk is full.
+    pub(super) privileged: bool,
+    /// Only in this leadership.
+    pub(super) leader_epoch: Option<LeaderEpoch>,
+    pub(super) admission: Admission,
+}
+
 /// Why a batch is not taken. The mapping to Kafka's codes is in `dispatch/errors.rs`.
 #[derive(Debug, Error)]
 pub(crate) enum Refused {
@@ -55,8 +64,8 @@ pub(crate) enum Refused {
     NotLeader,
     #[error("{0}")]
     NotEnoughReplicas(#[from] NotEnoughReplicas),
-    #[error("transactions are not supported")]
-    Transactional,
+    #[error("a request with a transactional batch needs a transactional id")]
+    NoTransactionalId,
     #[error("{0}")]
     Producer(#[from] ProducerError),
     #[error("{0}")]
@@ -65,12 +74,14 @@ pub(crate) enum Refused {
 
 impl Partition {
     /// Appends what a producer sent for this partition: exactly one batch. `sound` is what was found out about it on another thread;
-    /// without that it is looked into here. None if there is no time for it, and nothing happened.
+    /// without that it is looked into here. None if there is no time for it, and nothing happened. `admission` is `None` for a request
+    /// without a transactional id.
     pub(crate) fn append(
         self: &Arc<Self>,
         records: &[u8],
         origin: Origin<'_>,
         sound: Option<Sound>,
+        admission: Option<Admission>,
     ) -> Result<Option<Taken>, Refused> {
         let settings = self.settings();
         if origin.all_replicas {
@@ -84,7 +95,11 @@ impl Partition {
             },
         };
         let batch = sound.rebuilt.as_ref().map_or(batch, |rebuilt| rebuilt.as_valid());
-        self.append_checked(batch, sound.max_timestamp, origin.now_ms, &settings, false, None).map(Some)
+        if batch.is_transactional() && admission.is_none() {
+            return Err(Refused::NoTransactionalId);
+        }
+        let terms = Terms { privileged: false, leader_epoch: None, admission: admission.unwrap_or(Admission::Trusted) };
+        self.append_checked(batch, sound.max_timestamp, origin.now_ms, &settings, terms).map(Some)
     }
 
     /// Appends what the node itself writes, which needs no checking, as for acks=all. `privileged`: also while the disk is full.
@@ -96,8 +111,12 @@ impl Partition {
         privileged: bool,
         leader_epoch: LeaderEpoch,
     ) -> Result<Taken, Refused> {
+        self.append_on_terms(batch, now_ms, Terms { privileged, leader_epoch: Some(leader_epoch), admission: Admission::Trusted })
+    }
+
+    pub(super) fn append_on_terms(self: &Arc<Self>, batch: ValidBatch<'_>, now_ms: i64, terms: Terms) -> Result<Taken, Refused> {
         self.check_in_sync()?;
-        self.append_checked(batch, batch.max_timestamp(), now_ms, &self.settings(), privileged, Some(leader_epoch))
+        self.append_checked(batch, batch.max_timestamp(), now_ms, &self.settings(), terms)
     }
 
     /// The role does not change while the batch gets its place: what another leader wrote there would be followed by what
@@ -108,8 +127,7 @@ impl Partition {
         max_timestamp: TimestampMs,
         now_ms: i64,
         settings: &TopicSettings,
-        privileged: bool,
-        wanted_epoch: Option<LeaderEpoch>,
+        Terms { privileged, leader_epoch: wanted_epoch, admission }: Terms,
     ) -> Result<Taken, Refused> {
         let durable = settings.confirms() == SyncPolicy::Commit;
         let sync = if durable { SyncClass::Commit } else { SyncClass::Interval };
@@ -120,7 +138,7 @@ impl Partition {
         }
         let Role::Leader(leader) = &mut *role else { return Err(Refused::NotLeader) };
         let leader_epoch = leader.leader_epoch();
-        let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged })?;
+        let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?;
         if let Some(link) = link.filter(|_| !appended.duplicate) {
             // On its way to the followers while it is on its way to this node's disk.
             leader.on_log_end(appended.last_offset + 1, steady_ms());

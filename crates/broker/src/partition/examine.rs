@@ -143,8 +143,8 @@ fn check_header<'a>(records: &'a [u8], origin: Origin<'_>, settings: &TopicSetti
     if view.producer_id() >= 0 && view.base_sequence() < 0 {
         return invalid("a batch with a producer id needs a sequence number");
     }
-    if view.is_transactional() {
-        return Err(Refused::Transactional);
+    if view.is_transactional() && view.producer_id() < 0 {
+        return invalid("a transactional batch needs a producer id");
     }
     match view.compression() {
         Err(_) => invalid("the batch has an unknown compression type"),

@@ -14,6 +14,7 @@ pub(crate) mod registry;
 pub(crate) mod role;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod waiters;
 
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};

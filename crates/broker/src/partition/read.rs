@@ -7,6 +7,7 @@
 
 use chronik_log::{Piece, ReadError, ReadRequest};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
+use chronik_state::partition::producers::AbortedTransaction;
 
 use super::Partition;
 use super::role::Role;
@@ -23,6 +24,8 @@ pub(crate) struct Wanted {
     pub(crate) last_fetched_epoch: LeaderEpoch,
     /// The reader's protocol knows that followers may be read.
     pub(crate) of_any_replica: bool,
+    /// Only records below the last stable offset, with their aborted transactions.
+    pub(crate) read_committed: bool,
 }
 
 /// What it got.
@@ -34,6 +37,9 @@ pub(crate) struct Given {
     /// Readers may see more, and a limit of the request keeps it out of this answer.
     pub(crate) is_limited: bool,
     pub(crate) high_watermark: Offset,
+    pub(crate) last_stable_offset: Offset,
+    /// The aborted transactions that overlap the pieces; only for `read_committed`.
+    pub(crate) aborted: Vec<AbortedTransaction>,
     pub(crate) log_start_offset: Offset,
     /// Where the reader's log leaves this one: epoch and end offset.
     pub(crate) diverging: Option<(LeaderEpoch, Offset)>,
@@ -89,6 +95,11 @@ impl Partition {
         let leads = self.check_reader(wanted)?;
         // Before the read: a reader must not learn of a high watermark that its records do not go up to.
         let high_watermark = self.high_watermark();
+        if wanted.read_committed && self.rebuilds_transactions() {
+            return Err(NotGiven::NotHereYet);
+        }
+        let last_stable_offset = self.log.last_stable_offset(high_watermark);
+        let end_offset = if wanted.read_committed { last_stable_offset } else { high_watermark };
         let log_start_offset = self.log.log_start_offset();
         let diverging = self.divergence(wanted, log_start_offset).map_err(NotGiven::Log)?;
         let mut given = Given {
@@ -97,6 +108,8 @@ impl Partition {
             next_offset: offset,
             is_limited: false,
             high_watermark,
+            last_stable_offset,
+            aborted: Vec::new(),
             log_start_offset,
             diverging,
             preferred: None,
@@ -105,19 +118,24 @@ impl Partition {
             let request = ReadRequest {
                 offset,
                 max_bytes: wanted.bytes_max,
-                end_offset: high_watermark,
+                end_offset,
                 at_least_one: must_advance,
                 now_ms,
             };
-            let outcome = self.log.read(request).map_err(|error| match error {
+            let read = match wanted.read_committed {
+                true => self.log.read_with_aborted(request),
+                false => self.log.read(request).map(|outcome| (outcome, Vec::new())),
+            };
+            let (outcome, aborted) = read.map_err(|error| match error {
                 ReadError::OffsetOutOfRange { offset, log_end_offset, .. } if !leads && offset > log_end_offset => NotGiven::NotHereYet,
                 error => NotGiven::Log(error),
             })?;
+            given.aborted = aborted;
             given.pieces = outcome.pieces;
             given.bytes = outcome.bytes;
             given.next_offset = outcome.next_offset;
             // A reader that must advance and got nothing is at the end of what it may see.
-            given.is_limited = given.next_offset < high_watermark && (given.bytes > 0 || !must_advance);
+            given.is_limited = given.next_offset < end_offset && (given.bytes > 0 || !must_advance);
         }
         Ok(given)
     }

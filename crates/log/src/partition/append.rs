@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
-use chronik_state::partition::producers::{self, ProducerBatch, Verdict};
+use chronik_state::partition::producers::{self, Verdict};
 
 use super::reference::Incoming;
+use super::transactions::{Admission, ProducerEntry};
 use super::{PartitionLog, State, TailBatch};
-use crate::batch::{self, BatchView, ValidBatch};
+use crate::batch::{self, ValidBatch};
 use crate::disk::BLOCK_BYTES;
 use crate::errors::AppendError;
 use crate::storage::Mutation;
@@ -78,7 +79,7 @@ impl PartitionLog {
     /// Appends a batch as the partition's leader. It can be read at once, and is acknowledged by position: see
     /// [`Appended::lsn`]. A batch of an idempotent producer is checked against what that producer wrote before.
     pub fn append(&self, batch: ValidBatch<'_>, append: Append) -> Result<Appended, AppendError> {
-        self.append_checked(batch, batch.max_timestamp(), append)
+        self.append_checked(batch, batch.max_timestamp(), append, Admission::Trusted)
     }
 
     /// As [`PartitionLog::append`], for a batch whose newest record was found to be of `max_timestamp`: where its header says
@@ -88,15 +89,22 @@ impl PartitionLog {
         batch: ValidBatch<'_>,
         max_timestamp: TimestampMs,
         append: Append,
+        admission: Admission,
     ) -> Result<Appended, AppendError> {
         let mut state = self.state.lock();
         if state.deleted {
             return Err(AppendError::Deleted);
         }
-        let producer = producer_batch(&batch);
-        if let Some(producer) = &producer {
+        let producer = ProducerEntry::of(&batch);
+        if let Admission::Marker(marker) = &admission {
+            state.producers.check_marker(marker)?;
+        }
+        if let Some(ProducerEntry::Batch(producer)) = &producer {
             if let Verdict::Duplicate(original) = state.producers.check(producer)? {
                 return Ok(state.duplicate(original, self.needs_segments(&state, append.sync)));
+            }
+            if let Admission::Guarded(guard) = admission {
+                state.producers.check_guard(producer, guard)?;
             }
             let is_known = state.producers.knows(producer.producer_id);
             state.late_beginnings.check(producer, is_known)?;
@@ -132,7 +140,7 @@ impl PartitionLog {
         let leader_epoch = batch.leader_epoch();
         let append = Append { leader_epoch, now_ms, sync, privileged };
         let assigned = Assigned { base_offset, leader_epoch, times: Times::AsWritten };
-        let producer = producer_batch(&batch);
+        let producer = ProducerEntry::of(&batch);
         self.append_new(&mut state, batch, producer, append, assigned)
     }
 
@@ -147,7 +155,7 @@ impl PartitionLog {
         &self,
         state: &mut State,
         batch: ValidBatch<'_>,
-        producer: Option<ProducerBatch>,
+        producer: Option<ProducerEntry>,
         append: Append,
         assigned: Assigned,
     ) -> Result<Appended, AppendError> {
@@ -167,7 +175,8 @@ impl PartitionLog {
             Times::Created(timestamp) | Times::Appended(timestamp) => timestamp,
         };
         let incoming = Incoming { bytes: batch.bytes().len() as u64, last_offset, max_timestamp };
-        let segment = self.segment_for(state, &incoming, &append);
+        // Replay needs the record of a marker, and a reference has only the header.
+        let segment = if batch.is_control() { None } else { self.segment_for(state, &incoming, &append) };
         let overtakes = self.shared.options.lacks(Mutation::SmallBeforeLarge);
         let needs_segments = segment.is_some() || (self.needs_segments(state, append.sync) && !overtakes);
         let written = match segment {
@@ -220,7 +229,7 @@ impl PartitionLog {
         state: &mut State,
         batch: TailBatch,
         epoch: LeaderEpoch,
-        producer: Option<ProducerBatch>,
+        producer: Option<ProducerEntry>,
     ) {
         self.note_batch(state, &batch, epoch, producer);
         let bytes = batch.bytes.len() as u64;
@@ -235,7 +244,7 @@ impl PartitionLog {
         state: &mut State,
         batch: &TailBatch,
         epoch: LeaderEpoch,
-        producer: Option<ProducerBatch>,
+        producer: Option<ProducerEntry>,
     ) {
         if state.epochs.latest().is_none_or(|latest| latest.epoch != epoch) && epoch >= 0 {
             // What lies before the log's start is no part of it: cut back to there, the log knows this epoch no more.
@@ -247,7 +256,7 @@ impl PartitionLog {
                 last_offset: batch.last_offset,
                 timestamp: batch.max_timestamp,
             };
-            state.producers.apply(&producer, appended, batch.appended_ms);
+            self.apply_entry(&mut state.producers, producer, appended, batch.appended_ms);
         }
         state.last_lsn = batch.end_lsn;
         self.set_log_end(batch.last_offset + 1);
@@ -269,23 +278,12 @@ impl State {
     }
 }
 
-/// What the producer machine is asked about; `None` for a batch without producer, and for control batches, which
-/// coordinators write.
-pub(super) fn producer_batch(batch: &BatchView<'_>) -> Option<ProducerBatch> {
-    (batch.producer_id() >= 0 && !batch.is_control()).then(|| ProducerBatch {
-        producer_id: batch.producer_id(),
-        producer_epoch: batch.producer_epoch(),
-        first_sequence: batch.base_sequence(),
-        last_sequence: batch.last_sequence(),
-        is_transactional: batch.is_transactional(),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use chronik_state::ids::{LogId, TopicId};
 
     use super::*;
+    use crate::batch::BatchView;
     use crate::disk::RealDisk;
     use crate::records::BatchBuilder;
     use crate::{LogConfig, Storage, StorageOptions};
@@ -311,7 +309,7 @@ mod tests {
             bytes[35..43].copy_from_slice(&i64::to_be_bytes(said));
             batch::seal(&mut bytes);
             let sent = BatchView::parse(&bytes).unwrap().verify().unwrap();
-            let appended = log.append_checked(sent, 9_000, APPEND).unwrap();
+            let appended = log.append_checked(sent, 9_000, APPEND, Admission::Trusted).unwrap();
             let stored = log.state.lock().tail.back().expect("just appended").clone();
             let view = BatchView::parse(&stored.bytes).unwrap().verify().unwrap();
             assert_eq!((view.max_timestamp(), view.attributes(), stored.max_timestamp), (9_000, 0, 9_000));

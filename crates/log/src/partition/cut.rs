@@ -38,6 +38,13 @@ impl PartitionLog {
     /// Cuts the log's end: the batch that holds `offset`, and all after it, are gone. Returns when that is durable,
     /// for a follower that must not forget it (KIP-101). For slow paths: it waits for the disk.
     pub fn truncate_to(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CutError> {
+        self.truncate_durably(offset, now_ms)?;
+        // If this fails, no record is stable, and the next `read_committed` consumer starts another attempt.
+        let _ = self.rebuild_transactions(now_ms);
+        Ok(())
+    }
+
+    fn truncate_durably(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CutError> {
         let _suspension = self.suspend_references()?;
         let mut checkpointer = self.shared.checkpointer.lock();
         {
@@ -299,6 +306,7 @@ impl PartitionLog {
         state.last_lsn = end_lsn;
         Arc::make_mut(&mut state.epochs).truncate_from_end(cut.offset);
         state.producers.truncate_to(cut.offset);
+        state.truncations = state.truncations.wrapping_add(1);
         if self.high_watermark() > cut.offset {
             self.note_high_watermark(cut.offset);
         }

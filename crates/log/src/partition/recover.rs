@@ -7,12 +7,12 @@ use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{OFFSET_MAX, Offset, TimestampMs};
 use chronik_state::partition::epochs::LeaderEpochs;
-use chronik_state::partition::producers::Producers;
+use chronik_state::partition::producers::{AbortedFile, Producers};
 
 use super::adopt::ReplayedEnd;
-use super::append::producer_batch;
 use super::index::IndexBuilder;
 use super::segment::Segment;
+use super::transactions::ProducerEntry;
 use super::{LogConfig, Opened, PartitionLog, State, TailBatch};
 use crate::batch::BatchView;
 use crate::checkpoint::Row;
@@ -32,6 +32,7 @@ impl PartitionLog {
             return Err("a leader epoch begins behind its end".to_owned());
         }
         let producers = Producers::restore(&row.producers).map_err(|error| error.to_string())?;
+        log.has_transactions.store(producers.aborted_index().is_some(), Ordering::Release);
         log.log_start.store(row.log_start, Ordering::Release);
         log.log_end.store(row.log_end, Ordering::Release);
         log.high_watermark.store(row.high_watermark, Ordering::Release);
@@ -39,6 +40,7 @@ impl PartitionLog {
             let mut state = log.state.lock();
             state.epochs = Arc::new(epochs);
             state.producers = producers;
+            state.aborted_files_checksum = super::aborted::checksum_of(&state.aborted_files());
             state.row_lsn = row.lsn;
             state.last_lsn = row.lsn;
             state.segments_end = row.log_end;
@@ -99,10 +101,11 @@ impl PartitionLog {
     /// true. Appends go on meanwhile, and belong to the next row.
     pub(crate) fn capture(&self, now_ms: TimestampMs) -> Result<Captured, UpkeepError> {
         let _writer = self.segments_writer.lock();
-        let row = {
+        self.write_aborted_files();
+        let (row, aborted_files) = {
             let mut state = self.state.lock();
             state.dirty = false;
-            self.row(&state)
+            (self.row(&state), state.changed_aborted_files())
         };
         let moved = self.move_tail(row.log_end, u64::MAX, now_ms, false);
         let mut state = self.state.lock();
@@ -111,7 +114,7 @@ impl PartitionLog {
             return Ok(Captured::default());
         }
         let row = Row { bytes: state.segments_bytes, oldest_max_timestamp: state.oldest_max_timestamp, active: state.active, ..row };
-        Ok(Captured { row: Some(row), cut: std::mem::take(&mut state.cut), ..self.unsynced(&state) })
+        Ok(Captured { row: Some(row), aborted_files, cut: std::mem::take(&mut state.cut), ..self.unsynced(&state) })
     }
 
     /// The files to be synced before the segments survive a power cut as they are.
@@ -126,6 +129,9 @@ impl PartitionLog {
     pub(crate) fn settle(&self, captured: &Captured) {
         let is_captured = |segment: &Arc<Segment>| captured.segments.iter().any(|other| Arc::ptr_eq(other, segment));
         self.state.lock().unsynced.retain(|segment| segment.is_unsynced() || !is_captured(segment));
+        if let Some(kept) = &captured.aborted_files {
+            self.remove_other_aborted_files(kept);
+        }
     }
 
     /// Takes back a capture whose row was not written; also where the capture itself failed. One row too many does no harm.
@@ -156,14 +162,14 @@ impl PartitionLog {
         let batch = BatchView::parse(&entry.payload).map_err(|error| self.contradiction(&entry, error.to_string()))?;
         self.check_replayed(state, &entry, &batch)?;
         let tail_batch = replayed(state, &entry, &batch, end_lsn);
-        self.take_in(state, tail_batch, batch.leader_epoch(), producer_batch(&batch));
+        self.take_in(state, tail_batch, batch.leader_epoch(), ProducerEntry::of(&batch));
         Ok(())
     }
 
     /// Notes a replayed batch that lies in a segment.
     pub(super) fn note_replayed(&self, state: &mut State, entry: &ReplayedEntry, batch: &BatchView<'_>, end_lsn: Lsn) {
         let noted = replayed(state, entry, batch, end_lsn);
-        self.note_batch(state, &noted, batch.leader_epoch(), producer_batch(batch));
+        self.note_batch(state, &noted, batch.leader_epoch(), ProducerEntry::of(batch));
     }
 
     /// Whether the batch follows what the log has.
@@ -359,6 +365,8 @@ pub(crate) struct Captured {
     segments: Vec<Arc<Segment>>,
     directory: Option<PathBuf>,
     cut: bool,
+    /// The files of the aborted index that the row names, if they have changed.
+    aborted_files: Option<Vec<AbortedFile>>,
 }
 
 /// With more segments than this to be synced there is no time for pauses.

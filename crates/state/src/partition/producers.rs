@@ -10,15 +10,22 @@
 //!               └── an exact match of one of these is a duplicate ──┘
 //! ```
 
+mod aborted;
 mod late;
+mod stored;
+mod transactions;
+mod verification;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 
+pub use aborted::{AbortedFile, AbortedIndex, AbortedTransaction, FILE_TRANSACTIONS};
 pub use late::LateBeginnings;
+use transactions::Transactions;
+pub use transactions::{Marker, OpenTransaction};
+pub use verification::Guard;
 
 use crate::ids::{Offset, ProducerEpoch, ProducerId, TimestampMs};
-use crate::snapshot::{SnapshotError, SnapshotReader, SnapshotWriter};
 
 /// As many batches as a client may have in flight on one connection and still be idempotent.
 pub const BATCHES_REMEMBERED: usize = 5;
@@ -27,7 +34,8 @@ pub const BATCHES_REMEMBERED: usize = 5;
 pub const DEFAULT_EXPIRATION_MS: i64 = 24 * 60 * 60 * 1000;
 
 const NO_EPOCH: ProducerEpoch = -1;
-const SNAPSHOT_VERSION: u8 = 1;
+const NO_SEQUENCE: i32 = -1;
+const NO_MARKER: Offset = -1;
 
 /// What the header of a batch says about its producer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +44,7 @@ pub struct ProducerBatch {
     pub producer_id: ProducerId,
     /// Fences older incarnations of the producer.
     pub producer_epoch: ProducerEpoch,
-    /// Sequence of the first record.
+    /// Sequence of the first record; −1 in a transactional batch that a coordinator writes for the producer.
     pub first_sequence: i32,
     /// Sequence of the last record; see [`last_sequence`].
     pub last_sequence: i32,
@@ -85,6 +93,12 @@ pub enum ProducerError {
     /// A plain write while the producer's transaction is open: INVALID_TXN_STATE.
     #[error("expected a transactional write from producer {producer_id}")]
     TransactionOpen { producer_id: ProducerId },
+    /// The batch would open a transaction that its coordinator does not know: INVALID_TXN_STATE.
+    #[error("the partition is not part of an ongoing transaction of producer {producer_id}")]
+    NotInTransaction { producer_id: ProducerId },
+    /// A newer coordinator has written a marker for this producer: TRANSACTION_COORDINATOR_FENCED.
+    #[error("coordinator epoch {found} for producer {producer_id} is smaller than the last seen epoch {current}")]
+    CoordinatorFenced { producer_id: ProducerId, found: i32, current: i32 },
 }
 
 /// The sequence of the last of `record_count` records; after `i32::MAX` comes 0.
@@ -100,6 +114,11 @@ pub struct ProducerState {
     coordinator_epoch: i32,
     /// Where the open transaction began on this partition.
     transaction_first_offset: Option<Offset>,
+    /// When this node appended the first batch of the latest transaction.
+    transaction_start_ms: TimestampMs,
+    /// Offset and time of the last marker; −1 before the first.
+    marker_offset: Offset,
+    marker_timestamp: TimestampMs,
     last_seen_ms: TimestampMs,
     batches: Batches,
 }
@@ -108,6 +127,8 @@ pub struct ProducerState {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Producers {
     states: BTreeMap<ProducerId, ProducerState>,
+    /// Created by the first transactional batch or marker.
+    transactions: Option<Box<Transactions>>,
 }
 
 impl Producers {
@@ -116,10 +137,13 @@ impl Producers {
     pub fn check(&self, batch: &ProducerBatch) -> Result<Verdict, ProducerError> {
         batch.well_formed()?;
         let Some(state) = self.states.get(&batch.producer_id) else { return Ok(Verdict::Append) };
+        if batch.is_from_coordinator() {
+            return state.check_epoch(batch.producer_id, batch.producer_epoch).map(|()| Verdict::Append);
+        }
         if let Some(original) = state.duplicate_of(batch) {
             return Ok(Verdict::Duplicate(original));
         }
-        state.check_epoch(batch)?;
+        state.check_epoch(batch.producer_id, batch.producer_epoch)?;
         state.check_sequence(batch)?;
         state.check_transaction(batch)?;
         Ok(Verdict::Append)
@@ -138,6 +162,8 @@ impl Producers {
         state.last_seen_ms = state.last_seen_ms.max(now_ms);
         if batch.is_transactional && state.transaction_first_offset.is_none() {
             state.transaction_first_offset = Some(appended.base_offset);
+            state.transaction_start_ms = now_ms;
+            self.transactions.get_or_insert_default().open.insert((appended.base_offset, batch.producer_id));
         }
     }
 
@@ -158,8 +184,11 @@ impl Producers {
     ///
     /// Nothing has to be read again. What a producer may still repeat is among its last [`BATCHES_REMEMBERED`], so what was pushed out by
     /// batches that are cut now is not asked for; and as its sequences have no gaps, the first of the cut ones says what comes next.
+    /// The exception is a cut that removes a settled marker: see [`needs_rebuild`](Self::needs_rebuild).
     pub fn truncate_to(&mut self, end_offset: Offset) {
+        self.undo_markers_from(end_offset);
         self.states.values_mut().for_each(|state| state.truncate_to(end_offset));
+        self.list_open_transactions();
     }
 
     /// The log now begins at `log_start_offset`. Producers stay: a retry of a deleted record is still a duplicate
@@ -168,11 +197,13 @@ impl Producers {
         for state in self.states.values_mut() {
             state.transaction_first_offset = state.transaction_first_offset.map(|first| first.max(log_start_offset));
         }
+        self.list_open_transactions();
+        self.forget_aborted_before(log_start_offset);
     }
 
     /// Forgets everything: the log starts anew.
     pub fn clear(&mut self) {
-        self.states.clear();
+        *self = Producers::default();
     }
 
     /// Has this producer written here, and is remembered?
@@ -193,32 +224,6 @@ impl Producers {
     /// All producers by ascending id.
     pub fn iter(&self) -> impl Iterator<Item = (ProducerId, &ProducerState)> {
         self.states.iter().map(|(id, state)| (*id, state))
-    }
-
-    /// The state as bytes for a checkpoint, all remembered batches included.
-    pub fn snapshot(&self) -> Vec<u8> {
-        let mut writer = SnapshotWriter::new(SNAPSHOT_VERSION);
-        writer.unsigned(self.states.len() as u64);
-        for (producer_id, state) in &self.states {
-            writer.signed(*producer_id);
-            state.write(&mut writer);
-        }
-        writer.finish()
-    }
-
-    /// The state that [`snapshot`](Self::snapshot) wrote.
-    pub fn restore(bytes: &[u8]) -> Result<Self, SnapshotError> {
-        let mut reader = SnapshotReader::open(bytes, SNAPSHOT_VERSION)?;
-        let mut producers = Producers::default();
-        for _ in 0..reader.unsigned()? {
-            let producer_id = reader.signed()?;
-            if producers.states.last_key_value().is_some_and(|(last, _)| *last >= producer_id) {
-                return Err(SnapshotError::Malformed { what: "producer ids that are not in ascending order" });
-            }
-            producers.states.insert(producer_id, ProducerState::read(&mut reader)?);
-        }
-        reader.finish()?;
-        Ok(producers)
     }
 }
 
@@ -248,9 +253,15 @@ impl ProducerState {
         self.batches.last().map_or(-1, |batch| batch.last_sequence)
     }
 
-    /// Max timestamp of its last batch; −1 where none is remembered.
+    /// Offset of its last record in the current epoch, if that is remembered.
+    pub fn last_offset(&self) -> Option<Offset> {
+        self.batches.last().filter(|batch| !batch.is_place()).map(|batch| batch.appended.last_offset)
+    }
+
+    /// Max timestamp of its last batch or marker; −1 where none is remembered.
     pub fn last_timestamp(&self) -> TimestampMs {
-        self.batches.last().map_or(-1, |batch| batch.appended.timestamp)
+        let last = self.batches.last().filter(|batch| batch.appended.last_offset > self.marker_offset);
+        last.map_or(self.marker_timestamp, |batch| batch.appended.timestamp)
     }
 
     fn new(producer_epoch: ProducerEpoch) -> Self {
@@ -258,6 +269,9 @@ impl ProducerState {
             producer_epoch,
             coordinator_epoch: -1,
             transaction_first_offset: None,
+            transaction_start_ms: -1,
+            marker_offset: NO_MARKER,
+            marker_timestamp: -1,
             last_seen_ms: -1,
             batches: Batches::default(),
         }
@@ -276,13 +290,9 @@ impl ProducerState {
         Some(original.appended)
     }
 
-    fn check_epoch(&self, batch: &ProducerBatch) -> Result<(), ProducerError> {
-        match batch.producer_epoch < self.producer_epoch {
-            true => Err(ProducerError::InvalidProducerEpoch {
-                producer_id: batch.producer_id,
-                found: batch.producer_epoch,
-                current: self.producer_epoch,
-            }),
+    fn check_epoch(&self, producer_id: ProducerId, found: ProducerEpoch) -> Result<(), ProducerError> {
+        match found < self.producer_epoch {
+            true => Err(ProducerError::InvalidProducerEpoch { producer_id, found, current: self.producer_epoch }),
             false => Ok(()),
         }
     }
@@ -329,45 +339,17 @@ impl ProducerState {
             self.batches.push(Remembered::place_before(first_cut));
         }
     }
-
-    fn write(&self, writer: &mut SnapshotWriter) {
-        writer.signed(self.producer_epoch.into());
-        writer.signed(self.coordinator_epoch.into());
-        writer.signed(self.transaction_first_offset.unwrap_or(-1));
-        writer.signed(self.last_seen_ms);
-        writer.unsigned(self.batches.len() as u64);
-        for batch in self.batches.iter() {
-            writer.signed(batch.first_sequence.into());
-            writer.signed(batch.last_sequence.into());
-            writer.signed(batch.appended.base_offset);
-            writer.signed(batch.appended.last_offset.wrapping_sub(batch.appended.base_offset));
-            writer.signed(batch.appended.timestamp);
-        }
-    }
-
-    fn read(reader: &mut SnapshotReader<'_>) -> Result<Self, SnapshotError> {
-        let mut state = ProducerState::new(reader.narrow()?);
-        state.coordinator_epoch = reader.narrow()?;
-        let transaction_first_offset = reader.signed()?;
-        state.transaction_first_offset = (transaction_first_offset >= 0).then_some(transaction_first_offset);
-        state.last_seen_ms = reader.signed()?;
-        let count = reader.unsigned()?;
-        if count > BATCHES_REMEMBERED as u64 {
-            return Err(SnapshotError::Malformed { what: "more batches of a producer than are remembered" });
-        }
-        for _ in 0..count {
-            state.batches.push(Remembered::read(reader)?);
-        }
-        Ok(state)
-    }
 }
 
 impl ProducerBatch {
+    fn is_from_coordinator(&self) -> bool {
+        self.is_transactional && self.first_sequence == NO_SEQUENCE
+    }
+
     fn well_formed(&self) -> Result<(), ProducerError> {
         let exists = self.producer_id >= 0
             && self.producer_epoch > NO_EPOCH
-            && self.first_sequence >= 0
-            && self.last_sequence >= 0;
+            && ((self.first_sequence >= 0 && self.last_sequence >= 0) || self.is_from_coordinator());
         match exists {
             true => Ok(()),
             false => Err(ProducerError::Malformed {
@@ -398,19 +380,6 @@ impl Remembered {
         last_sequence: -1,
         appended: Appended { base_offset: -1, last_offset: -1, timestamp: -1 },
     };
-
-    fn read(reader: &mut SnapshotReader<'_>) -> Result<Self, SnapshotError> {
-        let (first_sequence, last_sequence) = (reader.narrow()?, reader.narrow()?);
-        let base_offset = reader.signed()?;
-        let last_offset = base_offset.wrapping_add(reader.signed()?);
-        let timestamp = reader.signed()?;
-        let found = Remembered { first_sequence, last_sequence, appended: Appended { base_offset, last_offset, timestamp } };
-        let is_place = found == Remembered { last_sequence, ..Remembered::NONE };
-        if !is_place && (base_offset < 0 || last_offset < base_offset) {
-            return Err(SnapshotError::Malformed { what: "a batch that ends before it begins" });
-        }
-        Ok(found)
-    }
 
     /// In place of a batch that is not known any more, or never was: only the sequence that comes next. No batch that is sent has its range.
     fn place_before(batch: Remembered) -> Self {
@@ -455,6 +424,11 @@ impl Batches {
         }
         self.slots[self.len] = batch;
         self.len += 1;
+    }
+
+    /// No batch counts as a duplicate of these any more. The next sequence stays known.
+    fn forget_ranges(&mut self) {
+        self.slots.iter_mut().for_each(|batch| batch.first_sequence = NO_SEQUENCE);
     }
 
     /// Freed slots are wiped, so that equal contents compare equal.

@@ -4,7 +4,7 @@
 //! so or `max_wait_ms` is over. Waiting costs nothing until a partition changes. Batches leave whole, as they were stored: the young from memory, the older by
 //! `sendfile`. The first partition that has something gives at least one batch, however small the limits (KIP-74).
 //!
-//! KIP-74 (sizes), KIP-98 (isolation; nothing is transactional here, so the last stable offset is the high watermark),
+//! KIP-74 (sizes), KIP-98 (read_committed ends at the last stable offset and lists the aborted transactions),
 //! KIP-227 (sessions, v7), KIP-320 and KIP-595 (epochs, v9 and v12), KIP-392 (reading the replica in one's own rack, v11), KIP-516
 //! (topic ids, v13), KIP-951 (current leader, v16). Replicas do not fetch here: leaders push (docs/replication.md).
 
@@ -216,13 +216,14 @@ fn partition_response(index: i32, result: &Result<Given, ErrorCode>, committed_o
             return FetchPartition { aborted_transactions, ..FetchPartition::failed(index, *error) };
         }
     };
+    let aborted = given.aborted.iter().map(|aborted| (aborted.producer_id, aborted.first_offset));
     FetchPartition {
         high_watermark: given.high_watermark,
-        last_stable_offset: given.high_watermark,
+        last_stable_offset: given.last_stable_offset,
         log_start_offset: given.log_start_offset,
         diverging_epoch: given.diverging,
         preferred_read_replica: given.preferred.unwrap_or(NO_REPLICA),
-        aborted_transactions: committed_only.then(Vec::new),
+        aborted_transactions: committed_only.then(|| aborted.collect()),
         records_bytes: Some(given.bytes),
         ..FetchPartition::failed(index, ErrorCode::None)
     }

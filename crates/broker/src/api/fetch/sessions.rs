@@ -94,7 +94,7 @@ impl<'a> Exchange<'a> {
         for (slot, key, position) in context.partitions() {
             targets.push(Target {
                 partition: find(node, &image, &key.topic, key.partition),
-                wanted: wanted(position, request.version(), node.config.follows()),
+                wanted: wanted(position, request.version(), node.config.follows(), body.isolation_level == 1),
                 slot,
                 topic: key.topic.clone(),
                 index: key.partition,
@@ -205,13 +205,14 @@ fn find(node: &Node, image: &Image, named: &FetchTopic, index: i32) -> Result<Ar
 }
 
 /// `reads_copies`: of a node that its clients take for the leader.
-fn wanted(position: &FetchPosition, version: i16, reads_copies: bool) -> Wanted {
+fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool) -> Wanted {
     Wanted {
         offset: position.fetch_offset,
         bytes_max: position.max_bytes.max(0) as usize,
         current_leader_epoch: position.current_leader_epoch,
         last_fetched_epoch: position.last_fetched_epoch,
         of_any_replica: version >= FOLLOWERS_VERSION || reads_copies,
+        read_committed,
     }
 }
 

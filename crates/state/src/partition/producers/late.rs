@@ -40,11 +40,16 @@ impl LateBeginnings {
         *self = LateBeginnings::default();
     }
 
+    /// A batch waits for its verification, which may fail. Later batches of its producer must not overtake it then.
+    pub fn expect(&mut self, producer_id: ProducerId, first_sequence: i32) {
+        self.asked.retain(|(id, sequence)| *id != producer_id || *sequence <= first_sequence);
+    }
+
     /// May this batch be appended, which is in sequence otherwise? `is_known`: its producer has written here, and is remembered.
     pub fn check(&mut self, batch: &ProducerBatch, is_known: bool) -> Result<(), ProducerError> {
         let beginning = (batch.producer_id, batch.first_sequence);
         let has_expired = !is_known && self.expired.remove(&batch.producer_id);
-        let begins_late = !is_known && !has_expired && batch.first_sequence != 0;
+        let begins_late = !is_known && !has_expired && batch.first_sequence > 0;
         if !begins_late && self.asked.is_empty() {
             return Ok(());
         }
