@@ -169,6 +169,22 @@ pub enum Rule {
     LateMarkersAreRefused,
     /// A marker cancels the verifications that are under way (KIP-890). Else a late batch opens a transaction that no coordinator ends.
     MarkersCancelVerifications,
+    /// Compaction ends at the last stable offset. Else a record that is later truncated or aborted replaces a committed one.
+    CompactsOnlyStableRecords,
+    /// Compaction does not index aborted records. Else a key loses its committed value.
+    AbortedRecordsReplaceNothing,
+    /// Tombstones and markers stay for `delete.retention.ms`. Else a consumer that has read the old value misses its deletion.
+    TombstonesWaitForHorizon,
+    /// Tombstones and markers stay until every replica has compacted that far. Else an offline replica keeps a deleted key.
+    TombstonesWaitForReplicas,
+    /// A marker stays while its transaction has records. Else the transaction never ends on a replica that copies the log.
+    MarkersOutliveTheirRecords,
+    /// The last batch of a producer keeps its header. Else a replica that copies the log expects the wrong sequence.
+    LastBatchOfProducerStays,
+    /// A filler covers offsets of one leader epoch. Else a replica that copies the log learns other epochs than its leader.
+    FillersKeepEpochs,
+    /// A replica that truncates compacted records copies the log again. Else it lacks the values that they had replaced.
+    TruncatedCompactionIsCopiedAgain,
     /// The directory of a running node is not retired. Else a wrong number in a command costs a vote and a copy.
     OnlyDeadNodesAreRetired,
     /// A directory with the only complete copy of a partition is retired only if the operator accepts the loss.
@@ -204,6 +220,18 @@ impl Rule {
         Rule::OldCoordinatorsAreFenced,
         Rule::LateMarkersAreRefused,
         Rule::MarkersCancelVerifications,
+    ];
+
+    /// The rules of compaction, which are not in [`Rule::ALL`].
+    pub const COMPACTION: [Rule; 8] = [
+        Rule::CompactsOnlyStableRecords,
+        Rule::AbortedRecordsReplaceNothing,
+        Rule::TombstonesWaitForHorizon,
+        Rule::TombstonesWaitForReplicas,
+        Rule::MarkersOutliveTheirRecords,
+        Rule::LastBatchOfProducerStays,
+        Rule::FillersKeepEpochs,
+        Rule::TruncatedCompactionIsCopiedAgain,
     ];
 
     /// The rules of replication and membership.

@@ -11,6 +11,7 @@
 //! another history. It never guesses: a frame has to name where it goes on, and in which epoch.
 
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
+use crate::partition::compaction::SPAN_MAX;
 use crate::partition::epochs::LeaderEpochs;
 use crate::partition::stream::{Ack, Answer, BatchBounds, Frame, Replicate, SessionId, Verdict};
 use crate::rule::{Rule, upheld};
@@ -347,14 +348,14 @@ impl Follower {
     }
 
     /// No batch may be of a later leadership than the session: a deposed leader that truncates and fetches again while a
-    /// send is in progress would ship what its successor wrote (KAFKA-18723). Gaps are legal, compaction makes them.
+    /// send is in progress would ship what its successor wrote (KAFKA-18723). The log covers a gap with one filler.
     fn check_batches(&self, frame: &Frame, last: Option<LeaderEpoch>) -> Result<(), Misfit> {
         let (mut end, mut epoch) = (self.log_end_offset, last.unwrap_or(-1));
         for (index, batch) in frame.batches.iter().enumerate() {
             let BatchBounds { base_offset, last_offset, epoch: of_batch } = *batch;
             // The first batch of a log that was reset may begin before the leader's log does (KAFKA-6975).
             let straddles = index == 0 && self.log_end_offset == self.log_start_offset && base_offset < end && last_offset >= end;
-            let follows = (base_offset >= end || straddles) && last_offset >= base_offset;
+            let follows = ((0..=SPAN_MAX).contains(&base_offset.saturating_sub(end)) || straddles) && last_offset >= base_offset;
             if !follows || of_batch < epoch || of_batch > frame.session.leader_epoch {
                 return Err(Misfit::Batch { index, base_offset, last_offset, epoch: of_batch });
             }

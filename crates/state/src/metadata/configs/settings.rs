@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::topic::{BrokerName, TopicConfig, Unit, topic_config};
 use super::{BrokerLayers, ConfigMap, ConfigSource};
 use crate::ids::{BrokerId, PartitionIndex};
+use crate::partition::compaction::Policy;
 
 /// The effective settings of one topic.
 #[derive(Debug, Clone, PartialEq)]
@@ -16,6 +17,8 @@ pub struct TopicSettings {
     pub delete: bool,
     /// The newest record of each key is kept.
     pub compact: bool,
+    /// When and how far the log is compacted, if `compact` is set.
+    pub compaction: Policy,
     /// How long records are kept; none for ever.
     pub retention_ms: Option<u64>,
     /// How much of a partition is kept; none without bound.
@@ -129,6 +132,12 @@ impl TopicSettings {
         TopicSettings {
             delete: named("delete"),
             compact: named("compact"),
+            compaction: Policy {
+                delete_retention_ms: number("delete.retention.ms"),
+                lag_ms_min: number("min.compaction.lag.ms"),
+                lag_ms_max: number("max.compaction.lag.ms"),
+                dirty_ratio_min: value("min.cleanable.dirty.ratio").trim().parse().unwrap_or(0.5),
+            },
             retention_ms: u64::try_from(number("retention.ms")).ok(),
             retention_bytes: u64::try_from(number("retention.bytes")).ok(),
             segment_bytes: segment_bytes(topic, number("segment.bytes")),

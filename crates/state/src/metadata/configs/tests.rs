@@ -63,6 +63,7 @@ fn settings_of_a_topic_nobody_configured() {
     let expected = TopicSettings {
         delete: true,
         compact: false,
+        compaction: Default::default(),
         retention_ms: Some(604_800_000),
         retention_bytes: None,
         segment_bytes: 1 << 30,
