@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
 <!-- Apache Kafka itself, from Maven Central: the broker that every end-to-end case is calibrated on, and the
-     command-line tools that are used as clients. Nothing is compiled here: `dependency:copy-dependencies` makes the class path. -->
+     command-line tools and applications that are used as clients. Nothing is compiled here: `dependency:copy-dependencies` makes the class path. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>chronik</groupId>
@@ -24,6 +24,21 @@
       <version>${kafka.version}</version>
     </dependency>
     <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-streams</artifactId>
+      <version>${kafka.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-mirror</artifactId>
+      <version>${kafka.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-file</artifactId>
+      <version>${kafka.version}</version>
+    </dependency>
+    <dependency>
       <groupId>org.apache.logging.log4j</groupId>
       <artifactId>log4j-slf4j-impl</artifactId>
       <version>${log4j.version}</version>
@@ -40,6 +55,27 @@
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
         <version>3.8.1</version>
+        <configuration>
+          <!-- For `dependency:copy`: the test drivers of Kafka Streams. They stay off the common class path, because
+               test jars register services. Kafka 4.3 has no StreamsEosTest; the one of 4.1 runs on the 4.3 library. -->
+          <artifactItems>
+            <artifactItem>
+              <groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${kafka.version}</version>
+              <classifier>test</classifier><destFileName>clients.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+            <artifactItem>
+              <groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka.version}</version>
+              <classifier>test</classifier><destFileName>smoke.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+            <artifactItem>
+              <groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>4.1.1</version>
+              <classifier>test</classifier><destFileName>eos.jar</destFileName>
+              <outputDirectory>${outputDirectory}/drivers</outputDirectory>
+            </artifactItem>
+          </artifactItems>
+        </configuration>
       </plugin>
     </plugins>
   </build>

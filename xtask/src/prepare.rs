@@ -61,7 +61,8 @@ pub(crate) fn kafka_jars() -> Result<PathBuf> {
     when_changed(&directory, std::slice::from_ref(&pom), || {
         let mut maven = Command::new("mvn");
         maven.args(["--batch-mode", "--quiet", "--file"]).arg(&pom);
-        maven.arg("dependency:copy-dependencies").arg(format!("-DoutputDirectory={}", directory.display()));
+        maven.args(["dependency:copy-dependencies", "dependency:copy"]);
+        maven.arg(format!("-DoutputDirectory={}", directory.display()));
         run("fetching Apache Kafka", &mut maven)
     })?;
     Ok(directory)

@@ -78,6 +78,11 @@ class Context:
         self._broker = broker
         return broker
 
+    def end_with_case(self, process):
+        """Kills the process when the case ends. Returns it."""
+        self._own.append(process)
+        return process
+
     def close(self):
         for broker in self._own:
             broker.kill()

@@ -19,7 +19,7 @@ serves!(DescribeGroups);
 
 /// One bit for each operation that exists for groups: READ (3), DELETE (6), DESCRIBE (8), DESCRIBE_CONFIGS (10),
 /// ALTER_CONFIGS (11).
-const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
+pub(super) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 /// Nobody asked which.
 const NO_OPERATIONS: i32 = i32::MIN;
 

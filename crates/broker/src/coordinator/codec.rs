@@ -9,6 +9,7 @@
 //! group coordinator.
 
 pub(crate) mod fields;
+mod streams;
 
 use chronik_state::group::{GroupRecord, GroupValue, MemberValue, OffsetValue};
 use chronik_state::ids::TopicId;
@@ -45,6 +46,7 @@ pub(crate) fn encode(record: &GroupRecord, topic_id: Option<TopicId>) -> (Vec<u8
             let key = Writer::key(*OFFSET_KEY_VERSIONS.end()).string(group_id).string(topic).i32(*partition).finish();
             (key, value.as_ref().map(|value| encode_offset(value, topic_id)))
         }
+        GroupRecord::Streams { group_id, record } => streams::encode(group_id, record),
         GroupRecord::Group { group_id, value } => {
             (Writer::key(GROUP_KEY_VERSION).string(group_id).finish(), value.as_ref().map(encode_group))
         }
@@ -57,6 +59,7 @@ pub(crate) fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<
     let (mut key, record_type) = Reader::key(key)?;
     let mut topic_id = None;
     let record = match record_type {
+        _ if streams::RECORD_TYPES.contains(&record_type) => streams::decode(record_type, &mut key, value)?,
         _ if OFFSET_KEY_VERSIONS.contains(&record_type) => {
             let (group_id, topic, partition) = (key.string()?, key.string()?, key.i32()?);
             let (value, id) = value.map(decode_offset).transpose()?.unzip();

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use chronik_log::records::{self, BatchBuilder};
 use chronik_log::{AppendError, batch};
+use chronik_state::group::streams::StreamsRecord;
 use chronik_state::group::{Append, Effects, GroupConfig, GroupError, GroupRecord, Groups, Reply, Ticket};
 use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Image;
@@ -39,6 +40,9 @@ impl Machine for Groups {
 
     fn activated(reactor: &Rc<Reactor>, shard: &Arc<Shard<Self>>) {
         reactor.node.coordinator.forget_unknown(reactor, shard);
+        let (node, now) = (&reactor.node, reactor.node.coordinator.now_ms());
+        let session_timeout_ms = |group_id: &str| node.streams_group_settings(group_id).session_timeout_ms;
+        let _ = shard.change(reactor, now, |groups, _| groups.resume_streams_groups(&session_timeout_ms, now));
     }
 
     fn deadline(&self) -> Option<TimestampMs> {
@@ -140,12 +144,18 @@ fn is_commit(record: &GroupRecord) -> bool {
 /// What an operator wants to see of a group's life: each of its generations, and its end.
 fn tell_log(record: &GroupRecord) {
     match record {
+        GroupRecord::Streams { group_id, record: StreamsRecord::TargetEpoch(target) } => match target {
+            Some(target) => {
+                tracing::info!(group = %group_id, epoch = target.epoch, "streams group has a new assignment")
+            }
+            None => tracing::info!(group = %group_id, "streams group deleted"),
+        },
         GroupRecord::Group { group_id, value: Some(value) } => {
             let leader = value.leader.as_deref().unwrap_or("none");
             tracing::info!(group = %group_id, generation = value.generation_id, members = value.members.len(), leader, "consumer group rebalanced");
         }
         GroupRecord::Group { group_id, value: None } => tracing::info!(group = %group_id, "group deleted"),
-        GroupRecord::Offset { .. } => {}
+        _ => {}
     }
 }
 
@@ -153,7 +163,7 @@ fn tell_log(record: &GroupRecord) {
 fn topic_of(record: &GroupRecord, image: &Image) -> Option<TopicId> {
     match record {
         GroupRecord::Offset { topic, .. } => image.topic(topic).map(|topic| topic.id),
-        GroupRecord::Group { .. } => None,
+        _ => None,
     }
 }
 

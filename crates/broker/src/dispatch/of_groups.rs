@@ -34,6 +34,8 @@ pub(super) fn is_for_coordinator(api: ApiKey) -> bool {
             | ApiKey::OffsetCommit
             | ApiKey::OffsetDelete
             | ApiKey::OffsetFetch
+            | ApiKey::StreamsGroupDescribe
+            | ApiKey::StreamsGroupHeartbeat
             | ApiKey::SyncGroup
     )
 }

@@ -65,6 +65,8 @@ const TABLE: &[&Api] = &[
     &api::offset_for_leader_epoch::API,
     &api::sasl::authenticate::API,
     &api::sasl::handshake::API,
+    &api::streams_group_describe::API,
+    &api::streams_group_heartbeat::API,
     &api::sync_group::API,
     &api::unregister_broker::API,
     &api::update_features::API,

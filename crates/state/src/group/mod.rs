@@ -28,6 +28,7 @@ mod purge;
 mod rebalance;
 mod record;
 mod session;
+pub mod streams;
 mod subscription;
 mod sync;
 mod timers;
@@ -101,12 +102,14 @@ pub struct Groups {
 /// The kinds of group that share one name space.
 #[derive(Clone, Debug)]
 enum Group {
+    Streams(Box<streams::StreamsGroup>),
     Classic(Box<ClassicGroup>),
 }
 
 impl Group {
     fn kind(&self) -> &dyn kind::Kind {
         match self {
+            Group::Streams(group) => group.as_ref(),
             Group::Classic(group) => group.as_ref(),
         }
     }
@@ -169,6 +172,7 @@ impl Groups {
                     session.on_join_deadline();
                 }
             }
+            Some(timers::Timer::Streams { group_id, timer }) => self.on_streams_deadline(&group_id, timer, now, &mut effects),
             Some(timers::Timer::Sync { group_id }) => {
                 if let Some(mut session) = self.session(&group_id, now, &mut effects) {
                     session.on_sync_deadline();

@@ -154,6 +154,7 @@ impl Groups {
         match record {
             GroupRecord::Group { group_id, value: Some(value) } => self.apply_group(group_id, value),
             GroupRecord::Group { group_id, value: None } if self.classic(group_id).is_some() => self.remove_group(group_id),
+            GroupRecord::Streams { group_id, record } => self.apply_streams(group_id, record),
             GroupRecord::Group { .. } => {}
             GroupRecord::Offset { group_id, topic, partition, value: Some(value) } => {
                 let group = || Group::Classic(Box::new(ClassicGroup::new()));

@@ -10,13 +10,18 @@ use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupRecord {
     Group { group_id: String, value: Option<GroupValue> },
+    Streams { group_id: String, record: super::streams::StreamsRecord },
     Offset { group_id: String, topic: String, partition: PartitionIndex, value: Option<OffsetValue> },
 }
 
 impl GroupRecord {
     /// Whether it says that something is gone.
     pub fn is_tombstone(&self) -> bool {
-        matches!(self, GroupRecord::Group { value: None, .. } | GroupRecord::Offset { value: None, .. })
+        match self {
+            GroupRecord::Group { value, .. } => value.is_none(),
+            GroupRecord::Streams { record, .. } => record.is_tombstone(),
+            GroupRecord::Offset { value, .. } => value.is_none(),
+        }
     }
 
     /// Roughly the bytes it takes in the log.
@@ -26,6 +31,7 @@ impl GroupRecord {
                 let members = value.iter().flat_map(|value| &value.members);
                 KEY_BYTES + group_id.len() + members.map(MemberValue::bytes).sum::<usize>()
             }
+            GroupRecord::Streams { group_id, record } => KEY_BYTES + group_id.len() + record.bytes(),
             GroupRecord::Offset { group_id, topic, value, .. } => {
                 let metadata = value.as_ref().map_or(0, |value| value.metadata.len());
                 offset_bytes(group_id, topic, metadata)

@@ -194,7 +194,7 @@ impl World {
     }
 
     fn classic(&self, group: usize) -> Option<&ClassicGroup> {
-        self.groups.groups.get(GROUPS[group]).map(|Group::Classic(group)| &**group)
+        self.groups.classic(GROUPS[group])
     }
 
     fn generation(&self, group: usize) -> i32 {
@@ -209,7 +209,7 @@ impl World {
     }
 
     fn waiting(&self) -> BTreeSet<Ticket> {
-        let members = self.groups.groups.values().flat_map(|Group::Classic(group)| group.members.values());
+        let members = self.groups.groups.keys().flat_map(|id| self.groups.classic(id).unwrap().members.values());
         members.flat_map(|member| member.awaiting_join.into_iter().chain(member.awaiting_sync)).collect()
     }
 }
@@ -228,8 +228,8 @@ proptest! {
                 replayed.groups.keys().collect::<Vec<_>>(),
                 world.groups.groups.keys().collect::<Vec<_>>()
             );
-            for (group_id, Group::Classic(live)) in &world.groups.groups {
-                let Group::Classic(read) = &replayed.groups[group_id];
+            for group_id in world.groups.groups.keys() {
+                let (live, read) = (world.groups.classic(group_id).unwrap(), replayed.classic(group_id).unwrap());
                 if live.is(GroupState::Stable) || live.is(GroupState::Empty) {
                     prop_assert_eq!(live.state, read.state);
                     prop_assert_eq!(live.record(), read.record());

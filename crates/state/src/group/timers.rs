@@ -12,6 +12,8 @@ pub(super) enum Timer {
     Expiry,
     /// The group's members had time to rejoin.
     Join { group_id: String },
+    /// A deadline of a streams group.
+    Streams { group_id: String, timer: super::streams::StreamsTimer },
     /// The group's members had time to sync.
     Sync { group_id: String },
     /// The member has been silent too long.

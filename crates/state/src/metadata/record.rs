@@ -217,6 +217,7 @@ pub struct TopicRecord {
 
 /// See [`Record::Partition`].
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[cfg_attr(test, derive(Default))]
 pub struct PartitionRecord {
     /// Of which topic.
     pub topic_id: TopicId,

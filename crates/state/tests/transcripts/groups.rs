@@ -304,6 +304,7 @@ fn say_record(said: &mut String, record: &GroupRecord) {
         GroupRecord::Offset { group_id, topic, partition, value: Some(value) } => {
             writeln!(said, "append offset {group_id} {topic}-{partition} at {}", value.offset)
         }
+        other => writeln!(said, "append {other:?}"),
     }
     .unwrap();
 }
@@ -332,6 +333,7 @@ fn say_reply(said: &mut String, reply: Reply) {
         Reply::Commit(result) => writeln!(said, "commit {result:?}"),
         Reply::DeleteOffsets(result) => writeln!(said, "delete-offsets {result:?}"),
         Reply::DeleteGroup(result) => writeln!(said, "delete-group {result:?}"),
+        other => writeln!(said, "{other:?}"),
     }
     .unwrap();
 }

@@ -1,0 +1,255 @@
+//! Decides the records and the reply for the heartbeat of a member that joins or stays. The group is not changed.
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::assignor::{self, Candidate};
+use super::group::StreamsGroup;
+use super::layout::{Layout, LayoutError};
+use super::message::{Heartbeat, HeartbeatReply, JOIN_EPOCH, OwnedTasks, Status, StatusCode};
+use super::reconcile::Step;
+use super::record::{CurrentAssignment, GroupMetadata, MemberMetadata, NOT_VALIDATED, StreamsRecord, TargetEpoch};
+use super::task::{Role, TaskList, Tasks};
+use super::topology::{Subtopology, Topology};
+use super::{endpoints, validate};
+use crate::group::topics::metadata_hash;
+use crate::group::{GroupError, Refusal};
+use crate::ids::TimestampMs;
+use crate::metadata::Image;
+use crate::metadata::configs::StreamsGroupSettings;
+
+static NO_TASKS: Tasks = Tasks::new();
+
+pub(super) struct Context<'a> {
+    pub(super) group: &'a StreamsGroup,
+    pub(super) request: &'a Heartbeat,
+    pub(super) image: &'a Image,
+    pub(super) settings: &'a StreamsGroupSettings,
+    /// Whether the first members of the group still wait for others.
+    pub(super) is_delayed: bool,
+    pub(super) now: TimestampMs,
+}
+
+#[derive(Default)]
+pub(super) struct Decision {
+    pub(super) records: Vec<StreamsRecord>,
+    pub(super) reply: HeartbeatReply,
+    /// The time that the member has for a revocation that begins with this reply.
+    pub(super) revocation_timeout_ms: Option<i32>,
+}
+
+impl Decision {
+    fn status(&mut self, code: StatusCode, detail: impl Into<String>) {
+        self.reply.statuses.push(Status { code, detail: detail.into() });
+    }
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn decide(&self) -> Result<Decision, Refusal> {
+        let (group, id) = (self.group, &self.request.member_id);
+        let mut decision = Decision::default();
+        let owned = self.request.owned.as_ref().map(OwnedTasks::tasks);
+        let before = self.admit()?;
+        validate::member_epoch(self.request.member_epoch, &before, owned.as_ref())?;
+        let member = self.update_member(&mut decision);
+        let topology = self.update_topology(&member, &mut decision)?;
+        let layout = self.layout(&topology, &mut decision)?;
+        if let (Some(owned), Some(layout)) = (&owned, &layout) {
+            validate::owned_tasks(owned, &before, layout)?;
+        }
+        let metadata = self.update_epoch(&topology, layout.is_some(), &mut decision);
+        let (target_epoch, target) = match self.assigns_now(metadata.epoch, &mut decision) {
+            true => (metadata.epoch, Cow::Owned(self.assign(&member, layout.as_ref(), metadata.epoch, &mut decision))),
+            false => (group.target_epoch.epoch, Cow::Borrowed(group.targets.get(id).unwrap_or(&NO_TASKS))),
+        };
+        let step = Step {
+            process_id: &member.process_id,
+            current: &before,
+            owned: owned.as_ref(),
+            target: &target,
+            target_epoch,
+        };
+        let next = step.next(group.others(id));
+        let after = next.as_ref().unwrap_or(&before);
+        self.report_assignment(&before, after, owned.as_ref(), &mut decision.reply);
+        self.report_endpoints((&member, after), &topology, metadata.metadata_hash, &mut decision.reply);
+        if let Some(requester) = group.shutdown_by.as_ref().or(self.request.shutdown_application.then_some(id)) {
+            let detail =
+                format!("Member {requester:.255} failed and asked all instances of the application to shut down.");
+            decision.status(StatusCode::ShutdownApplication, detail);
+        }
+        if let Some(next) = next {
+            decision.revocation_timeout_ms = (!next.revoking.is_empty()).then_some(member.rebalance_timeout_ms);
+            decision.records.push(StreamsRecord::Current(id.clone(), Some(next)));
+        }
+        Ok(decision)
+    }
+
+    fn admit(&self) -> Result<Cow<'a, CurrentAssignment>, Refusal> {
+        let size_max = self.settings.size_max;
+        match self.group.current.get(&self.request.member_id) {
+            Some(current) => Ok(Cow::Borrowed(current)),
+            None if self.request.member_epoch != JOIN_EPOCH => Err(GroupError::UnknownMemberId.into()),
+            None if self.group.members.len() >= size_max => Err(GroupError::GroupMaxSizeReached
+                .because(format!("The group has {size_max} members, which is the limit group.streams.max.size."))),
+            None => Ok(Cow::default()),
+        }
+    }
+
+    fn update_member(&self, decision: &mut Decision) -> MemberMetadata {
+        let request = self.request;
+        let known = self.group.members.get(&request.member_id);
+        let old = known.cloned().unwrap_or_default();
+        let member = MemberMetadata {
+            rack_id: request.rack_id.clone().or(old.rack_id),
+            client_id: request.client_id.clone(),
+            client_host: request.client_host.clone(),
+            rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
+            topology_epoch: request.topology.as_ref().map_or(old.topology_epoch, |topology| topology.epoch),
+            process_id: request.process_id.clone().unwrap_or(old.process_id),
+            endpoint: request.endpoint.clone().or(old.endpoint),
+            client_tags: request.client_tags.clone().unwrap_or(old.client_tags),
+        };
+        if known != Some(&member) {
+            decision.records.push(StreamsRecord::Member(request.member_id.clone(), Some(Box::new(member.clone()))));
+        }
+        member
+    }
+
+    fn update_topology(&self, member: &MemberMetadata, decision: &mut Decision) -> Result<Cow<'a, Topology>, Refusal> {
+        let sent = self.request.topology.as_ref().map(Topology::sorted);
+        let Some(known) = &self.group.topology else {
+            let sent = sent.ok_or(GroupError::UnknownMemberId)?;
+            decision.records.push(StreamsRecord::Topology(Some(sent.clone())));
+            return Ok(Cow::Owned(sent));
+        };
+        if member.topology_epoch < known.epoch {
+            let detail = format!(
+                "The group runs topology epoch {}, this member {}. Update it.",
+                known.epoch, member.topology_epoch
+            );
+            decision.status(StatusCode::StaleTopology, detail);
+        } else if sent.is_some_and(|sent| sent != *known) {
+            return Err(GroupError::InvalidRequest.because(
+                "The topology differs from that of the group, which cannot change. Delete the group or use a new application.id.",
+            ));
+        }
+        Ok(Cow::Borrowed(known))
+    }
+
+    /// Returns `None` while the topics do not fit the topology.
+    fn layout<'t>(&self, topology: &'t Topology, decision: &mut Decision) -> Result<Option<Layout<'t>>, Refusal> {
+        match Layout::resolve(topology, self.image) {
+            Ok(layout) => Ok(Some(layout)),
+            Err(LayoutError::Invalid(message)) => Err(GroupError::StreamsInvalidTopology.because(message)),
+            Err(LayoutError::NotReady { status, missing }) => {
+                decision.reply.statuses.push(status);
+                decision.reply.missing_topics = missing;
+                Ok(None)
+            }
+        }
+    }
+
+    fn update_epoch(&self, topology: &Topology, is_ready: bool, decision: &mut Decision) -> GroupMetadata {
+        let mut metadata = GroupMetadata {
+            epoch: self.group.metadata.epoch,
+            metadata_hash: metadata_hash(self.image, topology.subtopologies.iter().flat_map(Subtopology::topics)),
+            validated_topology_epoch: if is_ready { topology.epoch } else { NOT_VALIDATED },
+            standby_replicas: self.settings.standby_replicas,
+        };
+        let has_member_changed = !decision.records.is_empty();
+        if has_member_changed || metadata != self.group.metadata {
+            metadata.epoch = metadata.epoch.saturating_add(1);
+            decision.records.push(StreamsRecord::Group(Some(metadata)));
+        }
+        metadata
+    }
+
+    fn assigns_now(&self, group_epoch: i32, decision: &mut Decision) -> bool {
+        let last = self.group.target_epoch;
+        if last.epoch >= group_epoch {
+            return false;
+        }
+        // The age is negative if the clock of the previous coordinator was ahead.
+        let age_ms = self.now.saturating_sub(last.timestamp_ms);
+        let is_recent =
+            last.timestamp_ms != 0 && (0..i64::from(self.settings.assignment_interval_ms)).contains(&age_ms);
+        let setting = match (self.is_delayed, is_recent) {
+            (true, _) => "streams.initial.rebalance.delay.ms",
+            (false, true) => "streams.assignment.interval.ms",
+            (false, false) => return true,
+        };
+        decision.status(StatusCode::AssignmentDelayed, format!("The next assignment waits for {setting}."));
+        false
+    }
+
+    /// Computes the target assignment of the group and returns that of the member.
+    fn assign(&self, member: &MemberMetadata, layout: Option<&Layout>, epoch: i32, decision: &mut Decision) -> Tasks {
+        let (mut stateful, mut stateless) = (Vec::new(), Vec::new());
+        if let Some(layout) = layout {
+            for part in &layout.topology.subtopologies {
+                let list = TaskList {
+                    subtopology: part.id.as_str().into(),
+                    partitions: (0..layout.task_count(part)).collect(),
+                };
+                let tasks = if part.changelog_topics.is_empty() { &mut stateless } else { &mut stateful };
+                tasks.extend(list.tasks(Role::Active));
+            }
+        }
+        let mut members: BTreeMap<&String, &MemberMetadata> = self.group.members.iter().collect();
+        members.insert(&self.request.member_id, member);
+        let previous = |id: &str| self.group.targets.get(id).unwrap_or(&NO_TASKS);
+        let candidates: Vec<Candidate> = members
+            .iter()
+            .map(|(id, member)| Candidate { process_id: &member.process_id, previous: previous(id) })
+            .collect();
+        let targets = assignor::assign(&candidates, &stateful, &stateless, self.settings.standby_replicas);
+        let mut own = Tasks::new();
+        for (id, target) in members.into_keys().zip(targets) {
+            if *id == self.request.member_id {
+                own.clone_from(&target);
+            }
+            if target != *previous(id) {
+                decision.records.push(StreamsRecord::Target(id.clone(), Some(target)));
+            }
+        }
+        decision.records.push(StreamsRecord::TargetEpoch(Some(TargetEpoch { epoch, timestamp_ms: self.now })));
+        own
+    }
+
+    /// A member reports its tasks after every failed heartbeat, so the content of a lost reply is sent again.
+    fn report_assignment(
+        &self,
+        before: &CurrentAssignment,
+        after: &CurrentAssignment,
+        owned: Option<&Tasks>,
+        reply: &mut HeartbeatReply,
+    ) {
+        let is_news = self.request.member_epoch != before.epoch
+            || self.request.member_epoch == JOIN_EPOCH
+            || before.assigned != after.assigned
+            || owned.is_some_and(|owned| owned.iter().ne(after.assigned.keys()));
+        reply.tasks = is_news.then(|| after.assigned.keys().cloned().collect());
+        reply.member_epoch = after.epoch;
+        reply.heartbeat_interval_ms = self.settings.heartbeat_interval_ms;
+    }
+
+    fn report_endpoints(
+        &self,
+        own: (&MemberMetadata, &CurrentAssignment),
+        topology: &Topology,
+        metadata_hash: i64,
+        reply: &mut HeartbeatReply,
+    ) {
+        let id = &self.request.member_id;
+        reply.endpoints_epoch =
+            endpoints::epoch(self.group.endpoints_digest_with(id, Some(own.0), Some(own.1)), metadata_hash);
+        if reply.endpoints_epoch != self.request.endpoints_epoch {
+            reply.endpoints = Some(endpoints::partitions(self.group.others(id).chain([own]), topology, self.image));
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! The checks of a heartbeat.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+
+use super::layout::Layout;
+use super::message::{Heartbeat, JOIN_EPOCH, LEAVE_EPOCH, OwnedTasks};
+use super::record::CurrentAssignment;
+use super::task::{Role, TaskList, Tasks};
+use super::topology::SUBTOPOLOGY_ID_BYTES_MAX;
+use crate::group::{GroupError, Refusal};
+
+/// The key of a record holds no longer strings.
+const ID_BYTES_MAX: usize = i16::MAX as usize;
+/// Well above the tasks of the largest topology.
+const OWNED_TASKS_MAX: usize = 100_000;
+
+impl Heartbeat {
+    /// Checks what does not depend on the group.
+    pub fn validate(&self) -> Result<(), Refusal> {
+        let joins = self.member_epoch == JOIN_EPOCH;
+        let is_bad_id = |id: &str| id.trim().is_empty() || id.len() > ID_BYTES_MAX;
+        let lists = || self.owned.iter().flat_map(OwnedTasks::lists).map(|(_, list)| list);
+        let faults = [
+            (is_bad_id(&self.member_id), "The member ID is empty or too long."),
+            (is_bad_id(&self.group_id), "The group ID is empty or too long."),
+            (self.rack_id.as_deref().is_some_and(is_bad_id), "The rack ID is empty or too long."),
+            (self.member_epoch < LEAVE_EPOCH, "The member epoch must be -1 or more."),
+            (joins && self.rebalance_timeout_ms.is_none(), "A joining member must send its rebalance timeout."),
+            (
+                joins && (self.owned.is_none() || lists().next().is_some()),
+                "A joining member must send empty task lists.",
+            ),
+            (joins != self.topology.is_some(), "A member must send its topology when it joins, and only then."),
+            (lists().any(|list| list.subtopology.len() > SUBTOPOLOGY_ID_BYTES_MAX), "A subtopology ID is too long."),
+            (
+                lists().map(|list| list.partitions.len()).sum::<usize>() > OWNED_TASKS_MAX,
+                "The member reports too many tasks.",
+            ),
+        ];
+        if let Some((_, message)) = faults.into_iter().find(|(is_fault, _)| *is_fault) {
+            return Err(GroupError::InvalidRequest.because(message));
+        }
+        let Some(topology) = &self.topology else { return Ok(()) };
+        topology.validate().map_err(|message| GroupError::StreamsInvalidTopology.because(message))
+    }
+}
+
+impl OwnedTasks {
+    pub(super) fn tasks(&self) -> Tasks {
+        self.lists().flat_map(|(role, list)| list.tasks(role)).collect()
+    }
+
+    fn lists(&self) -> impl Iterator<Item = (Role, &TaskList)> {
+        self.active.iter().map(|list| (Role::Active, list)).chain(self.standby.iter().map(|list| (Role::Standby, list)))
+    }
+}
+
+/// The previous epoch is valid if the reply with the new one was lost, and the member runs no foreign task.
+pub(super) fn member_epoch(epoch: i32, current: &CurrentAssignment, owned: Option<&Tasks>) -> Result<(), Refusal> {
+    let runs_own_tasks = || owned.is_some_and(|owned| owned.iter().all(|task| current.assigned.contains_key(task)));
+    if epoch == JOIN_EPOCH || epoch == current.epoch || (epoch == current.previous_epoch && runs_own_tasks()) {
+        return Ok(());
+    }
+    let message = format!("The member has epoch {}, not {epoch}. Give up all tasks and join again.", current.epoch);
+    Err(GroupError::FencedMemberEpoch.because(message))
+}
+
+/// A member may report the tasks of the topology, and those that it got before a topic was created anew.
+pub(super) fn owned_tasks(owned: &Tasks, current: &CurrentAssignment, layout: &Layout) -> Result<(), Refusal> {
+    let counts: BTreeMap<&str, i32> =
+        layout.topology.subtopologies.iter().map(|part| (part.id.as_str(), layout.task_count(part))).collect();
+    let mut foreign = owned.iter().filter(|task| current.assignment_epoch(task).is_none());
+    match foreign
+        .find(|task| !counts.get(&*task.subtopology).is_some_and(|count| (0..*count).contains(&task.partition)))
+    {
+        Some(task) => Err(GroupError::InvalidRequest
+            .because(format!("The topology has no task {}_{}.", task.subtopology, task.partition))),
+        None => Ok(()),
+    }
+}
