@@ -33,6 +33,7 @@ mod start;
 mod task;
 #[cfg(test)]
 mod testing;
+mod transaction;
 mod upkeep;
 mod versions;
 

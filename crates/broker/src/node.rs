@@ -14,7 +14,7 @@ use crate::api::fetch::sessions::FetchSessions;
 use crate::cluster::Cluster;
 use crate::cluster::disk::DiskState;
 use crate::config::{Advertise, Config};
-use crate::coordinator::Coordinator;
+use crate::coordinator::{Coordinator, Runtime};
 use crate::dispatch::Connection;
 use crate::live::Live;
 use crate::metadata::Metadata;
@@ -30,6 +30,7 @@ use crate::partition::registry::Registry;
 use crate::replication::Replication;
 use crate::settings::Settings;
 use crate::start;
+use crate::transaction::TransactionMachine;
 use crate::upkeep::Bell;
 use crate::versions::Versions;
 
@@ -52,6 +53,7 @@ pub(crate) struct Node {
     /// Which programs the other nodes run.
     pub(crate) versions: Versions,
     pub(crate) coordinator: Coordinator,
+    pub(crate) transactions: Runtime<TransactionMachine>,
     pub(crate) fetch_sessions: FetchSessions,
     pub(crate) request_memory: RequestMemory,
     pub(crate) tallies: Tallies,

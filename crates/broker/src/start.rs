@@ -451,6 +451,7 @@ impl Prepared {
             replication,
             versions: Versions::default(),
             coordinator: Coordinator::default(),
+            transactions: Default::default(),
             fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
             request_memory: RequestMemory::new(config.request_memory_bytes),
             tallies: Tallies::default(),

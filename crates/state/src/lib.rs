@@ -14,5 +14,6 @@ pub mod metadata;
 pub mod partition;
 pub mod rule;
 mod snapshot;
+pub mod transaction;
 
 pub use snapshot::SnapshotError;

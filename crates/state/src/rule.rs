@@ -185,6 +185,26 @@ pub enum Rule {
     FillersKeepEpochs,
     /// A replica that truncates compacted records copies the log again. Else it lacks the values that they had replaced.
     TruncatedCompactionIsCopiedAgain,
+    /// A new coordinator sends the markers of decided transactions again. Else they stay open in some partitions.
+    LoadResendsMarkers,
+    /// A new producer gets its epoch after the open transaction is aborted. Else its commit includes the records of its predecessor.
+    InitAbortsOpenTransaction,
+    /// A transaction begins after the markers of the last one are committed. Else the two share a result in some partitions.
+    NextTransactionWaitsForMarkers,
+    /// Each transaction of version 2 has its own epoch (KIP-890). Else a delayed request acts on the next transaction.
+    EndBumpsEpoch,
+    /// A repeated EndTxn succeeds only with the stored result. Else a client takes an aborted transaction for committed.
+    RetryMatchesDecision,
+    /// An abort by the coordinator bumps the epoch. Else the producer goes on, and commits the second half of its transaction.
+    CoordinatorAbortBumpsEpoch,
+    /// The coordinator refuses old epochs. Else a zombie ends the transaction of its successor.
+    CoordinatorFencesOldEpochs,
+    /// The group checks the member that commits offsets in a transaction (KIP-447). Else a former owner processes records twice.
+    TransactionalCommitChecksMember,
+    /// Of two committed offsets the one with the later record counts. Else compaction changes what a coordinator loads.
+    LaterOffsetRecordWins,
+    /// A new owner waits for the offsets of open transactions (KIP-447). Else it processes their input again.
+    PendingOffsetsAreUnstable,
     /// The directory of a running node is not retired. Else a wrong number in a command costs a vote and a copy.
     OnlyDeadNodesAreRetired,
     /// A directory with the only complete copy of a partition is retired only if the operator accepts the loss.
@@ -305,6 +325,22 @@ impl Rule {
         Rule::PromotedWhenCaughtUp,
         Rule::DemotionKeepsMajority,
         Rule::StalePlansAreDropped,
+    ];
+}
+
+impl Rule {
+    /// The rules of the transaction coordinator and of offsets in transactions.
+    pub const COORDINATOR: [Rule; 10] = [
+        Rule::LoadResendsMarkers,
+        Rule::InitAbortsOpenTransaction,
+        Rule::NextTransactionWaitsForMarkers,
+        Rule::EndBumpsEpoch,
+        Rule::RetryMatchesDecision,
+        Rule::CoordinatorAbortBumpsEpoch,
+        Rule::CoordinatorFencesOldEpochs,
+        Rule::TransactionalCommitChecksMember,
+        Rule::LaterOffsetRecordWins,
+        Rule::PendingOffsetsAreUnstable,
     ];
 }
 

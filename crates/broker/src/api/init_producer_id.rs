@@ -1,51 +1,56 @@
-//! InitProducerId (key 22): an identity for an idempotent producer. Versions 0 to 5.
+//! InitProducerId (key 22): the id and epoch of an idempotent or transactional producer. Versions 0 to 5.
 //!
-//! Every request gets an id that nobody had before, with epoch 0. An id without an epoch, or the other way round, is
+//! An idempotent producer always gets a new id with epoch 0. An id without an epoch, or the other way round, is
 //! INVALID_REQUEST (version 3 on, KIP-360), and so is an empty transactional id.
 //!
-//! Transactions are not served: a transactional id is UNSUPPORTED_VERSION, which every client takes as final and names. The codes
-//! of an absent coordinator would be retried until the client's timeout.
-//!
-//! A read-only follower gives none: CLUSTER_AUTHORIZATION_FAILED is the one code that every client takes as final here.
-//!
-//! KIP-98.
+//! Two refusals use codes that no client retries: UNSUPPORTED_VERSION for a transactional id below level 4, and
+//! CLUSTER_AUTHORIZATION_FAILED on a read-only follower.
 
+use chronik_state::transaction::{InitRequest, Producer};
 use chronik_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use chronik_wire::{ErrorCode, message};
 
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
+use crate::transaction;
 
 serves!(InitProducerId);
 
-const NO_PRODUCER_ID: i64 = -1;
-const NO_PRODUCER_EPOCH: i16 = -1;
+const PRODUCER_FENCED_VERSION: i16 = 4;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let body: InitProducerIdRequest = request.decode()?;
-    let response = match producer_id(&request, &body).await {
-        Ok(producer_id) => message!(InitProducerIdResponse { producer_id, producer_epoch: 0 }),
-        Err(error) => message!(InitProducerIdResponse {
-            error_code: error.code(),
-            producer_id: NO_PRODUCER_ID,
-            producer_epoch: NO_PRODUCER_EPOCH,
-        }),
-    };
-    request.reply(&response)
+    let result = producer(&request, &request.decode()?).await;
+    let error_code =
+        result.err().map_or(0, |code| transaction::code_for(code, request.version() >= PRODUCER_FENCED_VERSION).code());
+    let Producer { id, epoch } = result.unwrap_or(Producer::NONE);
+    request.reply(&message!(InitProducerIdResponse { error_code, producer_id: id, producer_epoch: epoch }))
 }
 
-async fn producer_id(request: &Request<'_>, body: &InitProducerIdRequest) -> Result<i64, ErrorCode> {
-    if (body.producer_id == NO_PRODUCER_ID) != (body.producer_epoch == NO_PRODUCER_EPOCH) {
+async fn producer(request: &Request<'_>, body: &InitProducerIdRequest) -> Result<Producer, ErrorCode> {
+    let (node, named) = (request.node(), Producer { id: body.producer_id, epoch: body.producer_epoch });
+    if (named.id == Producer::NONE.id) != (named.epoch == Producer::NONE.epoch) {
         return Err(ErrorCode::InvalidRequest);
     }
-    match body.transactional_id.as_deref() {
-        None => {}
-        Some("") => return Err(ErrorCode::InvalidRequest),
-        Some(_) => return Err(ErrorCode::UnsupportedVersion),
-    }
-    if request.node().config.follows() {
+    body.transactional_id.as_deref().map_or(Ok(()), transaction::check_id)?;
+    if node.config.follows() {
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
-    request.node().metadata.next_producer_id(request.reactor).await.map_err(|error| Failure::from(error).code)
+    let Some(transactional_id) = &body.transactional_id else {
+        let id = node.metadata.next_producer_id(request.reactor).await.map_err(|error| Failure::from(error).code)?;
+        return Ok(Producer { id, epoch: 0 });
+    };
+    if !node.metadata.image().allows_transactions() {
+        return Err(ErrorCode::UnsupportedVersion);
+    }
+    let init = |unused_producer_id| InitRequest {
+        transactional_id: transactional_id.to_string(),
+        timeout_ms: body.transaction_timeout_ms,
+        expected: Some(named).filter(|named| *named != Producer::NONE),
+        unused_producer_id,
+    };
+    transaction::ask(request.reactor, transactional_id, &|transactions, ticket, now, unused_id| {
+        transactions.on_init(ticket, &init(unused_id), now)
+    })
+    .await
 }

@@ -2,8 +2,8 @@
 //!
 //! No list of topics (from v2 on) asks for everything the group has committed. Where nothing is committed the answer is
 //! offset −1 and no error, also for groups that do not exist. What is answered is committed: offsets of an append that
-//! could still be lost are waited for, so that `require_stable` (KIP-447, v7) has nothing to add while there are no
-//! transactions.
+//! could still be lost are waited for. With `require_stable` (KIP-447, v7) a partition that has an offset in an open transaction is
+//! UNSTABLE_OFFSET_COMMIT.
 //!
 //! KIP-320 (leader epochs, v5), KIP-709 (several groups, v8), KIP-848 (member id and epoch, v9, of no meaning to
 //! classic groups), KIP-516 (topic ids, v10).
@@ -45,7 +45,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         // Named twice, answered once: nobody means it, and answers are much larger than questions.
         let mut seen = BTreeSet::new();
         for group in body.groups.iter().filter(|group| seen.insert(group.group_id.as_str())) {
-            groups.push(fetch_group(&request, group, &mut turns).await);
+            groups.push(fetch_group(&request, group, body.require_stable, &mut turns).await);
         }
         message!(OffsetFetchResponse { groups: groups })
     };
@@ -62,7 +62,7 @@ async fn one_group(request: &Request<'_>, body: &OffsetFetchRequest, turns: &mut
     match fetch(request, &body.group_id, topics.as_deref(), turns).await {
         Ok(found) => {
             let mut response = message!(OffsetFetchResponse {});
-            for topic in found {
+            for topic in hide_unstable(found, body.require_stable) {
                 let partitions = topic.1.len();
                 response.topics.push(topic_response(topic));
                 turns.steps(partitions).await;
@@ -82,6 +82,7 @@ async fn one_group(request: &Request<'_>, body: &OffsetFetchRequest, turns: &mut
 async fn fetch_group(
     request: &Request<'_>,
     group: &OffsetFetchRequestGroup,
+    require_stable: bool,
     turns: &mut Turns,
 ) -> OffsetFetchResponseGroup {
     let image = request.node().metadata.image();
@@ -92,7 +93,7 @@ async fn fetch_group(
         .map(|topics| -> Vec<Option<Named>> { topics.iter().map(|topic| named(&image, topic, by_id)).collect() });
     let known: Option<Vec<Named>> = names.as_ref().map(|names| names.iter().flatten().cloned().collect());
     let found = match fetch(request, &group.group_id, known.as_deref(), turns).await {
-        Ok(found) => found,
+        Ok(found) => hide_unstable(found, require_stable),
         Err(error) => {
             return message!(OffsetFetchResponseGroup { group_id: group.group_id.clone(), error_code: error.code() });
         }
@@ -118,6 +119,21 @@ async fn fetch_group(
         }
     }
     response
+}
+
+/// Afterwards `is_unstable` is set only where the response has an error instead of the offset.
+fn hide_unstable(mut found: Vec<Found>, require_stable: bool) -> Vec<Found> {
+    for fetched in found.iter_mut().flat_map(|(_, offsets)| offsets) {
+        fetched.is_unstable &= require_stable;
+        if fetched.is_unstable {
+            *fetched = FetchedOffset { offset: -1, leader_epoch: -1, metadata: String::new(), ..*fetched };
+        }
+    }
+    found
+}
+
+fn error_code(fetched: &FetchedOffset) -> i16 {
+    if fetched.is_unstable { ErrorCode::UnstableOffsetCommit.code() } else { ErrorCode::None.code() }
 }
 
 type Named = (String, Vec<i32>);
@@ -223,6 +239,7 @@ fn all_response(image: &Image, (name, offsets): Found, by_id: bool) -> Option<Of
 fn partitions_response(fetched: FetchedOffset) -> OffsetFetchResponsePartitions {
     message!(OffsetFetchResponsePartitions {
         partition_index: fetched.partition,
+        error_code: error_code(&fetched),
         committed_offset: fetched.offset,
         committed_leader_epoch: fetched.leader_epoch,
         metadata: Some(fetched.metadata.into()),
@@ -233,6 +250,7 @@ fn topic_response((name, offsets): Found) -> OffsetFetchResponseTopic {
     let partition = |fetched: FetchedOffset| {
         message!(OffsetFetchResponsePartition {
             partition_index: fetched.partition,
+            error_code: error_code(&fetched),
             committed_offset: fetched.offset,
             committed_leader_epoch: fetched.leader_epoch,
             metadata: Some(fetched.metadata.into()),

@@ -31,6 +31,9 @@ impl Machine for Groups {
     }
 
     fn replay_batch(&mut self, batch: &batch::BatchView<'_>, image: &Image) -> Result<(), LoadError> {
+        if let Some(marker) = records::marker_of(batch) {
+            self.replay_marker(marker.producer_id, marker.commit);
+        }
         if batch.is_control() { Ok(()) } else { replay_batch(batch, image, self) }
     }
 
@@ -112,7 +115,10 @@ fn replay_batch(view: &batch::BatchView<'_>, image: &Image, groups: &mut Groups)
                     continue;
                 }
                 not_before(&mut decoded, record.timestamp);
-                groups.replay(&decoded, record.offset);
+                match view.is_transactional() {
+                    true => groups.stage(view.producer_id(), &decoded, record.offset),
+                    false => groups.replay(&decoded, record.offset),
+                }
             }
             Ok(None) => tracing::warn!(offset = record.offset, "skipped a group record of an unknown type"),
             Err(error) => return Err(LoadError::Content { offset: record.offset, why: error.to_string() }),
@@ -167,7 +173,7 @@ fn topic_of(record: &GroupRecord, image: &Image) -> Option<TopicId> {
     }
 }
 
-fn build(records: &[GroupRecord], image: &Image, timestamp_ms: TimestampMs) -> BatchBuilder {
+pub(super) fn build(records: &[GroupRecord], image: &Image, timestamp_ms: TimestampMs) -> BatchBuilder {
     let mut builder = BatchBuilder::new();
     for record in records {
         let (key, value) = codec::encode(record, topic_of(record, image));
@@ -178,7 +184,7 @@ fn build(records: &[GroupRecord], image: &Image, timestamp_ms: TimestampMs) -> B
 
 /// As `GroupMetadataManager.appendGroupMetadataErrorToResponseError` of Apache Kafka has it: a full disk and too few replicas in
 /// sync pass, everything else is for another node to answer.
-fn refused(error: &Refused) -> GroupError {
+pub(super) fn refused(error: &Refused) -> GroupError {
     match error {
         Refused::Log(AppendError::Full | AppendError::NoDescriptor) | Refused::NotEnoughReplicas(_) => {
             GroupError::CoordinatorNotAvailable

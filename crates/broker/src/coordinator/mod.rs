@@ -11,6 +11,7 @@ pub(crate) mod runtime;
 mod shard;
 #[cfg(test)]
 mod tests;
+mod transactional;
 
 use std::rc::Rc;
 
@@ -27,15 +28,21 @@ use crate::node::Node;
 /// Runs the background work of all coordinators for as long as the node runs.
 pub(crate) async fn run(reactor: Rc<Reactor>) {
     let node = &reactor.node;
-    tokio::join!(node.coordinator.run(&reactor), node.coordinator.forget_topics(&reactor));
+    tokio::join!(
+        node.transactions.run(&reactor),
+        node.coordinator.run(&reactor),
+        node.coordinator.forget_topics(&reactor)
+    );
 }
 
 /// The node serves clients from now on.
 pub(crate) fn begin(node: &Node) {
+    node.transactions.begin();
     node.coordinator.begin();
 }
 
 /// The role of this node in a partition may have changed, or the partition was deleted.
 pub(crate) fn on_role(node: &Node, id: LogId) {
+    node.transactions.on_role(id);
     node.coordinator.on_role(id);
 }

@@ -30,6 +30,8 @@ pub(crate) use serves;
 
 /// All that is served, Produce apart: its requests never become messages (`api/produce.rs`).
 const TABLE: &[&Api] = &[
+    &api::add_offsets_to_txn::API,
+    &api::add_partitions_to_txn::API,
     &api::alter_configs::API,
     &api::alter_partition_reassignments::API,
     &api::alter_replica_log_dirs::API,
@@ -46,7 +48,9 @@ const TABLE: &[&Api] = &[
     &api::describe_producers::API,
     &api::describe_quorum::API,
     &api::describe_topic_partitions::API,
+    &api::describe_transactions::API,
     &api::elect_leaders::API,
+    &api::end_txn::API,
     &api::fetch::API,
     &api::find_coordinator::API,
     &api::heartbeat::API,
@@ -58,6 +62,7 @@ const TABLE: &[&Api] = &[
     &api::list_groups::API,
     &api::list_offsets::API,
     &api::list_partition_reassignments::API,
+    &api::list_transactions::API,
     &api::metadata::API,
     &api::offset_commit::API,
     &api::offset_delete::API,
@@ -68,6 +73,7 @@ const TABLE: &[&Api] = &[
     &api::streams_group_describe::API,
     &api::streams_group_heartbeat::API,
     &api::sync_group::API,
+    &api::txn_offset_commit::API,
     &api::unregister_broker::API,
     &api::update_features::API,
 ];

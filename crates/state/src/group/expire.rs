@@ -41,10 +41,11 @@ impl Groups {
 
     /// None if the batch is full before all is in it.
     fn expire_group(&self, group_id: &str, group: &dyn Kind, now: TimestampMs, batch: &mut Tombstones) -> Option<()> {
-        let mut is_needed = !group.may_expire();
+        let mut is_needed = !group.may_expire() || self.offsets.pending.of_group(group_id).next().is_some();
         for (topic, partitions) in self.offsets.of_group(group_id).into_iter().flatten() {
             for (partition, offset) in partitions {
-                if !group.is_subscribed_to(topic) && self.has_expired(group, &offset.value, now) {
+                let is_pending = self.offsets.pending.contains(group_id, topic, *partition);
+                if !is_pending && !group.is_subscribed_to(topic) && self.has_expired(group, &offset.value, now) {
                     batch.add_offset(group_id, topic, *partition)?;
                 } else {
                     is_needed = true;

@@ -294,6 +294,8 @@ pub struct FetchedOffset {
     /// −1 if unknown.
     pub leader_epoch: LeaderEpoch,
     pub metadata: String,
+    /// An open transaction has another offset for the partition.
+    pub is_unstable: bool,
 }
 
 /// A group as ListGroups shows it.

@@ -24,6 +24,7 @@ mod kind;
 mod member;
 mod message;
 mod offsets;
+mod pending;
 mod purge;
 mod rebalance;
 mod record;

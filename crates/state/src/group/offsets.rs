@@ -8,16 +8,18 @@ use alloc::vec::Vec;
 use super::classic::{ClassicGroup, GroupState};
 use super::event::Effects;
 use super::message::{CommitPartition, CommitRequest, FetchedOffset, GroupError, PartitionResults, Reply, Ticket};
+use super::pending::Pending;
 use super::purge::Purge;
 use super::record::{GroupRecord, GroupValue, OffsetValue, offset_bytes};
 use super::{Group, Groups};
 use crate::ids::{Offset, PartitionIndex, TimestampMs};
+use crate::rule::{Rule, upheld};
 
-/// By group, topic and partition. What open transactions hold will stand beside this, by producer (KIP-98), which is
-/// why each offset knows where its record is: the later record wins, not the later commit.
+/// By group, topic and partition.
 #[derive(Default, PartialEq, Eq, Debug)]
 pub(super) struct Offsets {
     pub(super) by_group: BTreeMap<String, GroupOffsets>,
+    pub(super) pending: Pending,
 }
 
 pub(super) type GroupOffsets = BTreeMap<String, BTreeMap<PartitionIndex, CommittedOffset>>;
@@ -34,7 +36,28 @@ impl Offsets {
         self.by_group.get(group_id)
     }
 
-    fn get(&self, group_id: &str, topic: &str, partition: PartitionIndex) -> Option<&CommittedOffset> {
+    /// Returns the committed and the pending offsets of a group.
+    pub(super) fn stored_of(&self, group_id: &str) -> impl Iterator<Item = &GroupOffsets> {
+        self.of_group(group_id).into_iter().chain(self.pending.of_group(group_id))
+    }
+
+    /// Returns the committed and the pending offsets of all groups.
+    pub(super) fn stored(&self) -> impl Iterator<Item = (&String, &GroupOffsets)> {
+        self.by_group.iter().chain(self.pending.iter())
+    }
+
+    fn fetch(&self, group_id: &str, topic: &str, partition: PartitionIndex) -> FetchedOffset {
+        let committed = self.get(group_id, topic, partition);
+        FetchedOffset {
+            partition,
+            offset: committed.map_or(-1, |offset| offset.value.offset),
+            leader_epoch: committed.map_or(-1, |offset| offset.value.leader_epoch),
+            metadata: committed.map(|offset| offset.value.metadata.clone()).unwrap_or_default(),
+            is_unstable: self.pending.contains(group_id, topic, partition) && upheld(Rule::PendingOffsetsAreUnstable),
+        }
+    }
+
+    pub(super) fn get(&self, group_id: &str, topic: &str, partition: PartitionIndex) -> Option<&CommittedOffset> {
         self.by_group.get(group_id)?.get(topic)?.get(&partition)
     }
 
@@ -44,6 +67,7 @@ impl Offsets {
     }
 
     fn remove(&mut self, group_id: &str, topic: &str, partition: PartitionIndex) {
+        self.pending.remove(group_id, topic, partition);
         let Some(topics) = self.by_group.get_mut(group_id) else { return };
         if let Some(partitions) = topics.get_mut(topic) {
             partitions.remove(&partition);
@@ -61,21 +85,19 @@ impl Groups {
     /// OffsetCommit.
     pub fn on_commit(&mut self, ticket: Ticket, request: &CommitRequest, now: TimestampMs) -> Effects {
         let mut effects = Effects::default();
-        if let Err(error) = self.validate_commit(request) {
-            effects.answer(ticket, Reply::Commit(Err(error)));
-            return effects;
-        }
-        if self.commit_bytes(request) > self.config.batch_bytes_max {
-            effects.answer(ticket, Reply::Commit(Err(GroupError::InvalidCommitOffsetSize)));
-            return effects;
-        }
+        let (records, results) = match self.decide_commit(request, now) {
+            Ok(decided) => decided,
+            Err(error) => {
+                effects.answer(ticket, Reply::Commit(Err(error)));
+                return effects;
+            }
+        };
         if let Some(mut session) = self.session(&request.group_id, now, &mut effects) {
             // Committing is a sign of life.
             if matches!(session.group.state, GroupState::Stable | GroupState::PreparingRebalance) {
                 session.restart_session(&request.member_id);
             }
         }
-        let (records, results) = self.commit(request, now);
         effects.apply(records);
         effects.answer(ticket, Reply::Commit(Ok(results)));
         effects
@@ -107,14 +129,14 @@ impl Groups {
 
     /// Whether there is still something of what [`Groups::on_partitions_deleted`] is to forget.
     pub fn has_committed(&self, topic: &str, partitions: &[PartitionIndex], before: Offset) -> bool {
-        let of_topic = self.offsets.by_group.values().filter_map(|topics| topics.get(topic)).flatten();
+        let of_topic = self.offsets.stored().filter_map(|(_, topics)| topics.get(topic)).flatten();
         of_topic.into_iter().any(|(partition, committed)| committed.record_offset < before && partitions.contains(partition))
     }
 
     /// Of which partitions groups have offsets, by topic.
     pub fn committed_partitions(&self) -> BTreeMap<String, BTreeSet<PartitionIndex>> {
         let mut found: BTreeMap<String, BTreeSet<PartitionIndex>> = BTreeMap::new();
-        for (topic, committed) in self.offsets.by_group.values().flatten() {
+        for (topic, committed) in self.offsets.stored().flat_map(|(_, topics)| topics) {
             match found.get_mut(topic) {
                 Some(partitions) => partitions.extend(committed.keys()),
                 None => drop(found.insert(topic.clone(), committed.keys().copied().collect())),
@@ -133,7 +155,7 @@ impl Groups {
         let mut seen = BTreeSet::new();
         let mut found = Vec::with_capacity(topics.len());
         for (topic, partitions) in topics {
-            let fetch = |partition: &PartitionIndex| fetched(*partition, self.offsets.get(group_id, topic, *partition));
+            let fetch = |partition: &PartitionIndex| self.offsets.fetch(group_id, topic, *partition);
             let is_first = |partition: &&PartitionIndex| seen.insert((topic.as_str(), **partition));
             found.push((topic.clone(), partitions.iter().filter(is_first).map(fetch).collect()));
         }
@@ -142,11 +164,11 @@ impl Groups {
 
     /// OffsetFetch of everything the group has committed, in order.
     pub fn fetch_all_offsets(&self, group_id: &str) -> Vec<(String, Vec<FetchedOffset>)> {
-        let fetch_topic = |partitions: &BTreeMap<PartitionIndex, CommittedOffset>| -> Vec<FetchedOffset> {
-            partitions.iter().map(|(partition, offset)| fetched(*partition, Some(offset))).collect()
+        let fetch_topic = |topic, partitions: &BTreeMap<PartitionIndex, CommittedOffset>| -> Vec<FetchedOffset> {
+            partitions.keys().map(|partition| self.offsets.fetch(group_id, topic, *partition)).collect()
         };
         let topics = self.offsets.of_group(group_id).into_iter().flatten();
-        topics.map(|(topic, partitions)| (topic.clone(), fetch_topic(partitions))).collect()
+        topics.map(|(topic, partitions)| (topic.clone(), fetch_topic(topic, partitions))).collect()
     }
 
     /// The one way in which what the log says gets into memory.
@@ -186,7 +208,7 @@ impl Groups {
         }
     }
 
-    fn commit(&self, request: &CommitRequest, now: TimestampMs) -> (Vec<GroupRecord>, PartitionResults) {
+    pub(super) fn commit(&self, request: &CommitRequest, now: TimestampMs) -> (Vec<GroupRecord>, PartitionResults) {
         let mut records = Vec::new();
         let mut results = Vec::new();
         for (topic, partitions) in &request.topics {
@@ -205,7 +227,7 @@ impl Groups {
 
     /// A commit is written whole or not at all, so it must fit into one batch. Looked at before any record is made,
     /// because each of them repeats the names.
-    fn commit_bytes(&self, request: &CommitRequest) -> usize {
+    pub(super) fn commit_bytes(&self, request: &CommitRequest) -> usize {
         let of_topic = |(topic, partitions): &(String, Vec<CommitPartition>)| -> usize {
             let metadata_bytes = |commit: &CommitPartition| commit.metadata.as_ref().map_or(0, String::len);
             let bytes = |commit| offset_bytes(&request.group_id, topic, metadata_bytes(commit));
@@ -255,14 +277,5 @@ fn commit_record(request: &CommitRequest, topic: &str, commit: &CommitPartition,
         topic: topic.to_string(),
         partition: commit.partition,
         value: Some(value),
-    }
-}
-
-fn fetched(partition: PartitionIndex, committed: Option<&CommittedOffset>) -> FetchedOffset {
-    FetchedOffset {
-        partition,
-        offset: committed.map_or(-1, |offset| offset.value.offset),
-        leader_epoch: committed.map_or(-1, |offset| offset.value.leader_epoch),
-        metadata: committed.map(|offset| offset.value.metadata.clone()).unwrap_or_default(),
     }
 }

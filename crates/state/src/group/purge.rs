@@ -9,7 +9,6 @@ use super::event::{Effects, Then};
 use super::kind::Kind;
 use super::message::{Reply, Ticket};
 use super::record::GroupRecord;
-use super::offsets::CommittedOffset;
 use crate::ids::{Offset, PartitionIndex};
 
 /// What is to be forgotten. Each step looks at what is left of it.
@@ -62,9 +61,8 @@ impl Groups {
         topics: &BTreeMap<String, BTreeSet<PartitionIndex>>,
         batch: &mut Tombstones,
     ) -> Option<()> {
-        let committed = self.offsets.of_group(group_id)?;
-        for (topic, partitions) in topics {
-            let Some(committed) = committed.get(topic) else { continue };
+        for (topic, committed) in self.offsets.stored_of(group_id).flatten() {
+            let Some(partitions) = topics.get(topic) else { continue };
             for partition in partitions.iter().filter(|partition| committed.contains_key(partition)) {
                 batch.add_offset(group_id, topic, *partition)?;
             }
@@ -79,10 +77,14 @@ impl Groups {
         before: Offset,
         batch: &mut Tombstones,
     ) -> Option<()> {
-        for (group_id, topics) in &self.offsets.by_group {
+        for (group_id, topics) in self.offsets.stored() {
             let Some(committed) = topics.get(topic) else { continue };
-            let is_meant = |(partition, committed): &(&PartitionIndex, &CommittedOffset)| partitions.contains(partition) && committed.record_offset < before;
-            for (partition, _) in committed.iter().filter(is_meant) {
+            // A tombstone would also delete a later offset of the same partition.
+            let is_old = |partition: &&PartitionIndex| {
+                let mut stored = self.offsets.stored_of(group_id).filter_map(|topics| topics.get(topic)?.get(partition));
+                stored.all(|offset| offset.record_offset < before)
+            };
+            for partition in committed.keys().filter(|partition| partitions.contains(partition)).filter(is_old) {
                 batch.add_offset(group_id, topic, *partition)?;
             }
         }
@@ -91,7 +93,7 @@ impl Groups {
 
     /// Offsets first: whoever reads the log half way still finds a group to hang them on.
     fn forget_group(&self, group_id: &str, batch: &mut Tombstones) -> Option<()> {
-        for (topic, partitions) in self.offsets.of_group(group_id).into_iter().flatten() {
+        for (topic, partitions) in self.offsets.stored_of(group_id).flatten() {
             for partition in partitions.keys() {
                 batch.add_offset(group_id, topic, *partition)?;
             }
