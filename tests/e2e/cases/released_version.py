@@ -23,7 +23,7 @@ from harness.registry import case
 from harness.stage import with_flow
 
 FEATURE = "chronik.version"
-LEVEL = 3
+LEVEL = 4
 FINALIZE = f"upgrade --feature {FEATURE}={LEVEL}"
 FINALIZE_AFTER_S = 2
 # Of the records, groups and settings in the released data.
