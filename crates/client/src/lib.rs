@@ -29,7 +29,7 @@ pub mod records;
 mod settings;
 
 pub use chronik_wire::{
-    ApiKey, ErrorCode, Uuid, Versions, consumer_assignment, decode_response, disk_silence, leader_silence, members,
+    ApiKey, ErrorCode, Uuid, Versions, consumer_assignment, decode_response, disk_silence, leader_silence, transaction_age, members,
     message, messages,
 };
 pub use cluster::{Broker, Cluster, ListedOffset, Metadata, OffsetQuery, Partition, To, Topic, Topics};

@@ -16,6 +16,7 @@ mod error_code;
 pub mod fetch;
 mod frame;
 mod leader_silence;
+mod transaction_age;
 pub mod members;
 pub mod messages;
 pub mod produce;
@@ -33,3 +34,4 @@ pub use frame::{
 };
 pub use kafka_wire_core::{StrBytes, Uuid};
 pub use leader_silence::{leader_silence, of_leader_silence};
+pub use transaction_age::{of_transaction_age, transaction_age};

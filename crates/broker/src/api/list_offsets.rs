@@ -42,6 +42,8 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 /// `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
 const ANY_REPLICA: i32 = -2;
 
+const TAGGED_FIELDS_VERSION: i16 = 6;
+
 /// No offset, no timestamp.
 const NONE: i64 = -1;
 
@@ -75,12 +77,15 @@ fn repeated(topics: &[ListOffsetsTopic]) -> FxHashSet<(&str, i32)> {
 }
 
 /// What was found of one partition.
+#[derive(Default)]
 struct Found {
     offset: Offset,
     timestamp_ms: i64,
     leader_epoch: i32,
     /// Records of the replica are damaged. Told with the offset, and only to who asks for a replica, whoever leads.
     is_damaged: bool,
+    /// Of the oldest open transaction, for the same requests.
+    transaction_age_ms: Option<u64>,
 }
 
 struct Lookup<'a> {
@@ -118,7 +123,8 @@ impl Lookup<'_> {
         if self.any_replica && asked.timestamp == LATEST {
             let partition = held_here(self.node, self.image, topic, asked.partition_index)?;
             let (offset, leader_epoch) = (partition.log.log_end_offset(), partition.leader_epoch());
-            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged: partition.log.has_damage() }));
+            let (is_damaged, transaction_age_ms) = (partition.log.has_damage(), partition.transaction_age_ms());
+            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms }));
         }
         let partition = read_here(self.node, self.image, topic, asked.partition_index)?;
         partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
@@ -145,6 +151,9 @@ impl Lookup<'_> {
                 response.timestamp = found.timestamp_ms;
                 if found.is_damaged {
                     response.error_code = ErrorCode::CorruptMessage.code();
+                }
+                if let Some(age_ms) = found.transaction_age_ms.filter(|_| self.version >= TAGGED_FIELDS_VERSION) {
+                    response.unknown_tagged_fields = chronik_wire::of_transaction_age(age_ms);
                 }
                 if self.version >= 4 {
                     response.leader_epoch = found.leader_epoch;
@@ -186,7 +195,7 @@ fn find(partition: &Partition, timestamp: i64, version: i16, read_committed: boo
         LATEST => {
             end?;
             let leader_epoch = partition.leader_epoch();
-            return Ok(Some(Found { offset: end_offset, timestamp_ms: NONE, leader_epoch, is_damaged: false }));
+            return Ok(Some(Found { offset: end_offset, timestamp_ms: NONE, leader_epoch, ..Found::default() }));
         }
         EARLIEST | EARLIEST_LOCAL => return Ok(Some(start(partition))),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(None),
@@ -202,11 +211,11 @@ fn find(partition: &Partition, timestamp: i64, version: i16, read_committed: boo
 fn start(partition: &Partition) -> Found {
     let offset = partition.log.log_start_offset();
     let leader_epoch = partition.log.epoch_at(offset).unwrap_or_else(|| partition.leader_epoch());
-    Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged: false }
+    Found { offset, timestamp_ms: NONE, leader_epoch, ..Found::default() }
 }
 
 fn found(record: TimestampOffset) -> Found {
-    Found { offset: record.offset, timestamp_ms: record.timestamp_ms, leader_epoch: record.leader_epoch, is_damaged: false }
+    Found { offset: record.offset, timestamp_ms: record.timestamp_ms, leader_epoch: record.leader_epoch, ..Found::default() }
 }
 
 #[cfg(test)]

@@ -292,6 +292,17 @@ pub(crate) const SNAPSHOTS: Metric = Metric {
     help: "Metadata snapshots, by source: taken by this node (own), or received from the metadata leader (leader).",
     ..counter("chronik_raft_snapshots_total")
 };
+pub(crate) const OPEN_TRANSACTION_AGE: Metric = Metric {
+    unit: SECONDS,
+    help: "Age of the oldest open transaction in the partitions that this node leads; 0 if there is none.",
+    ..gauge("chronik_open_transaction_age_seconds")
+};
+pub(crate) const STABLE_OFFSET_LAG: Metric = Metric {
+    labels: &["topic", "partition"],
+    detail: Detail::Partition,
+    help: "Number of records that an open transaction holds back from read_committed consumers, in a partition that this node leads.",
+    ..gauge("chronik_last_stable_offset_lag_records")
+};
 pub(crate) const ISR_SIZE: Metric = Metric {
     labels: &["topic", "partition"],
     detail: Detail::Partition,
@@ -552,6 +563,8 @@ pub static METRICS: &[&Metric] = &[
     &GROUP_LAG,
     &GROUP_LAG_SECONDS,
     &GROUP_LAG_BYTES,
+    &OPEN_TRANSACTION_AGE,
+    &STABLE_OFFSET_LAG,
     &ISR_SIZE,
     &ELECTION_COUNT,
     &LEADER_EPOCH,

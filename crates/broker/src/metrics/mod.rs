@@ -13,6 +13,7 @@ mod members;
 mod process;
 mod scrape;
 mod text;
+pub(crate) mod transactions;
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

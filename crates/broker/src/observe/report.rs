@@ -141,6 +141,9 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
             examination.damaged(&topic.name, segment.log.partition, node.config.node_id);
         }
     }
+    for held in crate::metrics::transactions::held_back(node, image) {
+        examination.open_transaction(held.topic, held.partition, held.age_ms);
+    }
     examination.finish()
 }
 

@@ -19,6 +19,12 @@ impl Partition {
         self.log.last_stable_offset(self.high_watermark())
     }
 
+    /// For how long the oldest transaction has been open, if there is one and this node leads.
+    pub(crate) fn transaction_age_ms(&self) -> Option<u64> {
+        let open = self.log.oldest_open_transaction().filter(|_| self.leads_in().is_some())?;
+        Some(u64::try_from(now_ms().saturating_sub(open.start_ms)).unwrap_or(0))
+    }
+
     /// The guard to append with after the coordinator has confirmed the transaction, or `None` if the transaction is open here.
     /// `first_sequence` is −1 for a batch of the group coordinator. `bumps_epoch`: the request uses transaction version 2.
     pub(crate) fn begin_verification(

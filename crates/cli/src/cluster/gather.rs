@@ -10,11 +10,12 @@ use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use chronik_client::messages::list_offsets_response::ListOffsetsPartitionResponse;
 use chronik_client::messages::{
     DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest, DescribeLogDirsRequest,
     DescribeQuorumRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse,
 };
-use chronik_client::{ErrorCode, Settings, disk_silence, leader_silence, message};
+use chronik_client::{ErrorCode, Settings, disk_silence, leader_silence, message, transaction_age};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -101,6 +102,8 @@ pub(super) struct Own {
     pub(super) ends: BTreeMap<(String, i32), i64>,
     /// Replicas with records that are damaged on its disk.
     pub(super) damaged: BTreeSet<(String, i32)>,
+    /// The age of the oldest open transaction, for the partitions that it leads.
+    pub(super) transaction_ages_ms: BTreeMap<(String, i32), u64>,
 }
 
 /// Asks the targets; if none answers, why.
@@ -415,19 +418,22 @@ async fn disk_reserve(speaker: &mut Speaker, id: i32) -> Option<u64> {
 impl Own {
     /// Where these replicas end on the node, and which of them are damaged; what it does not tell is left out.
     async fn take_ends(&mut self, speaker: &mut Speaker, partitions: Partitions) {
-        for ((topic, partition), end, error_code) in ends(speaker, partitions).await {
-            if error_code == ErrorCode::CorruptMessage.code() {
+        for ((topic, partition), answer) in ends(speaker, partitions).await {
+            if let Some(age_ms) = transaction_age(&answer.unknown_tagged_fields) {
+                self.transaction_ages_ms.insert((topic.clone(), partition), age_ms);
+            }
+            if answer.error_code == ErrorCode::CorruptMessage.code() {
                 self.damaged.insert((topic.clone(), partition));
             }
-            if end >= 0 {
-                self.ends.insert((topic, partition), end);
+            if answer.offset >= 0 {
+                self.ends.insert((topic, partition), answer.offset);
             }
         }
     }
 }
 
 /// Each of these replicas on the node with its end, −1 where that is not told, and an error code.
-async fn ends(speaker: &mut Speaker, partitions: Partitions) -> Vec<((String, i32), i64, i16)> {
+async fn ends(speaker: &mut Speaker, partitions: Partitions) -> Vec<((String, i32), ListOffsetsPartitionResponse)> {
     if partitions.is_empty() {
         return Vec::new();
     }
@@ -443,7 +449,7 @@ async fn ends(speaker: &mut Speaker, partitions: Partitions) -> Vec<((String, i3
         .topics
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.to_string(), partition)));
-    told.map(|(topic, partition)| ((topic, partition.partition_index), partition.offset, partition.error_code)).collect()
+    told.map(|(topic, partition)| ((topic, partition.partition_index), partition.clone())).collect()
 }
 
 /// `host:port`, an IPv6 host in brackets.

@@ -7,6 +7,7 @@ mod members;
 mod problems;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -217,6 +218,8 @@ pub struct Examination {
     moving: Moving,
     /// Partitions with damaged records, and the nodes on whose disks these are.
     damaged: BTreeMap<String, BTreeSet<BrokerId>>,
+    /// Partitions by the age of their oldest open transaction.
+    open_transactions: BTreeSet<(u64, String)>,
 }
 
 /// What is on its way.
@@ -342,6 +345,7 @@ impl Examination {
             behind: Behind::default(),
             moving: Moving::default(),
             damaged: BTreeMap::new(),
+            open_transactions: BTreeSet::new(),
         }
     }
 

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::{Condition, Examination, NodeHealth, NodeState, Shortage, members};
+use super::{Condition, Examination, NodeHealth, NodeState, Shortage, members, transactions};
 use crate::ids::BrokerId;
 
 /// How much a problem matters.
@@ -40,7 +40,7 @@ pub struct Problem {
 pub(super) const EXAMPLES_MAX: usize = 5;
 
 /// Every code that a problem may have.
-pub const CODES: [&str; 22] = [
+pub const CODES: [&str; 23] = [
     "NO_METADATA_LEADER",
     "LEADER_UNREACHABLE",
     "OFFLINE_PARTITIONS",
@@ -63,6 +63,7 @@ pub const CODES: [&str; 22] = [
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
+    "OPEN_TRANSACTIONS",
 ];
 
 impl Severity {
@@ -96,6 +97,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));
     problems.extend(members::peers_note(examination));
+    problems.extend(transactions::note(examination));
     problems.sort_by_key(|problem| core::cmp::Reverse(problem.severity));
     problems
 }
@@ -460,7 +462,7 @@ pub(crate) fn bytes_text(bytes: u64) -> String {
 }
 
 /// A time in the unit that suits it.
-fn time_text(ms: u64) -> String {
+pub(super) fn time_text(ms: u64) -> String {
     match ms {
         0..10_000 => format!("{}.{} s", ms / 1000, ms % 1000 / 100),
         10_000..120_000 => format!("{} s", ms / 1000),
