@@ -16,11 +16,11 @@ mod error_code;
 pub mod fetch;
 mod frame;
 mod leader_silence;
-mod transaction_age;
 pub mod members;
 pub mod messages;
 pub mod produce;
 mod reader;
+mod transaction_age;
 mod writer;
 
 pub use api::{AdvertisedApi, ApiKey, Versions, advertise, api_versions_response, api_versions_unsupported};

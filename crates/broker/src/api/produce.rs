@@ -9,7 +9,10 @@
 //! watermark instead: see `committing.rs`. acks=0 has no answer: an error closes the connection, which is all such a client can
 //! notice.
 //!
-//! KIP-98 (idempotence), KIP-467 (record errors, messages), KIP-516 (topic ids, v13), KIP-951 (current leader, v10).
+//! KIP-98 (idempotence), KIP-467 (record errors, messages), KIP-516 (topic ids, v13), KIP-951 (current leader, v10),
+//! KIP-890 (transactions: `produce/verify.rs`).
+
+mod verify;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -18,6 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use chronik_log::Admission;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{Image, topic_name};
 use chronik_wire::produce::{PartitionResponse, ProduceRequest, RecordError, Topic, TopicRef};
@@ -34,6 +38,7 @@ use crate::node::{Node, now_ms};
 use crate::partition::Waiter;
 use crate::partition::append::{Refused, Taken};
 use crate::partition::examine::{self, Effort, Origin, SHORT_BYTES, Sound};
+use verify::Verified;
 
 /// What became of a produce request.
 pub(crate) enum Produced {
@@ -55,6 +60,7 @@ pub(crate) struct Begun {
     pub(crate) since: Instant,
     /// Results of the checks of the partitions that follow.
     pub(crate) examined: VecDeque<Result<Sound, Refused>>,
+    verified: Option<Box<Verified>>,
     position: Option<Position>,
     open: Vec<Open>,
     partitions: Vec<PartitionResponse>,
@@ -127,6 +133,14 @@ pub(crate) async fn serve(
     if !reactor.node.storage.has_room(frame.len()) {
         return Ok(Produced::NoRoom(begun));
     }
+    // The verification and the appends must see the same partitions.
+    let image = reactor.node.metadata.image();
+    let verified = match request.transactional_id() {
+        Some(id) if begun.is_none() && refusal(&request, &image).is_none() => {
+            Some(Box::pin(Verified::ask(reactor, &image, &request, id, header.api_version)).await)
+        }
+        _ => None,
+    };
     let short_bytes = Cell::new(SHORT_BYTES);
     let origin = Origin {
         version: header.api_version,
@@ -136,7 +150,8 @@ pub(crate) async fn serve(
     };
     let mut work = Work {
         reactor,
-        image: reactor.node.metadata.image(),
+        image,
+        verified,
         origin,
         examined: VecDeque::new(),
         position: None,
@@ -151,14 +166,14 @@ pub(crate) async fn serve(
         Some(begun) => {
             let begun = *begun;
             since = Some(begun.since);
-            work.examined = begun.examined;
+            (work.examined, work.verified) = (begun.examined, begun.verified);
             (work.position, work.open, work.partitions) = (begun.position, begun.open, begun.partitions);
         }
     }
     if !work.take_all(&request).await {
-        let Work { examined, position, open, partitions, .. } = work;
+        let Work { examined, verified, position, open, partitions, .. } = work;
         let since = since.unwrap_or_else(Instant::now);
-        return Ok(Produced::TakesLong(Box::new(Begun { since, examined, position, open, partitions })));
+        return Ok(Produced::TakesLong(Box::new(Begun { since, examined, verified, position, open, partitions })));
     }
     tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
     work.answer(connection, &request, &header, answers, waiter)
@@ -195,6 +210,14 @@ impl From<Refused> for NotTaken {
     }
 }
 
+/// The error for all partitions of a request, if there is one.
+fn refusal(request: &ProduceRequest<'_>, image: &Image) -> Option<ErrorCode> {
+    if !matches!(request.acks(), -1..=1) {
+        return Some(ErrorCode::InvalidRequiredAcks);
+    }
+    (request.transactional_id().is_some() && !image.allows_transactions()).then_some(ErrorCode::InvalidTxnState)
+}
+
 /// The topic that is meant, if clients may write to it.
 fn topic_id(image: &Image, topic: &Topic<'_>) -> Result<TopicId, ErrorCode> {
     let found = match topic.key() {
@@ -222,6 +245,8 @@ fn skipped(topic: &Topic<'_>, answered: &mut usize) -> usize {
 struct Work<'a> {
     reactor: &'a Rc<Reactor>,
     image: Arc<Image>,
+    /// Present if the request has a transactional id.
+    verified: Option<Box<Verified>>,
     origin: Origin<'a>,
     /// Results of another thread's checks of the next partitions.
     examined: VecDeque<Result<Sound, Refused>>,
@@ -238,12 +263,7 @@ impl Work<'_> {
     /// Takes the batches of all partitions that have no answer yet; false if it stopped at one that takes long.
     async fn take_all(&mut self, request: &ProduceRequest<'_>) -> bool {
         let mut answered = self.partitions.len();
-        let refusal = match request.acks() {
-            -1..=1 => None,
-            _ => Some(ErrorCode::InvalidRequiredAcks),
-        };
-        // Transactions are not served; a client that has no transactional id of ours cannot be in one.
-        let refusal = refusal.or(request.transactional_id().map(|_| ErrorCode::InvalidTxnState));
+        let refusal = refusal(request, &self.image);
         for topic in request.topics() {
             match refusal.map_or_else(|| topic_id(&self.image, &topic), Err) {
                 Ok(id) => {
@@ -293,7 +313,8 @@ impl Work<'_> {
         }
         let partition = self.reactor.node.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
         let records = records.ok_or_else(|| Refused::Invalid("a produce request must have records".to_owned()))?;
-        let Some(taken) = partition.append(records, self.origin, examined.transpose()?, None)? else { return Ok(None) };
+        let admission = self.verified.as_ref().map(|verified| verified.guard(id).map(Admission::Guarded)).transpose()?;
+        let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
         if !taken.duplicate {
             let (bytes, count) = (records.len() as u64, (taken.end_offset - taken.base_offset).unsigned_abs());
             self.reactor.metrics().taken(bytes, count);

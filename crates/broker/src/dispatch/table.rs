@@ -75,6 +75,7 @@ const TABLE: &[&Api] = &[
     &api::txn_offset_commit::API,
     &api::unregister_broker::API,
     &api::update_features::API,
+    &api::write_txn_markers::API,
 ];
 
 /// The API with this key, if it is served by a handler.

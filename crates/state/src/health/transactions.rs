@@ -31,7 +31,10 @@ pub(super) fn note(examination: &Examination) -> Option<Problem> {
     Some(Problem {
         severity: Severity::Note,
         code: "OPEN_TRANSACTIONS",
-        title: format!("open transactions hold back read_committed consumers of {oldest} (for {}){others}", time_text(*age_ms)),
+        title: format!(
+            "open transactions hold back read_committed consumers of {oldest} (for {}){others}",
+            time_text(*age_ms)
+        ),
         fix: "a transaction is aborted after its producer's transaction.timeout.ms. If it stays open for longer, use \
               `kafka-transactions.sh find-hanging` and `abort`"
             .to_string(),
