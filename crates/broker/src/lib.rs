@@ -25,6 +25,7 @@ mod net;
 mod node;
 mod observe;
 mod partition;
+mod pattern;
 mod recover;
 mod repair;
 mod replication;

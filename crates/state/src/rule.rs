@@ -227,6 +227,18 @@ pub enum Rule {
     DemotionKeepsMajority,
     /// A planned move starts only from the replicas that it was planned for. Else it undoes a later assignment, with its further copies.
     StalePlansAreDropped,
+    /// A member of a consumer group gets a partition only while no other member holds it (KIP-848). Else both read it.
+    GrantedOnlyWhenFree,
+    /// A member holds a revoked partition until it reports that it has stopped reading. Else the next owner starts too early.
+    RevocationIsConfirmed,
+    /// A heartbeat with an old member epoch is refused. Else a delayed one confirms a revocation that has not happened.
+    OldMemberEpochIsFenced,
+    /// A commit with an old member epoch covers only partitions held since then (KIP-1251). Else it overwrites the next owner's offset.
+    StaleEpochCommitsOnlyOwnPartitions,
+    /// A static member replaces its previous incarnation only after that one has left. Else both read its partitions.
+    InstanceIsReleasedFirst,
+    /// A converted classic member holds the partitions that it joined with. Else a cooperative consumer shares them with a new member.
+    UpgradeKeepsOwnedPartitions,
 }
 
 impl Rule {
@@ -326,6 +338,16 @@ impl Rule {
         Rule::DemotionKeepsMajority,
         Rule::StalePlansAreDropped,
     ];
+
+    /// The rules of consumer groups, which are not in [`Rule::ALL`].
+    pub const CONSUMER_GROUPS: [Rule; 6] = [
+        Rule::GrantedOnlyWhenFree,
+        Rule::RevocationIsConfirmed,
+        Rule::OldMemberEpochIsFenced,
+        Rule::StaleEpochCommitsOnlyOwnPartitions,
+        Rule::InstanceIsReleasedFirst,
+        Rule::UpgradeKeepsOwnedPartitions,
+    ];
 }
 
 impl Rule {
@@ -345,18 +367,18 @@ impl Rule {
 }
 
 /// Does this rule hold? Always, but see above.
-#[cfg(not(feature = "mutations"))]
+#[cfg(not(any(test, feature = "mutations")))]
 #[inline(always)]
 pub(crate) const fn upheld(_rule: Rule) -> bool {
     true
 }
 
-#[cfg(feature = "mutations")]
+#[cfg(any(test, feature = "mutations"))]
 pub use mutations::without;
-#[cfg(feature = "mutations")]
+#[cfg(any(test, feature = "mutations"))]
 pub(crate) use mutations::upheld;
 
-#[cfg(feature = "mutations")]
+#[cfg(any(test, feature = "mutations"))]
 mod mutations {
     extern crate std;
 

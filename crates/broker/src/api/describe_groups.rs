@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use chronik_state::group::{GroupDescription, GroupState, MemberDescription};
+use chronik_state::group::{GroupDescription, GroupState, GroupType, Groups, MemberDescription};
 use chronik_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use chronik_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
@@ -30,10 +30,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let mut seen = BTreeSet::new();
     for group_id in body.groups.iter().filter(|group_id| seen.insert(group_id.as_str())) {
         let coordinator = &request.node().coordinator;
-        let looked = coordinator.look(request.reactor, group_id, |groups| groups.describe(group_id)).await;
+        let find =
+            |groups: &Groups| groups.describe(group_id).ok_or_else(|| groups.not_found(group_id, GroupType::Classic));
+        let looked = coordinator.look(request.reactor, group_id, find).await;
         let mut described = match looked {
-            Ok(Some(description)) => describe(group_id, description),
-            Ok(None) => missing(group_id, request.version()),
+            Ok(Ok(description)) => describe(group_id, description),
+            Ok(Err(refusal)) => missing(group_id, refusal.message, request.version()),
             Err(error) => failed(group_id, error),
         };
         if body.include_authorized_operations && described.error_code == ErrorCode::None.code() {
@@ -66,10 +68,10 @@ fn member(member: MemberDescription) -> DescribedGroupMember {
     })
 }
 
-fn missing(group_id: &StrBytes, version: i16) -> DescribedGroup {
+fn missing(group_id: &StrBytes, message: String, version: i16) -> DescribedGroup {
     let mut described = failed(group_id, if version >= 6 { ErrorCode::GroupIdNotFound } else { ErrorCode::None });
     described.group_state = GroupState::Dead.name().into();
-    described.error_message = (version >= 6).then(|| format!("Group {group_id} not found.").into());
+    described.error_message = (version >= 6).then(|| message.into());
     described
 }
 

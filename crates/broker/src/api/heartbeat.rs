@@ -8,6 +8,7 @@ use chronik_state::group::{self, Reply as GroupReply};
 use chronik_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::coordinator::consumer::mixed_context;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 
@@ -22,8 +23,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         group_instance_id: body.group_instance_id.as_ref().map(ToString::to_string),
     };
     let coordinator = &request.node().coordinator;
-    let asked = coordinator
-        .ask(request.reactor, &body.group_id, |groups, ticket, now| groups.on_heartbeat(ticket, &heartbeat, now));
+    let asked = coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
+        match mixed_context(request.node(), groups, &body.group_id) {
+            Some(context) => groups.on_mixed_heartbeat(ticket, &heartbeat, &context, now),
+            None => groups.on_heartbeat(ticket, &heartbeat, now),
+        }
+    });
     let error = match asked.await {
         Ok(GroupReply::Heartbeat(Ok(()))) | Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
         Ok(GroupReply::Heartbeat(Err(error))) => errors::group(error),

@@ -9,6 +9,8 @@ pub(crate) mod api_versions;
 pub(crate) mod brokers;
 pub(crate) mod committing;
 mod configs;
+pub(crate) mod consumer_group_describe;
+pub(crate) mod consumer_group_heartbeat;
 pub(crate) mod create_partitions;
 pub(crate) mod create_topics;
 pub(crate) mod delete_groups;

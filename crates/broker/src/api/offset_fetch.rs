@@ -23,7 +23,7 @@ use chronik_wire::{ErrorCode, Uuid, message};
 use rustc_hash::FxHashSet;
 
 use crate::dispatch::table::serves;
-use crate::dispatch::{BadRequest, Reply, Request};
+use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::turn::{STEPS_MAX, Turns};
 
 serves!(OffsetFetch);
@@ -92,7 +92,11 @@ async fn fetch_group(
         .as_ref()
         .map(|topics| -> Vec<Option<Named>> { topics.iter().map(|topic| named(&image, topic, by_id)).collect() });
     let known: Option<Vec<Named>> = names.as_ref().map(|names| names.iter().flatten().cloned().collect());
-    let found = match fetch(request, &group.group_id, known.as_deref(), turns).await {
+    let fetched = async {
+        check_member(request, group).await?;
+        fetch(request, &group.group_id, known.as_deref(), turns).await
+    };
+    let found = match fetched.await {
         Ok(found) => hide_unstable(found, require_stable),
         Err(error) => {
             return message!(OffsetFetchResponseGroup { group_id: group.group_id.clone(), error_code: error.code() });
@@ -119,6 +123,16 @@ async fn fetch_group(
         }
     }
     response
+}
+
+/// Checks the member epoch, if the request names a member.
+async fn check_member(request: &Request<'_>, group: &OffsetFetchRequestGroup) -> Result<(), ErrorCode> {
+    if group.member_id.is_none() && group.member_epoch < 0 {
+        return Ok(());
+    }
+    let validate =
+        |groups: &Groups| groups.validate_fetch(&group.group_id, group.member_id.as_deref(), group.member_epoch);
+    look(request, &group.group_id, validate).await?.map_err(errors::group)
 }
 
 /// Afterwards `is_unstable` is set only where the response has an error instead of the offset.

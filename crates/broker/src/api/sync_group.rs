@@ -8,6 +8,7 @@ use chronik_state::group::{Reply as GroupReply, SyncReply, SyncRequest};
 use chronik_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use crate::coordinator::consumer::mixed_context;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 
@@ -20,10 +21,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
     let sync = sync_request(&body);
     let group_id = body.group_id.as_str();
-    let asked = request
-        .node()
-        .coordinator
-        .ask_patiently(&request, group_id, |groups, ticket, now| groups.on_sync(ticket, sync, now));
+    let asked =
+        request.node().coordinator.ask_patiently(&request, group_id, |groups, ticket, now| {
+            match mixed_context(request.node(), groups, &body.group_id) {
+                Some(context) => groups.on_mixed_sync(ticket, &sync, &context, now),
+                None => groups.on_sync(ticket, sync, now),
+            }
+        });
     let response = match asked.await {
         Ok(GroupReply::Sync(reply)) => response(reply),
         Ok(_) => refused(ErrorCode::UnknownServerError),

@@ -8,6 +8,7 @@
 //! Source: `OffsetCommitKey`, `OffsetCommitValue`, `GroupMetadataKey`, `GroupMetadataValue` of Apache Kafka's
 //! group coordinator.
 
+mod consumer;
 pub(crate) mod fields;
 mod streams;
 
@@ -47,6 +48,7 @@ pub(crate) fn encode(record: &GroupRecord, topic_id: Option<TopicId>) -> (Vec<u8
             (key, value.as_ref().map(|value| encode_offset(value, topic_id)))
         }
         GroupRecord::Streams { group_id, record } => streams::encode(group_id, record),
+        GroupRecord::Consumer { group_id, record } => consumer::encode(group_id, record),
         GroupRecord::Group { group_id, value } => {
             (Writer::key(GROUP_KEY_VERSION).string(group_id).finish(), value.as_ref().map(encode_group))
         }
@@ -60,6 +62,7 @@ pub(crate) fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<
     let mut topic_id = None;
     let record = match record_type {
         _ if streams::RECORD_TYPES.contains(&record_type) => streams::decode(record_type, &mut key, value)?,
+        _ if consumer::RECORD_TYPES.contains(&record_type) => consumer::decode(record_type, &mut key, value)?,
         _ if OFFSET_KEY_VERSIONS.contains(&record_type) => {
             let (group_id, topic, partition) = (key.string()?, key.string()?, key.i32()?);
             let (value, id) = value.map(decode_offset).transpose()?.unzip();

@@ -42,6 +42,7 @@ impl Machine for Groups {
     }
 
     fn activated(reactor: &Rc<Reactor>, shard: &Arc<Shard<Self>>) {
+        super::consumer::resume(reactor, shard);
         reactor.node.coordinator.forget_unknown(reactor, shard);
         let (node, now) = (&reactor.node, reactor.node.coordinator.now_ms());
         let session_timeout_ms = |group_id: &str| node.streams_group_settings(group_id).session_timeout_ms;
@@ -156,6 +157,7 @@ fn tell_log(record: &GroupRecord) {
             }
             None => tracing::info!(group = %group_id, "streams group deleted"),
         },
+        GroupRecord::Consumer { group_id, record } => super::consumer::log(group_id, record),
         GroupRecord::Group { group_id, value: Some(value) } => {
             let leader = value.leader.as_deref().unwrap_or("none");
             tracing::info!(group = %group_id, generation = value.generation_id, members = value.members.len(), leader, "consumer group rebalanced");

@@ -52,6 +52,7 @@ impl Coordinator {
             let numbers = groups.census().map(|group| GroupNumbers {
                 group_id: group.group_id.to_owned(),
                 members: group.members,
+                type_and_state: [group.group_type.name(), group.state.name()],
                 generation_id: group.generation_id,
                 committed: if with_committed { groups.fetch_all_offsets(group.group_id) } else { Vec::new() },
             });
@@ -135,6 +136,7 @@ impl Coordinator {
 pub(crate) struct GroupNumbers {
     pub(crate) group_id: String,
     pub(crate) members: usize,
+    pub(crate) type_and_state: [&'static str; 2],
     pub(crate) generation_id: i32,
     pub(crate) committed: Vec<(String, Vec<FetchedOffset>)>,
 }

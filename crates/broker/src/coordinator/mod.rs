@@ -3,6 +3,7 @@
 //! `runtime`, `shard` and `machine` drive any such machine. `groups`, `group` and `codec` are the group coordinator.
 
 pub(crate) mod codec;
+pub(crate) mod consumer;
 mod group;
 pub(crate) mod groups;
 mod internal_topic;

@@ -25,6 +25,8 @@ pub(super) fn is_for_coordinator(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::DeleteGroups
+            | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ConsumerGroupHeartbeat
             | ApiKey::DescribeGroups
             | ApiKey::FindCoordinator
             | ApiKey::Heartbeat

@@ -36,6 +36,8 @@ const TABLE: &[&Api] = &[
     &api::alter_partition_reassignments::API,
     &api::alter_replica_log_dirs::API,
     &api::api_versions::API,
+    &api::consumer_group_describe::API,
+    &api::consumer_group_heartbeat::API,
     &api::create_partitions::API,
     &api::create_topics::API,
     &api::delete_groups::API,

@@ -185,6 +185,11 @@ pub(crate) const DANGLING_CLIENTS: Metric = Metric {
     ..counter("chronik_kafka_dangling_clients_total")
 };
 
+pub(crate) const GROUPS: Metric = Metric {
+    labels: &["type", "state"],
+    help: "Groups that this node coordinates, by type (classic, consumer, share, streams) and state.",
+    ..gauge("chronik_groups")
+};
 pub(crate) const GROUP_MEMBERS: Metric = Metric {
     labels: &["group"],
     detail: Detail::Topic,
@@ -195,7 +200,7 @@ pub(crate) const GROUP_MEMBERS: Metric = Metric {
 pub(crate) const GROUP_REBALANCES: Metric = Metric {
     labels: &["group"],
     detail: Detail::Topic,
-    help: "Completed rebalances of the group since its creation.",
+    help: "Rebalances of the group since its creation: its generation or group epoch.",
     ..counter("chronik_group_rebalances_total")
 };
 pub(crate) const GROUP_LAG: Metric = Metric {
@@ -558,6 +563,7 @@ pub static METRICS: &[&Metric] = &[
     &TOPIC_BYTES,
     &TOPIC_RECORDS,
     &TOPIC_SIZE,
+    &GROUPS,
     &GROUP_MEMBERS,
     &GROUP_REBALANCES,
     &GROUP_LAG,

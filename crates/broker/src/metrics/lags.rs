@@ -34,6 +34,10 @@ type Told = (&'static Metric, fn(&Behind) -> f64);
 
 pub(super) async fn groups(text: &mut Text, node: &Node, image: &Image) {
     let groups = node.coordinator.census(text.tells(Detail::Partition));
+    let mut kinds: Vec<_> = groups.iter().map(|group| group.type_and_state).collect();
+    kinds.sort_unstable();
+    let mut counts = text.family(&GROUPS);
+    kinds.chunk_by(PartialEq::eq).for_each(|same| counts.sample(&same[0], same.len() as f64));
     let mut members = text.family(&GROUP_MEMBERS);
     groups.iter().for_each(|group| members.sample(&[&group.group_id], group.members as f64));
     let mut rebalances = text.family(&GROUP_REBALANCES);

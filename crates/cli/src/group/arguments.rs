@@ -44,6 +44,9 @@ pub(crate) struct ListArguments {
     /// Only groups in this state, for example Stable or Empty (repeatable)
     #[arg(long, value_name = "STATE", value_delimiter = ',', value_parser = state)]
     pub(crate) state: Vec<String>,
+    /// Only groups of this type (repeatable)
+    #[arg(long = "type", value_name = "TYPE", value_delimiter = ',', value_parser = TYPES)]
+    pub(crate) types: Vec<String>,
     #[command(flatten)]
     pub(crate) output: WideOutputArgument,
     #[command(flatten)]
@@ -106,6 +109,8 @@ pub(crate) struct ResetArguments {
     #[command(flatten)]
     pub(crate) connection: ConnectionArguments,
 }
+
+const TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
 
 /// Kafka's states of groups: of classic, consumer, share and streams groups.
 const STATES: [&str; 8] =

@@ -26,6 +26,9 @@ pub(super) async fn fetch(
     coordinator: i32,
     groups: &[&Listed],
 ) -> Result<BTreeMap<String, Offsets>, Failure> {
+    if groups.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     match fetch_many(cluster, coordinator, groups).await {
         Err(Asked::Cluster(ClusterError::Version { .. })) => {
             let mut found = BTreeMap::new();
@@ -95,7 +98,7 @@ fn committed(topic: &str, partitions: impl Iterator<Item = (i32, i64)>) -> impl 
     partitions.filter(|(_, offset)| *offset >= 0).map(move |(index, offset)| ((topic.to_owned(), index), offset))
 }
 
-fn check(group: &str, code: i16) -> Result<(), Failure> {
+pub(super) fn check(group: &str, code: i16) -> Result<(), Failure> {
     match code {
         0 => Ok(()),
         code => Err(refusal(format!("the offsets of group `{}` cannot be read", escaped(group)), code, None)),

@@ -48,8 +48,9 @@ fn text(group: &Group, is_wide: bool) -> String {
         text.push('\n');
         text.push_str(&partitions_table(group, is_wide));
     }
-    // Members that read something stand beside their partitions.
-    let idle: Vec<&Member> = members.iter().filter(|member| is_wide || member.assigned.is_empty()).collect();
+    // Members that read something stand beside their partitions, unless they share them.
+    let lists_all = is_wide || group.listed.kind == super::share::KIND;
+    let idle: Vec<&Member> = members.iter().filter(|member| lists_all || member.assigned.is_empty()).collect();
     if !idle.is_empty() {
         text.push('\n');
         text.push_str(&members_table(&idle));

@@ -8,6 +8,7 @@ use tokio::time::Duration;
 use super::catalogue::Listed;
 use super::committed::{self, Offsets};
 use super::members::{self, Membership};
+use super::share;
 use crate::connection::Failure;
 
 /// Ends of partitions without a leader are left out rather than waited for.
@@ -29,12 +30,14 @@ pub(super) struct Partition {
     pub(super) end: Option<i64>,
     /// Position in the group's members of the one that reads it.
     pub(super) member: Option<usize>,
+    /// The lag of a share group, which only the broker knows.
+    pub(super) share_lag: Option<i64>,
 }
 
 impl Partition {
     /// Records between the committed offset and the end. A committed offset may lie behind the end of a log that was cut.
     pub(super) fn lag(&self) -> Option<i64> {
-        Some((self.end? - self.committed?).max(0))
+        self.share_lag.or_else(|| Some((self.end? - self.committed?).max(0)))
     }
 }
 
@@ -52,11 +55,18 @@ pub(super) async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec
         by_coordinator.entry(group.coordinator).or_default().push(group);
     }
     let mut memberships = BTreeMap::new();
-    let mut offsets = BTreeMap::new();
+    let (mut offsets, mut share_lags) = (BTreeMap::new(), BTreeMap::new());
     for (coordinator, groups) in by_coordinator {
+        let (sharing, committing): (Vec<&Listed>, Vec<_>) =
+            groups.iter().copied().partition(|group| group.kind == share::KIND);
+        for group in sharing {
+            let (starts, lags) = share::offsets(cluster, group).await?;
+            offsets.insert(group.name.clone(), starts);
+            share_lags.insert(group.name.clone(), lags);
+        }
         let (described, committed) = tokio::join!(
             members::describe(cluster, coordinator, &groups),
-            committed::fetch(cluster, coordinator, &groups)
+            committed::fetch(cluster, coordinator, &committing)
         );
         memberships.extend(described?);
         offsets.extend(committed?);
@@ -67,7 +77,8 @@ pub(super) async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec
             let membership = memberships
                 .remove(&listed.name)
                 .unwrap_or_else(|| Membership { state: listed.state.clone(), ..Membership::default() });
-            let partitions = partitions(&membership, &offsets.remove(&listed.name).unwrap_or_default());
+            let committed = offsets.remove(&listed.name).unwrap_or_default();
+            let partitions = partitions(&membership, &committed, share_lags.get(&listed.name));
             Group { listed, membership, partitions }
         })
         .collect();
@@ -76,7 +87,7 @@ pub(super) async fn gather(cluster: &Cluster, groups: Vec<Listed>) -> Result<Vec
 }
 
 /// Committed and assigned partitions together.
-fn partitions(membership: &Membership, committed: &Offsets) -> Vec<Partition> {
+fn partitions(membership: &Membership, committed: &Offsets, share_lags: Option<&Offsets>) -> Vec<Partition> {
     let assigned = membership.members.iter().enumerate().flat_map(|(position, member)| {
         let partitions = member
             .assigned
@@ -92,6 +103,7 @@ fn partitions(membership: &Membership, committed: &Offsets) -> Vec<Partition> {
         committed: committed.get(key).copied(),
         end: None,
         member: assigned.get(key).copied(),
+        share_lag: share_lags.and_then(|lags| lags.get(key).copied()),
     };
     all.into_iter().map(partition).collect()
 }
@@ -126,14 +138,21 @@ mod tests {
         };
         let membership = Membership { members: vec![member], ..Membership::default() };
         let committed = Offsets::from([(("t".to_owned(), 0), 5), (("t".to_owned(), 1), 7)]);
-        let found = partitions(&membership, &committed);
+        let found = partitions(&membership, &committed, None);
         let seen: Vec<_> = found.iter().map(|found| (found.index, found.committed, found.member)).collect();
         assert_eq!(seen, [(0, Some(5), None), (1, Some(7), Some(0)), (2, None, Some(0))]);
     }
 
     #[test]
     fn lag_is_never_negative() {
-        let partition = Partition { topic: "t".to_owned(), index: 0, committed: Some(9), end: Some(4), member: None };
+        let partition = Partition {
+            topic: "t".to_owned(),
+            index: 0,
+            committed: Some(9),
+            end: Some(4),
+            member: None,
+            share_lag: None,
+        };
         assert_eq!(partition.lag(), Some(0));
         assert_eq!(Partition { committed: None, ..partition }.lag(), None);
     }

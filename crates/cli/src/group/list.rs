@@ -13,8 +13,13 @@ use crate::text::escaped;
 
 pub(super) async fn run(arguments: &ListArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let catalogue = Catalogue::load(cluster).await?;
+    let admits = |wanted: &[String], name: &str| {
+        wanted.is_empty() || wanted.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
+    };
     let is_wanted = |group: &Listed| {
-        arguments.state.is_empty() || arguments.state.iter().any(|state| state.eq_ignore_ascii_case(&group.state))
+        // A broker that tells no types has only classic groups.
+        let kind = if group.kind.is_empty() { "classic" } else { &group.kind };
+        admits(&arguments.state, &group.state) && admits(&arguments.types, kind)
     };
     let groups: Vec<Listed> = catalogue.select(&arguments.groups).groups.into_iter().filter(is_wanted).collect();
     match arguments.output.output.document() {

@@ -9,6 +9,7 @@ use chronik_client::messages::{
 use chronik_client::{Cluster, ErrorCode, To, Versions, consumer_assignment, message};
 
 use super::catalogue::Listed;
+use super::{share, streams};
 use crate::connection::Failure;
 
 const DESCRIBE: Versions = Versions::new(0, 5);
@@ -36,16 +37,37 @@ pub(super) struct Member {
     pub(super) assigned: BTreeMap<String, Vec<i32>>,
 }
 
-/// Asks a coordinator for these groups of its own: one request for each of the two protocols.
+impl Member {
+    /// Returns a member without partitions. `host` is an address as Java writes it.
+    pub(super) fn new(id: &str, instance: Option<&str>, client: &str, host: &str) -> Self {
+        let host = host.trim_start_matches('/').to_owned();
+        Member {
+            id: id.to_owned(),
+            instance: instance.map(str::to_owned),
+            client: client.to_owned(),
+            host,
+            assigned: BTreeMap::new(),
+        }
+    }
+}
+
+/// Asks a coordinator for these groups of its own. Each type of group has its own request.
 pub(super) async fn describe(
     cluster: &Cluster,
     coordinator: i32,
     groups: &[&Listed],
 ) -> Result<BTreeMap<String, Membership>, Failure> {
-    let (newer, classic): (Vec<&Listed>, Vec<&Listed>) =
-        groups.iter().copied().partition(|group| group.kind == CONSUMER);
     let names = |groups: &[&Listed]| groups.iter().map(|group| group.name.as_str().into()).collect::<Vec<_>>();
-    let mut found = BTreeMap::new();
+    let (mut found, mut newer, mut classic) = (BTreeMap::new(), Vec::new(), Vec::new());
+    for group in groups.iter().copied() {
+        let named = |membership| (group.name.clone(), membership);
+        match group.kind.as_str() {
+            share::KIND => found.extend(share::describe(cluster, group).await?.map(named)),
+            streams::KIND => found.extend(streams::describe(cluster, group).await?.map(named)),
+            CONSUMER => newer.push(group),
+            _ => classic.push(group),
+        }
+    }
     if !classic.is_empty() {
         let request = message!(DescribeGroupsRequest { groups: names(&classic) });
         let code = |response: &DescribeGroupsResponse| response.groups.first().map_or(0, |group| group.error_code);
@@ -66,14 +88,11 @@ pub(super) async fn describe(
 fn of_classic(group: describe_groups_response::DescribedGroup) -> (String, Membership) {
     let is_consumer = group.protocol_type.as_str() == "consumer";
     let members = group.members.into_iter().map(|member| Member {
-        id: member.member_id.to_string(),
-        instance: member.group_instance_id.map(|instance| instance.to_string()),
-        client: member.client_id.to_string(),
-        host: member.client_host.trim_start_matches('/').to_owned(),
         assigned: match is_consumer {
             true => consumer_assignment(member.member_assignment).unwrap_or_default().into_iter().collect(),
             false => BTreeMap::new(),
         },
+        ..Member::new(&member.member_id, member.group_instance_id.as_deref(), &member.client_id, &member.client_host)
     });
     let membership = Membership {
         state: group.group_state.to_string(),
@@ -85,16 +104,13 @@ fn of_classic(group: describe_groups_response::DescribedGroup) -> (String, Membe
 
 fn of_consumer(group: consumer_group_describe_response::DescribedGroup) -> (String, Membership) {
     let members = group.members.into_iter().map(|member| Member {
-        id: member.member_id.to_string(),
-        instance: member.instance_id.map(|instance| instance.to_string()),
-        client: member.client_id.to_string(),
-        host: member.client_host.trim_start_matches('/').to_owned(),
         assigned: member
             .assignment
             .topic_partitions
             .into_iter()
             .map(|topic| (topic.topic_name.to_string(), topic.partitions))
             .collect(),
+        ..Member::new(&member.member_id, member.instance_id.as_deref(), &member.client_id, &member.client_host)
     });
     let membership = Membership {
         state: group.group_state.to_string(),

@@ -1,4 +1,4 @@
-//! `group`: lists, describes, deletes and resets consumer groups, by Kafka's own APIs.
+//! `group`: lists, describes, deletes and resets groups of all types, by Kafka's own APIs.
 
 pub(crate) mod arguments;
 mod catalogue;
@@ -12,6 +12,8 @@ mod members;
 mod plan;
 mod reset;
 mod scope;
+mod share;
+mod streams;
 
 use crate::arguments::OldFlags;
 use crate::exit::Exit;

@@ -12,7 +12,7 @@ use super::catalogue::Catalogue;
 use super::committed::Offsets;
 use super::gather::{Group, gather};
 use super::plan::{Step, Target, plan};
-use super::{file, scope};
+use super::{file, scope, share};
 use crate::arguments::Output;
 use crate::config::problem::{Code, Problem};
 use crate::connection::{Failure, failure};
@@ -28,7 +28,9 @@ const NO_RETENTION_OF_ITS_OWN: i64 = -1;
 
 pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let target = target(arguments)?;
-    let committed: Offsets = match find(cluster, &arguments.group).await? {
+    let group = find(cluster, &arguments.group).await?;
+    let is_share = group.as_ref().is_some_and(|group| group.listed.kind == share::KIND);
+    let committed: Offsets = match group {
         Some(group) => {
             check_empty(&group)?;
             let committed = group.partitions.into_iter();
@@ -47,6 +49,7 @@ pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result
     let steps = plan(cluster, &partitions, &committed, &target).await?;
     let refused = match arguments.dry_run {
         true => BTreeMap::new(),
+        false if is_share => share::alter(cluster, &arguments.group, &steps).await?,
         false => commit(cluster, &arguments.group, &steps).await?,
     };
     match arguments.output.output {
@@ -186,7 +189,12 @@ fn conclude(arguments: &ResetArguments, steps: &[Step], refused: &BTreeMap<(Stri
     );
     let has_members = matches!(
         ErrorCode::from_code(code),
-        Some(ErrorCode::UnknownMemberId | ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration)
+        Some(
+            ErrorCode::UnknownMemberId
+                | ErrorCode::RebalanceInProgress
+                | ErrorCode::IllegalGeneration
+                | ErrorCode::NonEmptyGroup
+        )
     );
     let problem = Problem::error(Code::Refused, what);
     let (problem, exit) = match has_members {

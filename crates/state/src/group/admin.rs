@@ -31,6 +31,8 @@ impl Groups {
     pub fn census(&self) -> impl Iterator<Item = GroupCensus<'_>> {
         self.groups.iter().map(|(group_id, group)| GroupCensus {
             group_id,
+            group_type: group.kind().group_type(),
+            state: group.kind().state(),
             members: group.kind().member_count(),
             generation_id: group.kind().epoch(),
         })

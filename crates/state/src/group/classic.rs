@@ -20,7 +20,7 @@ use super::subscription;
 use crate::ids::TimestampMs;
 
 /// The protocol type of Kafka's own consumers, whose metadata the coordinator can read.
-const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
+pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// The state of a group of any type.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

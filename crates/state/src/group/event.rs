@@ -43,6 +43,8 @@ pub(super) enum Then {
     Create { group_id: String, creator: Ticket, reply: Option<JoinReply> },
     /// The records replace an empty group of another type with a classic group: apply them, then handle the join.
     Join(Ticket, Box<JoinRequest>),
+    /// The records convert this group between the classic and the consumer type.
+    Convert(String, (Ticket, Reply)),
     /// The leader has assigned.
     Stabilise { group_id: String, assignments: Vec<(String, Vec<u8>)>, decided_at: TimestampMs },
     /// A static member came back under a new id; before that the group was so.
@@ -121,6 +123,12 @@ impl Groups {
                 }
                 Err(error) => effects.replies.push((ticket, Reply::Join(JoinReply::refused(error, "")))),
             },
+            Then::Convert(group_id, answer) => {
+                if let Ok(base_offset) = outcome {
+                    self.on_converted(&group_id, &append.records, base_offset, now, &mut effects);
+                }
+                effects.replies.push(or_refused(answer, outcome));
+            }
             Then::Stabilise { group_id, assignments, decided_at } => {
                 if let Some(mut session) = self.session(&group_id, now, &mut effects) {
                     session.on_assignment_appended(assignments, decided_at, outcome.err());
@@ -146,7 +154,7 @@ impl Groups {
         effects
     }
 
-    fn apply_all(&mut self, records: &[GroupRecord], base_offset: Offset) {
+    pub(super) fn apply_all(&mut self, records: &[GroupRecord], base_offset: Offset) {
         for (record, offset) in records.iter().zip(base_offset..) {
             self.apply(record, offset);
         }

@@ -76,13 +76,16 @@ impl Groups {
         effects
     }
 
-    fn validate_join(&self, request: &JoinRequest) -> Result<(), GroupError> {
+    pub(super) fn validate_join(&self, request: &JoinRequest) -> Result<(), GroupError> {
         let session_timeouts_ms = self.config.session_timeout_ms_min..=self.config.session_timeout_ms_max;
         if request.group_id.is_empty() {
             Err(GroupError::InvalidGroupId)
         } else if !session_timeouts_ms.contains(&request.session_timeout_ms) {
             Err(GroupError::InvalidSessionTimeout)
-        } else if !request.member_id.is_empty() && self.classic(&request.group_id).is_none() {
+        } else if !request.member_id.is_empty()
+            && self.classic(&request.group_id).is_none()
+            && !self.is_live_consumer_group(&request.group_id)
+        {
             // Only who has no id yet makes a group.
             Err(GroupError::UnknownMemberId)
         } else {
@@ -281,7 +284,7 @@ impl Session<'_> {
 }
 
 /// Named after the client, or the place that it holds.
-fn fresh_member_id(request: &JoinRequest) -> String {
+pub(super) fn fresh_member_id(request: &JoinRequest) -> String {
     let named_after = request.group_instance_id.as_deref().unwrap_or(&request.client_id);
     let length_max = named_after.floor_char_boundary(MEMBER_ID_BYTES_MAX - UUID_BYTES - 1);
     format!("{}-{}", &named_after[..length_max], Uuid(request.fresh_id))

@@ -91,7 +91,7 @@ impl Groups {
     }
 
     /// Returns the error for a group that is missing or not of the type `wanted`.
-    pub(super) fn not_found(&self, group_id: &str, wanted: GroupType) -> Refusal {
+    pub fn not_found(&self, group_id: &str, wanted: GroupType) -> Refusal {
         GroupError::GroupIdNotFound.because(match self.groups.contains_key(group_id) {
             true => format!("Group {group_id} is not a {} group.", wanted.name()),
             false => format!("Group {group_id} not found."),

@@ -9,6 +9,8 @@ use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TopicId};
 /// The generation of a caller that is no member (KIP-211: "simple" groups and administrators).
 pub const NO_GENERATION: i32 = -1;
 
+const MESSAGE_BYTES_MAX: usize = 4_096;
+
 /// Names one waiting request to the driver, which chose it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Ticket(pub u64);
@@ -73,9 +75,11 @@ pub enum GroupError {
 }
 
 impl GroupError {
-    /// Adds the message for the client.
+    /// Adds the message for the client. It is cut short, since it may quote names that fill a whole protocol string.
     pub fn because(self, message: impl Into<String>) -> Refusal {
-        Refusal { error: self, message: message.into() }
+        let mut message = message.into();
+        message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
+        Refusal { error: self, message }
     }
 }
 
@@ -311,6 +315,8 @@ pub struct ListedGroup {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct GroupCensus<'a> {
     pub group_id: &'a str,
+    pub group_type: GroupType,
+    pub state: GroupState,
     pub members: usize,
     /// How many rebalances it has been through.
     pub generation_id: i32,
@@ -370,6 +376,7 @@ pub enum Reply {
     Sync(SyncReply),
     Heartbeat(Result<(), GroupError>),
     StreamsHeartbeat(Result<super::streams::HeartbeatReply, Refusal>),
+    ConsumerHeartbeat(Result<super::consumer::Outcome, Refusal>),
     Leave(LeaveReply),
     Commit(Result<PartitionResults, GroupError>),
     DeleteOffsets(Result<PartitionResults, GroupError>),
@@ -384,6 +391,7 @@ impl Reply {
             Reply::Sync(_) => Reply::Sync(SyncReply::refused(error)),
             Reply::Heartbeat(_) => Reply::Heartbeat(Err(error)),
             Reply::StreamsHeartbeat(_) => Reply::StreamsHeartbeat(Err(error.into())),
+            Reply::ConsumerHeartbeat(_) => Reply::ConsumerHeartbeat(Err(error.into())),
             Reply::Leave(_) => Reply::Leave(LeaveReply { error: Some(error), members: Vec::new() }),
             Reply::Commit(_) => Reply::Commit(Err(error)),
             Reply::DeleteOffsets(_) => Reply::DeleteOffsets(Err(error)),

@@ -17,6 +17,7 @@
 
 mod admin;
 mod classic;
+pub mod consumer;
 mod event;
 mod expire;
 mod join;
@@ -104,6 +105,7 @@ pub struct Groups {
 #[derive(Clone, Debug)]
 enum Group {
     Streams(Box<streams::StreamsGroup>),
+    Consumer(Box<consumer::ConsumerGroup>),
     Classic(Box<ClassicGroup>),
 }
 
@@ -111,6 +113,7 @@ impl Group {
     fn kind(&self) -> &dyn kind::Kind {
         match self {
             Group::Streams(group) => group.as_ref(),
+            Group::Consumer(group) => group.as_ref(),
             Group::Classic(group) => group.as_ref(),
         }
     }
@@ -174,6 +177,9 @@ impl Groups {
                 }
             }
             Some(timers::Timer::Streams { group_id, timer }) => self.on_streams_deadline(&group_id, timer, now, &mut effects),
+            Some(timers::Timer::Consumer { group_id, member_id, timeout }) => {
+                self.on_consumer_timeout(&group_id, &member_id, timeout, now, &mut effects);
+            }
             Some(timers::Timer::Sync { group_id }) => {
                 if let Some(mut session) = self.session(&group_id, now, &mut effects) {
                     session.on_sync_deadline();

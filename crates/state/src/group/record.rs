@@ -9,6 +9,7 @@ use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 /// One record: a key and what it now stands for; `None` is a tombstone.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupRecord {
+    Consumer { group_id: String, record: super::consumer::ConsumerRecord },
     Group { group_id: String, value: Option<GroupValue> },
     Streams { group_id: String, record: super::streams::StreamsRecord },
     Offset { group_id: String, topic: String, partition: PartitionIndex, value: Option<OffsetValue> },
@@ -18,8 +19,9 @@ impl GroupRecord {
     /// Whether it says that something is gone.
     pub fn is_tombstone(&self) -> bool {
         match self {
-            GroupRecord::Group { value, .. } => value.is_none(),
             GroupRecord::Streams { record, .. } => record.is_tombstone(),
+            GroupRecord::Consumer { record, .. } => record.is_tombstone(),
+            GroupRecord::Group { value, .. } => value.is_none(),
             GroupRecord::Offset { value, .. } => value.is_none(),
         }
     }
@@ -32,6 +34,7 @@ impl GroupRecord {
                 KEY_BYTES + group_id.len() + members.map(MemberValue::bytes).sum::<usize>()
             }
             GroupRecord::Streams { group_id, record } => KEY_BYTES + group_id.len() + record.bytes(),
+            GroupRecord::Consumer { group_id, record } => KEY_BYTES + group_id.len() + record.bytes(),
             GroupRecord::Offset { group_id, topic, value, .. } => {
                 let metadata = value.as_ref().map_or(0, |value| value.metadata.len());
                 offset_bytes(group_id, topic, metadata)

@@ -44,6 +44,8 @@ impl Groups {
             LeaveReply { error: Some(GroupError::InvalidGroupId), members: Vec::new() }
         } else if let Some(mut session) = self.session(group_id, now, &mut effects) {
             LeaveReply { error: None, members: session.leave(members) }
+        } else if self.is_live_consumer_group(group_id) {
+            LeaveReply { error: None, members: self.leave_consumer_group(group_id, members, now, &mut effects) }
         } else {
             let unknown = |member| left(member, Err(GroupError::UnknownMemberId));
             LeaveReply { error: None, members: members.iter().map(unknown).collect() }
@@ -144,7 +146,7 @@ impl Session<'_> {
     }
 }
 
-fn left(member: &LeavingMember, result: Result<(), GroupError>) -> LeftMember {
+pub(super) fn left(member: &LeavingMember, result: Result<(), GroupError>) -> LeftMember {
     LeftMember {
         member_id: member.member_id.clone(),
         group_instance_id: member.group_instance_id.clone(),

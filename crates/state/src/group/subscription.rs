@@ -1,4 +1,4 @@
-//! The topics of a consumer's subscription: the one part of members' metadata that the coordinator looks into.
+//! The topics of a consumer's subscription, which a classic group reads from its members' metadata.
 
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString};
@@ -6,31 +6,45 @@ use alloc::string::{String, ToString};
 /// Topics of `ConsumerProtocolSubscription`: `int16 version, int32 count, count × (int16 length, name), …`.
 /// Later versions only add behind this. None if the bytes are something else.
 pub(super) fn subscribed_topics(metadata: &[u8]) -> Option<BTreeSet<String>> {
-    let (version, mut rest) = split_i16(metadata)?;
-    let count;
-    (count, rest) = split_i32(rest)?;
-    if version < 0 || count < 0 {
-        return None;
-    }
-    let mut topics = BTreeSet::new();
-    for _ in 0..count {
-        let length;
-        (length, rest) = split_i16(rest)?;
-        let name = rest.get(..usize::try_from(length).ok()?)?;
-        rest = &rest[name.len()..];
-        topics.insert(core::str::from_utf8(name).ok()?.to_string());
-    }
-    Some(topics)
+    let mut cursor = Cursor(metadata);
+    cursor.version()?;
+    cursor.names()
 }
 
-fn split_i16(bytes: &[u8]) -> Option<(i16, &[u8])> {
-    let (head, rest) = bytes.split_first_chunk()?;
-    Some((i16::from_be_bytes(*head), rest))
-}
+/// Reads the fields of the consumer protocol. Each method returns `None` if the bytes do not hold such a field.
+pub(super) struct Cursor<'a>(pub(super) &'a [u8]);
 
-fn split_i32(bytes: &[u8]) -> Option<(i32, &[u8])> {
-    let (head, rest) = bytes.split_first_chunk()?;
-    Some((i32::from_be_bytes(*head), rest))
+impl<'a> Cursor<'a> {
+    pub(super) fn version(&mut self) -> Option<i16> {
+        self.i16().filter(|version| *version >= 0)
+    }
+
+    pub(super) fn names(&mut self) -> Option<BTreeSet<String>> {
+        let mut names = BTreeSet::new();
+        for _ in 0..u32::try_from(self.i32()?).ok()? {
+            names.insert(self.nullable_string()??.to_string());
+        }
+        Some(names)
+    }
+
+    pub(super) fn nullable_string(&mut self) -> Option<Option<&'a str>> {
+        let Ok(length) = usize::try_from(self.i16()?) else { return Some(None) };
+        core::str::from_utf8(self.0.split_off(..length)?).ok().map(Some)
+    }
+
+    /// Reads null as empty.
+    pub(super) fn bytes(&mut self) -> Option<&'a [u8]> {
+        let length = usize::try_from(self.i32()?).unwrap_or(0);
+        self.0.split_off(..length)
+    }
+
+    pub(super) fn i32(&mut self) -> Option<i32> {
+        self.0.split_off(..4)?.try_into().ok().map(i32::from_be_bytes)
+    }
+
+    fn i16(&mut self) -> Option<i16> {
+        self.0.split_off(..2)?.try_into().ok().map(i16::from_be_bytes)
+    }
 }
 
 #[cfg(test)]

@@ -14,6 +14,8 @@ pub(super) enum Timer {
     Join { group_id: String },
     /// A deadline of a streams group.
     Streams { group_id: String, timer: super::streams::StreamsTimer },
+    /// A timeout of a member of a consumer group.
+    Consumer { group_id: String, member_id: String, timeout: super::consumer::Timeout },
     /// The group's members had time to sync.
     Sync { group_id: String },
     /// The member has been silent too long.

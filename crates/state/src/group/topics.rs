@@ -11,11 +11,17 @@ pub type Assignment = BTreeMap<TopicId, BTreeSet<PartitionIndex>>;
 /// Returns a number that changes when one of the topics is created, is deleted or gets more partitions (KIP-1101).
 /// The order of the names does not matter. It is 0 if none of the topics exists.
 pub fn metadata_hash<'a>(image: &Image, names: impl IntoIterator<Item = &'a str>) -> i64 {
-    let hashes = names.into_iter().filter_map(|name| image.topic(name)).map(|topic| {
-        let id = u128::from_be_bytes(topic.id.0);
-        mix(mix(mix((id >> 64) as u64) ^ id as u64) ^ topic.partitions.len() as u64)
-    });
+    let hashes = names
+        .into_iter()
+        .filter_map(|name| image.topic(name))
+        .map(|topic| mix(id_hash(topic.id) ^ topic.partitions.len() as u64));
     hashes.fold(0, u64::wrapping_add) as i64
+}
+
+/// Returns a hash of a topic ID that can be summed with others.
+pub(crate) fn id_hash(id: TopicId) -> u64 {
+    let id = u128::from_be_bytes(id.0);
+    mix(mix((id >> 64) as u64) ^ id as u64)
 }
 
 /// One step of SplitMix64.

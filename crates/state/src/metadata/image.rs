@@ -8,6 +8,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::group::topics::id_hash;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::features::implied_level;
@@ -30,6 +31,7 @@ pub struct Image {
     /// Names that hold '.' or '_', by the form in which they could collide in a metric's name.
     collisions: SharedMap<Arc<str>, Arc<BTreeSet<Arc<str>>>>,
     partition_count: usize,
+    topic_set_hash: u64,
     next_producer_id: ProducerId,
     succession: Arc<[[u8; 16]]>,
     leader_starts: Arc<[LeaderStart]>,
@@ -138,6 +140,11 @@ impl Image {
     /// The topics from `name` on by ascending name: where a listing in pages goes on.
     pub fn topics_from<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Arc<Topic>> {
         self.topic_ids.iter_from(name).filter_map(|(_, id)| self.topics.get(id))
+    }
+
+    /// Returns a number that changes when a topic is created or deleted.
+    pub fn topic_set_hash(&self) -> i64 {
+        self.topic_set_hash as i64
     }
 
     /// How many topics there are.
@@ -351,6 +358,7 @@ impl Image {
             configs: Arc::default(),
         };
         self.topics.insert(record.topic_id, Arc::new(topic));
+        self.topic_set_hash ^= id_hash(record.topic_id);
         self.topic_ids.insert(name.clone(), record.topic_id);
         if may_collide(&name) {
             self.insert_collision(name);
@@ -402,6 +410,7 @@ impl Image {
 
     fn apply_remove_topic(&mut self, record: &RemoveTopicRecord) {
         let Some(topic) = self.topics.remove(&record.topic_id) else { return };
+        self.topic_set_hash ^= id_hash(record.topic_id);
         self.topic_ids.remove(&topic.name);
         self.partition_count -= topic.partitions.len();
         if may_collide(&topic.name) {

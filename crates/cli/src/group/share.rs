@@ -1,0 +1,99 @@
+//! Share groups (KIP-932). The start offset of a partition stands in for a committed offset.
+
+use std::collections::BTreeMap;
+
+use chronik_client::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use chronik_client::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use chronik_client::messages::share_group_describe_response::DescribedGroup;
+use chronik_client::messages::{
+    AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ShareGroupDescribeRequest,
+};
+use chronik_client::{Cluster, To, Versions, message};
+
+use super::catalogue::Listed;
+use super::committed::{Offsets, check};
+use super::members::{Member, Membership};
+use super::plan::Step;
+use crate::connection::Failure;
+
+/// The type of these groups in ListGroups.
+pub(super) const KIND: &str = "share";
+
+const DESCRIBE: Versions = Versions::new(1, 1);
+const DESCRIBE_OFFSETS: Versions = Versions::new(0, 1);
+const ALTER_OFFSETS: Versions = Versions::new(0, 0);
+
+pub(super) async fn describe(cluster: &Cluster, group: &Listed) -> Result<Option<Membership>, Failure> {
+    let request = message!(ShareGroupDescribeRequest { group_ids: vec![group.name.as_str().into()] });
+    let asked = cluster.ask(To::Broker(group.coordinator), &request, DESCRIBE, |response| {
+        response.groups.first().map_or(0, |group| group.error_code)
+    });
+    Ok(asked.await?.groups.pop().filter(|group| group.error_code == 0).map(membership))
+}
+
+/// Returns the start offsets, and the lags, which leave out acknowledged records behind the start offset (KIP-1226).
+pub(super) async fn offsets(cluster: &Cluster, group: &Listed) -> Result<(Offsets, Offsets), Failure> {
+    let wanted = message!(DescribeShareGroupOffsetsRequestGroup { group_id: group.name.as_str().into(), topics: None });
+    let request = message!(DescribeShareGroupOffsetsRequest { groups: vec![wanted] });
+    let asked = cluster.ask(To::Broker(group.coordinator), &request, DESCRIBE_OFFSETS, |response| {
+        response.groups.first().map_or(0, |group| group.error_code)
+    });
+    let (mut starts, mut lags) = (Offsets::new(), Offsets::new());
+    for described in asked.await?.groups {
+        check(&group.name, described.error_code)?;
+        for topic in described.topics {
+            for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
+                let known = |value: i64| {
+                    (value >= 0).then(|| ((topic.topic_name.to_string(), partition.partition_index), value))
+                };
+                starts.extend(known(partition.start_offset));
+                lags.extend(known(partition.lag));
+            }
+        }
+    }
+    Ok((starts, lags))
+}
+
+/// Sets the start offsets. Returns the error codes of partitions that were refused.
+pub(super) async fn alter(
+    cluster: &Cluster,
+    group: &str,
+    steps: &[Step],
+) -> Result<BTreeMap<(String, i32), i16>, Failure> {
+    let partition = |step: &Step| {
+        message!(AlterShareGroupOffsetsRequestPartition { partition_index: step.index, start_offset: step.after })
+    };
+    let topics = steps.chunk_by(|one, other| one.topic == other.topic).map(|steps| {
+        message!(AlterShareGroupOffsetsRequestTopic {
+            topic_name: steps[0].topic.as_str().into(),
+            partitions: steps.iter().map(partition).collect()
+        })
+    });
+    let request = message!(AlterShareGroupOffsetsRequest { group_id: group.into(), topics: topics.collect() });
+    let response = cluster.ask(To::Coordinator(group), &request, ALTER_OFFSETS, |response| response.error_code).await?;
+    if response.error_code != 0 {
+        return Ok(steps.iter().map(|step| ((step.topic.clone(), step.index), response.error_code)).collect());
+    }
+    let mut refused = BTreeMap::new();
+    for topic in response.responses {
+        for partition in topic.partitions.iter().filter(|partition| partition.error_code != 0) {
+            refused.insert((topic.topic_name.to_string(), partition.partition_index), partition.error_code);
+        }
+    }
+    Ok(refused)
+}
+
+fn membership(group: DescribedGroup) -> Membership {
+    let members = group.members.into_iter().map(|member| {
+        let topics = member.assignment.topic_partitions.into_iter();
+        let assigned = topics.map(|topic| (topic.topic_name.to_string(), topic.partitions)).collect();
+        Member { assigned, ..Member::new(&member.member_id, None, &member.client_id, &member.client_host) }
+    });
+    Membership {
+        state: group.group_state.to_string(),
+        assignor: group.assignor_name.to_string(),
+        members: members.collect(),
+    }
+}
