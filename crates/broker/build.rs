@@ -26,6 +26,7 @@ fn main() {
         .method(method("allocate_producer_ids", "AllocateProducerIds").build())
         .method(method("forward", "Forward").build())
         .method(method("group_lags", "GroupLags").build())
+        .method(method("share_state", "ShareState").build())
         .method(method("replica_sizes", "ReplicaSizes").build())
         .build();
     Builder::new().compile(&[service]);

@@ -30,6 +30,7 @@ mod recover;
 mod repair;
 mod replication;
 pub mod settings;
+mod share;
 mod start;
 mod task;
 #[cfg(test)]

@@ -29,6 +29,7 @@ use crate::net::tally::Tallies;
 use crate::partition::registry::Registry;
 use crate::replication::Replication;
 use crate::settings::Settings;
+use crate::share::Shares;
 use crate::start;
 use crate::transaction::TransactionMachine;
 use crate::upkeep::Bell;
@@ -55,6 +56,7 @@ pub(crate) struct Node {
     pub(crate) coordinator: Coordinator,
     pub(crate) transactions: Runtime<TransactionMachine>,
     pub(crate) fetch_sessions: FetchSessions,
+    pub(crate) shares: Shares,
     pub(crate) request_memory: RequestMemory,
     pub(crate) tallies: Tallies,
     pub(crate) signals: Vec<Signal>,

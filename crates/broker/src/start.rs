@@ -453,6 +453,7 @@ impl Prepared {
             coordinator: Coordinator::default(),
             transactions: Default::default(),
             fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
+            shares: Default::default(),
             request_memory: RequestMemory::new(config.request_memory_bytes),
             tallies: Tallies::default(),
             signals: (0..threads).map(|_| ReactorSignal::default()).collect(),

@@ -13,6 +13,7 @@ pub mod ids;
 pub mod metadata;
 pub mod partition;
 pub mod rule;
+pub mod share;
 mod snapshot;
 pub mod transaction;
 

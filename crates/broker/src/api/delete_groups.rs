@@ -26,6 +26,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn delete(request: &Request<'_>, group_id: &str) -> ErrorCode {
+    if let Err(error) = crate::share::offsets::delete_before_group(request.reactor, group_id).await {
+        return error;
+    }
     let coordinator = &request.node().coordinator;
     match coordinator.ask(request.reactor, group_id, |groups, ticket, _| groups.on_delete_group(ticket, group_id)).await
     {

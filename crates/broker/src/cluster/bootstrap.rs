@@ -420,6 +420,10 @@ impl Peer for Greeter {
         Err(too_early())
     }
 
+    async fn share_state(&self, _: Request<ShareStateRequest>) -> Result<Response<ShareStateResponse>, Status> {
+        Err(too_early())
+    }
+
     async fn group_lags(&self, _: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
         Err(too_early())
     }

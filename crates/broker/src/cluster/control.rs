@@ -24,7 +24,7 @@ use super::links::{Links, carries_snapshot};
 use super::members::{Members, admission, commands, reconcile, removal, sizes};
 use super::messages::*;
 use super::service::{self, Call, PeerClient, Service};
-use super::{Cluster, Inbox, bootstrap, controller, finalize, group_lags, leaders, lifecycle};
+use super::{Cluster, Inbox, bootstrap, controller, finalize, group_lags, leaders, lifecycle, share_state};
 use crate::config::ClusterConfig;
 use crate::metadata::TICK_MS;
 use crate::net::reactor::Reactor;
@@ -49,6 +49,10 @@ pub(crate) enum Event {
     Forwarded(Call<ForwardRequest, ForwardResponse>),
     /// Another node coordinates groups that read partitions of this node.
     GroupLags(Call<GroupLagsRequest, GroupLagsResponse>),
+    /// Another node has a query for the share coordinator on this node.
+    ShareState(Call<ShareStateRequest, ShareStateResponse>),
+    /// This node has a query for the share coordinator on another node.
+    AskShareState { to: BrokerId, request: ShareStateRequest, tell: oneshot::Sender<Option<ShareStateResponse>> },
     /// The metadata leader asks for the sizes of the replicas on this node.
     ReplicaSizes(Call<ReplicaSizesRequest, ReplicaSizesResponse>),
     /// An operator changes or lists the members.
@@ -294,6 +298,8 @@ impl Control {
                 }
                 Event::Forwarded(call) => answer(call, |request| controller::forwarded(&control, request)).await,
                 Event::GroupLags(call) => answer(call, |request| group_lags::answer(control.node(), request)).await,
+                Event::ShareState(call) => answer(call, |request| share_state::answer(&control.reactor, request)).await,
+                Event::AskShareState { to, request, tell } => _ = tell.send(share_state::send(&control, to, request).await),
                 Event::ReplicaSizes(call) => answer(call, |_| sizes::answer(control.node())).await,
                 Event::MemberCommand(call) => answer(call, |request| commands::serve(&control, request)).await,
                 Event::AskGroupLags { leader, request, tell } => {

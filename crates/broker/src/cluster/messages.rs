@@ -9,6 +9,8 @@ use chronik_consensus::Message as RaftMessage;
 use chronik_state::metadata::LevelRange;
 use prost::Message;
 
+pub(crate) use super::share_state::{ShareStateRequest, ShareStateResponse};
+
 /// What this program speaks.
 pub(crate) const VERSION: u32 = 1;
 

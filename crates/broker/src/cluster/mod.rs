@@ -25,6 +25,7 @@ pub(crate) mod messages;
 pub(crate) mod peer_request;
 mod service;
 mod sessions;
+pub(crate) mod share_state;
 mod waiting;
 
 use std::collections::BTreeMap;

@@ -170,6 +170,12 @@ impl Peer for Service {
         self.ask(request, Event::GroupLags).await
     }
 
+    async fn share_state(&self, request: Request<ShareStateRequest>) -> Result<Response<ShareStateResponse>, Status> {
+        Self::check_version(request.get_ref().version)?;
+        self.check_cluster(&request.get_ref().cluster_id)?;
+        self.ask(request, Event::ShareState).await
+    }
+
     async fn replica_sizes(&self, request: Request<ReplicaSizesRequest>) -> Result<Response<ReplicaSizesResponse>, Status> {
         Self::check_version(request.get_ref().version)?;
         self.ask(request, Event::ReplicaSizes).await
@@ -219,6 +225,10 @@ impl Peer for Box<dyn Peer> {
 
     async fn group_lags(&self, request: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
         (**self).group_lags(request).await
+    }
+
+    async fn share_state(&self, request: Request<ShareStateRequest>) -> Result<Response<ShareStateResponse>, Status> {
+        (**self).share_state(request).await
     }
 
     async fn replica_sizes(&self, request: Request<ReplicaSizesRequest>) -> Result<Response<ReplicaSizesResponse>, Status> {

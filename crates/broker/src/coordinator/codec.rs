@@ -10,6 +10,7 @@
 
 mod consumer;
 pub(crate) mod fields;
+mod share;
 mod streams;
 
 use chronik_state::group::{GroupRecord, GroupValue, MemberValue, OffsetValue};
@@ -43,6 +44,7 @@ pub(crate) struct Found {
 /// Key and value; no value for a tombstone. `topic_id`: of the topic that an offset is of.
 pub(crate) fn encode(record: &GroupRecord, topic_id: Option<TopicId>) -> (Vec<u8>, Option<Vec<u8>>) {
     match record {
+        GroupRecord::Share { group_id, record } => share::encode(group_id, record),
         GroupRecord::Offset { group_id, topic, partition, value } => {
             let key = Writer::key(*OFFSET_KEY_VERSIONS.end()).string(group_id).string(topic).i32(*partition).finish();
             (key, value.as_ref().map(|value| encode_offset(value, topic_id)))
@@ -69,6 +71,7 @@ pub(crate) fn decode(key: Option<&[u8]>, value: Option<&[u8]>) -> Result<Option<
             topic_id = id.flatten();
             GroupRecord::Offset { group_id, topic, partition, value }
         }
+        _ if share::RECORD_TYPES.contains(&record_type) => share::decode(record_type, &mut key, value)?,
         GROUP_KEY_VERSION => GroupRecord::Group { group_id: key.string()?, value: value.map(decode_group).transpose()? },
         _ => return Ok(None),
     };

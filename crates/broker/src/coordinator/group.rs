@@ -45,6 +45,8 @@ impl Machine for Groups {
         super::consumer::resume(reactor, shard);
         reactor.node.coordinator.forget_unknown(reactor, shard);
         let (node, now) = (&reactor.node, reactor.node.coordinator.now_ms());
+        let session_timeout_ms = |group_id: &str| node.share_group_settings(group_id).session_timeout_ms;
+        let _ = shard.change(reactor, now, |groups, _| groups.resume_share_groups(&session_timeout_ms, now));
         let session_timeout_ms = |group_id: &str| node.streams_group_settings(group_id).session_timeout_ms;
         let _ = shard.change(reactor, now, |groups, _| groups.resume_streams_groups(&session_timeout_ms, now));
     }

@@ -66,6 +66,7 @@ impl Coordinator {
 
     /// Schedules the deletion of the offsets of a deleted topic.
     pub(crate) fn on_topic_deleted(&self, node: &Node, image: &Image, topic: &Topic) {
+        node.shares.cleanup.notify_one();
         let partitions: Vec<PartitionIndex> = topic.partitions.iter().map(|(index, _)| *index).collect();
         if &*topic.name == OFFSETS.name {
             partitions.into_iter().for_each(|partition| self.resign(LogId { topic: topic.id, partition }));

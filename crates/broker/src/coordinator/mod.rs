@@ -30,6 +30,7 @@ use crate::node::Node;
 pub(crate) async fn run(reactor: Rc<Reactor>) {
     let node = &reactor.node;
     tokio::join!(
+        crate::share::coordinator::run_in_background(&reactor),
         node.transactions.run(&reactor),
         node.coordinator.run(&reactor),
         node.coordinator.forget_topics(&reactor)
@@ -38,12 +39,14 @@ pub(crate) async fn run(reactor: Rc<Reactor>) {
 
 /// The node serves clients from now on.
 pub(crate) fn begin(node: &Node) {
+    node.shares.coordinator.begin();
     node.transactions.begin();
     node.coordinator.begin();
 }
 
 /// The role of this node in a partition may have changed, or the partition was deleted.
 pub(crate) fn on_role(node: &Node, id: LogId) {
+    node.shares.coordinator.on_role(id);
     node.transactions.on_role(id);
     node.coordinator.on_role(id);
 }

@@ -8,6 +8,7 @@ use chronik_state::fetch_session::FetchSessionError;
 use chronik_state::group::GroupError;
 use chronik_state::metadata::MetadataError;
 use chronik_state::partition::producers::ProducerError;
+use chronik_state::share;
 use chronik_wire::ErrorCode;
 
 use crate::metadata::{NoProducerId, SubmitError};
@@ -54,6 +55,28 @@ impl From<Refused> for Failure {
             Refused::Log(error) => append(error),
         };
         Failure { code, message: Some(refused.to_string()) }
+    }
+}
+
+impl From<share::SessionError> for Failure {
+    fn from(error: share::SessionError) -> Self {
+        let code = match error {
+            share::SessionError::NotFound => ErrorCode::ShareSessionNotFound,
+            share::SessionError::InvalidEpoch => ErrorCode::InvalidShareSessionEpoch,
+            share::SessionError::LimitReached => ErrorCode::ShareSessionLimitReached,
+        };
+        Failure { code, message: Some(error.to_string()) }
+    }
+}
+
+impl From<share::AcknowledgeError> for Failure {
+    fn from(error: share::AcknowledgeError) -> Self {
+        use share::AcknowledgeError::{Malformed, NotLocked, RenewalDisabled};
+        let code = match error {
+            Malformed => ErrorCode::InvalidRequest,
+            NotLocked(_) | RenewalDisabled => ErrorCode::InvalidRecordState,
+        };
+        Failure { code, message: Some(error.to_string()) }
     }
 }
 

@@ -37,6 +37,8 @@ pub(crate) struct Connection {
     gone: Rc<Gone>,
     /// Of the request that was served last: a part of it was refused.
     failed: Cell<bool>,
+    /// The share sessions that end with this connection.
+    pub(crate) share_sessions: Vec<crate::share::session::SessionGuard>,
 }
 
 /// Whether the client has ended its side of the connection: it asks nothing more, and hardly waits for an answer.
@@ -75,7 +77,7 @@ pub(crate) enum BadRequest {
 
 impl Connection {
     pub(crate) fn new(peer: SocketAddr, local: SocketAddr) -> Self {
-        Connection { peer, local, gone: Rc::default(), failed: Cell::new(false) }
+        Connection { peer, local, gone: Rc::default(), failed: Cell::new(false), share_sessions: Vec::new() }
     }
 
     /// A part of the request is refused.

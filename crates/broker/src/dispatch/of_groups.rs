@@ -36,6 +36,11 @@ pub(super) fn is_for_coordinator(api: ApiKey) -> bool {
             | ApiKey::OffsetCommit
             | ApiKey::OffsetDelete
             | ApiKey::OffsetFetch
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::ShareGroupHeartbeat
+            | ApiKey::AlterShareGroupOffsets
+            | ApiKey::DeleteShareGroupOffsets
+            | ApiKey::DescribeShareGroupOffsets
             | ApiKey::StreamsGroupDescribe
             | ApiKey::StreamsGroupHeartbeat
             | ApiKey::SyncGroup

@@ -190,6 +190,25 @@ pub(crate) const GROUPS: Metric = Metric {
     help: "Groups that this node coordinates, by type (classic, consumer, share, streams) and state.",
     ..gauge("chronik_groups")
 };
+pub(crate) const SHARE_RECORDS: Metric = Metric {
+    labels: &["event"],
+    help: "Records of share groups in the partitions that this node leads: delivered, accepted, released, rejected, \
+           renewed, expired (the lock ran out) or exhausted (archived at the delivery limit).",
+    ..counter("chronik_share_records_total")
+};
+pub(crate) const SHARE_SESSIONS: Metric = Metric {
+    labels: &["group"],
+    detail: Detail::Topic,
+    help: "Members of a share group that fetch from this node.",
+    ..gauge("chronik_share_sessions")
+};
+pub(crate) const SHARE_LOCKED_RECORDS: Metric = Metric {
+    labels: &["group"],
+    detail: Detail::Topic,
+    help: "Records that members of a share group have acquired from this node and not acknowledged yet.",
+    ..gauge("chronik_share_locked_records")
+};
+
 pub(crate) const GROUP_MEMBERS: Metric = Metric {
     labels: &["group"],
     detail: Detail::Topic,
@@ -571,6 +590,9 @@ pub static METRICS: &[&Metric] = &[
     &GROUP_LAG_BYTES,
     &OPEN_TRANSACTION_AGE,
     &STABLE_OFFSET_LAG,
+    &SHARE_RECORDS,
+    &SHARE_SESSIONS,
+    &SHARE_LOCKED_RECORDS,
     &ISR_SIZE,
     &ELECTION_COUNT,
     &LEADER_EPOCH,

@@ -7,6 +7,7 @@ use std::time::Duration;
 use chronik_state::ids::{BrokerId, LogId, Offset, PartitionIndex};
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::{Image, Topic};
+use chronik_state::share::store::{Entry, ShareStore};
 use tokio::time::{Instant, timeout_at};
 
 use super::catalogue::*;
@@ -26,6 +27,8 @@ struct Behind {
     /// The same as a label.
     partition: String,
     committed: Offset,
+    /// Records after the start offset of a share group that it has finished.
+    complete: u64,
     lag: OffsetLag,
 }
 
@@ -46,6 +49,7 @@ pub(super) async fn groups(text: &mut Text, node: &Node, image: &Image) {
         return;
     }
     let mut behind: Vec<Behind> = groups.iter().flat_map(|group| behind(node, image, group)).collect();
+    behind.extend(of_share_groups(node, image));
     ask_leaders(node, &mut behind, text.series_max()).await;
     let values: [Told; 3] = [(&GROUP_LAG, records), (&GROUP_LAG_SECONDS, seconds), (&GROUP_LAG_BYTES, |behind| behind.lag.bytes as f64)];
     lines(text, &values, &behind);
@@ -68,11 +72,30 @@ fn behind(node: &Node, image: &Image, group: &GroupNumbers) -> Vec<Behind> {
                 index: committed.partition,
                 partition: committed.partition.to_string(),
                 committed: committed.offset,
+                complete: 0,
                 lag: held.map_or_else(OffsetLag::default, |held| OffsetLag::of_leader(&held, committed.offset)),
             }
         }));
     }
     all
+}
+
+/// The same for the start offsets of the share groups whose share coordinator is this node.
+fn of_share_groups(node: &Node, image: &Image) -> Vec<Behind> {
+    let behind = |(group, id, entry): (&str, LogId, &Entry)| {
+        let (committed, held) = (entry.progress.start_offset(), node.partitions.partition(id));
+        Some(Behind {
+            group: group.into(),
+            topic: Arc::clone(image.topic_by_id(id.topic)?),
+            index: id.partition,
+            partition: id.partition.to_string(),
+            committed,
+            complete: entry.progress.complete_count().unsigned_abs().into(),
+            lag: held.map_or_else(OffsetLag::default, |held| OffsetLag::of_leader(&held, committed)),
+        })
+    };
+    let of_store = |store: &ShareStore| store.entries().filter_map(behind).collect::<Vec<_>>();
+    node.shares.coordinator.shards().iter().flat_map(|shard| shard.look(of_store)).flat_map(|(all, _)| all).collect()
 }
 
 /// Completes what is unknown: by the leaders, or where one does not answer by an in-sync replica of this node. `offsets_max`: more lines than
@@ -118,7 +141,7 @@ fn committed_offsets(behind: &[Behind], places: &[usize]) -> Vec<CommittedOffset
 }
 
 fn records(behind: &Behind) -> f64 {
-    behind.lag.records as f64
+    behind.lag.records.saturating_sub(behind.complete) as f64
 }
 
 fn seconds(behind: &Behind) -> f64 {

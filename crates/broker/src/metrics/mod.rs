@@ -12,6 +12,7 @@ mod lags;
 mod members;
 mod process;
 mod scrape;
+mod shares;
 mod text;
 pub(crate) mod transactions;
 
@@ -107,6 +108,7 @@ pub(crate) enum Rpc {
     Forward,
     GroupLags,
     PeerRequest,
+    ShareState,
 }
 
 #[derive(Default)]
@@ -220,8 +222,8 @@ impl Outcome {
 }
 
 impl Rpc {
-    const ALL: [Rpc; 7] =
-        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest];
+    const ALL: [Rpc; 8] =
+        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest, Rpc::ShareState];
 
     fn as_str(self) -> &'static str {
         match self {
@@ -232,6 +234,7 @@ impl Rpc {
             Rpc::Forward => "forward",
             Rpc::GroupLags => "group_lags",
             Rpc::PeerRequest => "peer_request",
+            Rpc::ShareState => "share_state",
         }
     }
 }

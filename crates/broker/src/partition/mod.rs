@@ -35,8 +35,7 @@ use crate::node::steady_ms;
 use crate::replication::Shared;
 pub(crate) use role::Assignment;
 use role::Role;
-pub(crate) use waiters::Waiter;
-use waiters::Waiters;
+pub(crate) use waiters::{Waiter, Waiters};
 
 /// `replica_lag_max_ms` of a node on its own.
 pub(crate) const LAG_MAX_MS: i64 = 10_000;

@@ -57,14 +57,14 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    pub(super) fn add(&self, waiter: &Arc<Waiter>, number: usize) {
+    pub(crate) fn add(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
         waiting.push((Arc::clone(waiter), number));
         self.count.store(waiting.len(), Ordering::SeqCst);
     }
 
     /// Takes out what was added once.
-    pub(super) fn remove(&self, waiter: &Arc<Waiter>, number: usize) {
+    pub(crate) fn remove(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
         if let Some(index) = waiting.iter().position(|(other, its)| *its == number && Arc::ptr_eq(other, waiter)) {
             waiting.swap_remove(index);
@@ -73,7 +73,7 @@ impl Waiters {
     }
 
     /// Wakes everyone and keeps them: each leaves by itself.
-    pub(super) fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.waiting.lock().iter().for_each(|(waiter, number)| waiter.note(*number));
         }

@@ -30,6 +30,7 @@ mod purge;
 mod rebalance;
 mod record;
 mod session;
+pub mod share;
 pub mod streams;
 mod subscription;
 mod sync;
@@ -107,6 +108,7 @@ enum Group {
     Streams(Box<streams::StreamsGroup>),
     Consumer(Box<consumer::ConsumerGroup>),
     Classic(Box<ClassicGroup>),
+    Share(Box<share::ShareGroup>),
 }
 
 impl Group {
@@ -115,6 +117,7 @@ impl Group {
             Group::Streams(group) => group.as_ref(),
             Group::Consumer(group) => group.as_ref(),
             Group::Classic(group) => group.as_ref(),
+            Group::Share(group) => group.as_ref(),
         }
     }
 }
@@ -184,6 +187,9 @@ impl Groups {
                 if let Some(mut session) = self.session(&group_id, now, &mut effects) {
                     session.on_sync_deadline();
                 }
+            }
+            Some(timers::Timer::ShareSession { group_id, member_id }) => {
+                self.on_share_session_deadline(&group_id, &member_id, now, &mut effects);
             }
             Some(timers::Timer::Session { group_id, member_id }) => {
                 if let Some(mut session) = self.session(&group_id, now, &mut effects) {

@@ -175,6 +175,7 @@ impl Groups {
     pub(super) fn apply(&mut self, record: &GroupRecord, record_offset: Offset) {
         match record {
             GroupRecord::Consumer { group_id, record } => self.apply_consumer(group_id, record),
+            GroupRecord::Share { group_id, record } => self.apply_share(group_id, record),
             GroupRecord::Group { group_id, value: Some(value) } => self.apply_group(group_id, value),
             GroupRecord::Group { group_id, value: None } if self.classic(group_id).is_some() => self.remove_group(group_id),
             GroupRecord::Streams { group_id, record } => self.apply_streams(group_id, record),

@@ -10,6 +10,7 @@ use crate::ids::{LeaderEpoch, Offset, PartitionIndex, TimestampMs};
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupRecord {
     Consumer { group_id: String, record: super::consumer::ConsumerRecord },
+    Share { group_id: String, record: super::share::ShareRecord },
     Group { group_id: String, value: Option<GroupValue> },
     Streams { group_id: String, record: super::streams::StreamsRecord },
     Offset { group_id: String, topic: String, partition: PartitionIndex, value: Option<OffsetValue> },
@@ -19,6 +20,7 @@ impl GroupRecord {
     /// Whether it says that something is gone.
     pub fn is_tombstone(&self) -> bool {
         match self {
+            GroupRecord::Share { record, .. } => record.is_tombstone(),
             GroupRecord::Streams { record, .. } => record.is_tombstone(),
             GroupRecord::Consumer { record, .. } => record.is_tombstone(),
             GroupRecord::Group { value, .. } => value.is_none(),
@@ -29,6 +31,7 @@ impl GroupRecord {
     /// Roughly the bytes it takes in the log.
     pub fn bytes(&self) -> usize {
         match self {
+            GroupRecord::Share { group_id, record } => KEY_BYTES + group_id.len() + record.bytes(),
             GroupRecord::Group { group_id, value } => {
                 let members = value.iter().flat_map(|value| &value.members);
                 KEY_BYTES + group_id.len() + members.map(MemberValue::bytes).sum::<usize>()

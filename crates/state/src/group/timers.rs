@@ -18,6 +18,8 @@ pub(super) enum Timer {
     Consumer { group_id: String, member_id: String, timeout: super::consumer::Timeout },
     /// The group's members had time to sync.
     Sync { group_id: String },
+    /// The member of a share group has sent no heartbeat for a whole session.
+    ShareSession { group_id: String, member_id: String },
     /// The member has been silent too long.
     Session { group_id: String, member_id: String },
 }

@@ -1,0 +1,20 @@
+//! Delivery of records to share groups (KIP-932, ADR 0032). The members of a share group are in [`crate::group`].
+//!
+//! The leader of a partition keeps a [`SharePartition`] for each group that reads it, and the [`Sessions`] of the
+//! members. It writes the group's [`Progress`] to the share coordinator, a [`store::ShareStore`], before it answers an
+//! acknowledgement.
+
+mod partition;
+mod progress;
+mod sessions;
+pub mod store;
+
+pub use partition::{
+    AcknowledgeError, AcknowledgeType, Acknowledgement, Acquired, Acquisition, Counts, LogBatch, SharePartition,
+};
+pub use progress::{DeliveryState, Progress, StateRange};
+pub use sessions::{CLOSING_EPOCH, Holder, OPENING_EPOCH, SessionError, SessionId, SessionView, Sessions};
+
+/// The most offsets from the start offset on that have a state. It bounds the memory of a share partition and the size
+/// of its record, however many records a batch has.
+pub const WINDOW_OFFSETS_MAX: usize = 25_000;

@@ -1,0 +1,187 @@
+//! One shard of the share coordinator: the progress of the groups in one partition of `__share_group_state`.
+//!
+//! Each record holds the whole state of one share partition, so compaction keeps one record for each. The driver asks
+//! for a decision, appends and applies it, and answers with the stored entry when the log is committed. A leader whose
+//! [`Epochs`] differ from those in the answer is fenced.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+
+use super::Progress;
+use crate::ids::{LeaderEpoch, LogId, Offset};
+
+/// The right to write the progress of a share partition.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct Epochs {
+    /// Changes when the progress is created or reset.
+    pub state: i32,
+    /// The newest leadership of the partition that has claimed the progress.
+    pub leader: LeaderEpoch,
+}
+
+/// The stored state of one share partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Entry {
+    pub epochs: Epochs,
+    pub progress: Progress,
+    /// The start offset is still the one that `share.auto.offset.reset` chose, and no delivery has ended.
+    pub is_initial: bool,
+}
+
+/// A request about one share partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Command {
+    /// A leader reads the progress and fences earlier leaders. `initial` is stored if there is no progress.
+    Claim {
+        leader_epoch: LeaderEpoch,
+        initial: Option<Progress>,
+    },
+    Write {
+        epochs: Epochs,
+        progress: Progress,
+    },
+    /// An operator replaces the progress.
+    Reset(Progress),
+    Delete,
+}
+
+/// A record of the log.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct StateRecord {
+    pub group_id: String,
+    pub partition: LogId,
+    /// `None` is a tombstone.
+    pub entry: Option<Entry>,
+}
+
+/// The entries by group and partition.
+#[derive(Default, PartialEq, Eq, Debug)]
+pub struct ShareStore {
+    groups: BTreeMap<String, BTreeMap<LogId, Entry>>,
+}
+
+impl ShareStore {
+    /// Returns the record that carries out `command`, or `None` if the command is fenced or changes nothing.
+    ///
+    /// A new state epoch is taken from `log_end_offset`, so that it also differs from that of a deleted entry.
+    pub fn decide(
+        &self,
+        group_id: &str,
+        partition: LogId,
+        command: &Command,
+        log_end_offset: Offset,
+    ) -> Option<StateRecord> {
+        let create = |progress: &Progress, leader, is_initial| Entry {
+            epochs: Epochs { state: log_end_offset as i32 & i32::MAX, leader },
+            progress: progress.clone(),
+            is_initial,
+        };
+        let stored = self.entry(group_id, partition);
+        let entry = match (command, stored) {
+            (Command::Claim { leader_epoch, initial }, None) => Some(create(initial.as_ref()?, *leader_epoch, true)),
+            (Command::Claim { leader_epoch, .. }, Some(stored)) => {
+                let epochs = Epochs { leader: stored.epochs.leader.max(*leader_epoch), ..stored.epochs };
+                Some(Entry { epochs, ..stored.clone() })
+            }
+            (Command::Write { epochs, progress }, Some(stored)) if *epochs == stored.epochs => {
+                Some(Entry { epochs: *epochs, progress: stored.progress.merged(progress), is_initial: false })
+            }
+            (Command::Write { .. }, _) => return None,
+            (Command::Reset(progress), _) => Some(create(progress, 0, false)),
+            (Command::Delete, _) => None,
+        };
+        (entry.as_ref() != stored).then(|| StateRecord { group_id: group_id.into(), partition, entry })
+    }
+
+    /// Applies a record that is in the log.
+    pub fn apply(&mut self, StateRecord { group_id, partition, entry }: StateRecord) {
+        if let Some(entry) = entry {
+            self.groups.entry(group_id).or_default().insert(partition, entry);
+        } else if let Some(entries) = self.groups.get_mut(&group_id) {
+            entries.remove(&partition);
+            if entries.is_empty() {
+                self.groups.remove(&group_id);
+            }
+        }
+    }
+
+    /// Returns the state of one share partition.
+    pub fn entry(&self, group_id: &str, partition: LogId) -> Option<&Entry> {
+        self.groups.get(group_id)?.get(&partition)
+    }
+
+    /// Returns the entries of one group.
+    pub fn entries_of(&self, group_id: &str) -> BTreeMap<LogId, Entry> {
+        self.groups.get(group_id).cloned().unwrap_or_default()
+    }
+
+    /// Returns all entries, in the order of groups and partitions.
+    pub fn entries(&self) -> impl Iterator<Item = (&str, LogId, &Entry)> {
+        self.groups
+            .iter()
+            .flat_map(|(group_id, entries)| entries.iter().map(|(id, entry)| (group_id.as_str(), *id, entry)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PARTITION: LogId = LogId::METADATA;
+
+    #[derive(Default)]
+    struct Shard {
+        store: ShareStore,
+        log: Vec<StateRecord>,
+    }
+
+    impl Shard {
+        fn run(&mut self, command: Command) -> Option<(Epochs, Offset)> {
+            if let Some(record) = self.store.decide("g", PARTITION, &command, self.log.len() as i64) {
+                self.log.push(record.clone());
+                self.store.apply(record.clone());
+                let mut compacted = ShareStore::default();
+                compacted.apply(record);
+                assert_eq!(compacted, self.store, "the last record alone must restore the state");
+            }
+            self.store.entry("g", PARTITION).map(|entry| (entry.epochs, entry.progress.start_offset()))
+        }
+
+        fn claim(&mut self, leader_epoch: LeaderEpoch) -> Epochs {
+            self.run(Command::Claim { leader_epoch, initial: Some(at(10)) }).unwrap().0
+        }
+
+        fn write(&mut self, epochs: Epochs, offset: Offset) -> Option<Offset> {
+            self.run(Command::Write { epochs, progress: at(offset) }).map(|(_, offset)| offset)
+        }
+    }
+
+    fn at(offset: Offset) -> Progress {
+        Progress::new(offset, Vec::new()).unwrap()
+    }
+
+    #[test]
+    fn a_new_leader_fences_the_old_one() {
+        let mut shard = Shard::default();
+        assert_eq!(shard.run(Command::Claim { leader_epoch: 1, initial: None }), None);
+        let old = shard.claim(1);
+        assert_eq!(shard.write(old, 20), Some(20));
+        let new = shard.claim(2);
+        assert_eq!((shard.claim(1), shard.write(old, 30)), (new, Some(20)));
+        assert_eq!((shard.write(new, 40), shard.write(new, 35)), (Some(40), Some(40)));
+        assert_eq!(shard.log.len(), 4);
+    }
+
+    #[test]
+    fn a_late_write_undoes_neither_a_reset_nor_a_deletion() {
+        let mut shard = Shard::default();
+        let first = shard.claim(0);
+        shard.run(Command::Reset(at(3)));
+        assert_eq!(shard.write(first, 20), Some(3));
+        let second = shard.claim(0);
+        shard.run(Command::Delete);
+        assert_eq!(shard.write(second, 20), None);
+        shard.claim(0);
+        assert_eq!((shard.write(first, 20), shard.write(second, 20)), (Some(10), Some(10)));
+    }
+}
