@@ -13,9 +13,6 @@ use crate::net::reactor::Reactor;
 use crate::node::random_id;
 use crate::settings::Settings;
 
-/// Kafka's default for all three topics.
-const SEGMENT_BYTES: &str = "104857600";
-
 pub(crate) struct InternalTopic {
     pub(crate) name: &'static str,
     /// Names the stored state in messages.
@@ -23,6 +20,7 @@ pub(crate) struct InternalTopic {
     /// Tells whether the level of the cluster allows the topic.
     pub(crate) is_allowed: fn(&Image) -> bool,
     partitions: fn(&Settings) -> i32,
+    segment_bytes: fn(&Settings) -> u64,
 }
 
 pub(crate) const OFFSETS: InternalTopic = InternalTopic {
@@ -30,20 +28,23 @@ pub(crate) const OFFSETS: InternalTopic = InternalTopic {
     content: "consumer groups",
     is_allowed: |_| true,
     partitions: |settings| settings.offsets_topic_partitions,
+    segment_bytes: |settings| settings.offsets_topic_segment_bytes,
 };
 
 pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
     name: topic_name::TRANSACTION_STATE,
     content: "transactions",
     is_allowed: Image::allows_transactions,
-    partitions: |_| 50,
+    partitions: |settings| settings.transaction_topic_partitions,
+    segment_bytes: |settings| settings.transaction_topic_segment_bytes,
 };
 
 pub(crate) const SHARE_STATE: InternalTopic = InternalTopic {
     name: topic_name::SHARE_GROUP_STATE,
     content: "share groups",
     is_allowed: Image::is_level_4,
-    partitions: |_| 50,
+    partitions: |settings| settings.share_topic_partitions,
+    segment_bytes: |settings| settings.share_topic_segment_bytes,
 };
 
 impl InternalTopic {
@@ -88,7 +89,7 @@ impl InternalTopic {
             configs: vec![
                 config("cleanup.policy", "compact"),
                 config("compression.type", "producer"),
-                config("segment.bytes", SEGMENT_BYTES),
+                config("segment.bytes", &(self.segment_bytes)(settings).to_string()),
             ],
         }
     }

@@ -64,6 +64,7 @@ const TABLE: &[&Api] = &[
     &api::list_groups::API,
     &api::list_offsets::API,
     &api::list_partition_reassignments::API,
+    &api::list_transactions::API,
     &api::metadata::API,
     &api::offset_commit::API,
     &api::offset_delete::API,

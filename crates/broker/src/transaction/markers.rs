@@ -57,7 +57,10 @@ async fn write_all(reactor: &Rc<Reactor>, shard: &Shard<TransactionMachine>, mar
             let (reactor, request) = (Rc::clone(reactor), request(markers, shard.leader_epoch, partitions));
             calls.spawn_local(async move { peer_request::ask(&reactor, leader, &request, VERSION).await });
         }
-        calls.join_all().await.iter().flatten().for_each(|response| forget_written(&mut missing, response));
+        let mut refusal = None;
+        for response in calls.join_all().await.iter().flatten() {
+            refusal = forget_written(&mut missing, response).or(refusal);
+        }
         missing.retain(|_, partitions| !partitions.is_empty());
         let Some((topic, partitions)) = missing.first_key_value() else { return };
         if attempt == ATTEMPTS_UNTIL_WARNING {
@@ -65,6 +68,7 @@ async fn write_all(reactor: &Rc<Reactor>, shard: &Shard<TransactionMachine>, mar
                 transactional_id = markers.transactional_id,
                 topic,
                 partition = partitions.first(),
+                error_code = refusal,
                 "a transaction cannot complete because a partition does not commit its marker; see chronik-server cluster status"
             );
         }
@@ -113,13 +117,28 @@ fn request(markers: &Markers, coordinator_epoch: i32, partitions: BTreeMap<&str,
     message!(WriteTxnMarkersRequest { markers: vec![marker] })
 }
 
-/// INVALID_PRODUCER_EPOCH counts as written: the partition has seen the producer after this transaction had ended there.
-fn forget_written(missing: &mut Partitions, response: &WriteTxnMarkersResponse) {
-    let written = [ErrorCode::None.code(), ErrorCode::InvalidProducerEpoch.code()];
-    for topic in response.markers.iter().flat_map(|marker| &marker.topics) {
+/// Returns the error code of a marker that has to be sent again.
+fn forget_written(missing: &mut Partitions, response: &WriteTxnMarkersResponse) -> Option<i16> {
+    let (marker, mut refusal) = (response.markers.first()?, None);
+    for topic in &marker.topics {
         let Some(partitions) = missing.get_mut(topic.name.as_str()) else { continue };
-        for partition in topic.partitions.iter().filter(|partition| written.contains(&partition.error_code)) {
+        for partition in &topic.partitions {
+            match ErrorCode::from_code(partition.error_code) {
+                Some(ErrorCode::None) => {}
+                // A retry cannot succeed. Usually a later coordinator has written this marker.
+                Some(ErrorCode::InvalidProducerEpoch) => tracing::warn!(
+                    producer_id = marker.producer_id,
+                    topic = topic.name.as_str(),
+                    partition = partition.partition_index,
+                    "skipped a transaction marker because the partition has a later epoch of the producer"
+                ),
+                _ => {
+                    refusal = Some(partition.error_code);
+                    continue;
+                }
+            }
             partitions.remove(&partition.partition_index);
         }
     }
+    refusal
 }

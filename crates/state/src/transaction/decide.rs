@@ -94,7 +94,8 @@ pub(super) fn end(known: &Transaction, request: &EndRequest, now: TimestampMs) -
 /// Answers an EndTxn for a transaction that is decided already.
 fn repeat_end(known: &Transaction, request: &EndRequest) -> Decision {
     if known.state.commits() != Some(request.commit) && upheld(Rule::RetryMatchesDecision) {
-        return Err(InvalidTxnState);
+        // A commit with the previous epoch has missed its timeout. Applications recover from the fence, as in version 1.
+        return Err(if request.commit && request.bumps_epoch { ProducerFenced } else { InvalidTxnState });
     }
     if known.state.is_prepared() {
         return Err(ConcurrentTransactions);

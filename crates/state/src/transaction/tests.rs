@@ -146,6 +146,7 @@ fn a_timeout_counts_from_the_first_partition_and_the_producer_recovers_after_a_f
     assert_eq!(driver.markers[0].partitions["a"], [0, 1].into());
     assert_eq!(driver.write_markers(), Some((at(1, 1), false, 2)));
     assert_eq!(driver.end(at(1, 0), true, V1), Err(ProducerFenced));
+    assert_eq!(driver.end(at(1, 0), true, V2), Err(ProducerFenced));
     assert_eq!(driver.init(Some(at(1, 0))), Ok(at(1, 1)));
 }
 
