@@ -49,6 +49,8 @@ const SHOWN: &[(&str, &[&str])] = &[
     ("tests/e2e/cases/group_answers.py::members_come_and_go", &["group.initial.rebalance.delay.ms"]),
     ("tests/e2e/cases/group_answers.py::silence_and_restart", &["group.max.size"]),
     ("tests/e2e/cases/librdkafka_records.py::timestamps_are_kept", &["log.message.timestamp.type", "message.timestamp.type"]),
+    ("tests/e2e/cases/transaction_coordinator.py::internal_topics_follow_their_settings", &["offsets.topic.segment.bytes", "share.coordinator.state.topic.num.partitions", "share.coordinator.state.topic.segment.bytes", "transaction.state.log.num.partitions", "transaction.state.log.segment.bytes"]),
+    ("tests/e2e/cases/transaction_coordinator.py::timeouts_are_limited_and_idle_ids_expire", &["transaction.max.timeout.ms", "transaction.remove.expired.transaction.cleanup.interval.ms", "transactional.id.expiration.ms"]),
     ("tests/e2e/cases/storage.py::small_segments_and_retention", &["log.retention.check.interval.ms"]),
 ];
 
