@@ -26,8 +26,8 @@ def an_application_counts_exactly_once_through_a_restart_and_shuts_down(cx):
     equal(len(re.findall(r"ACTIVE: 0:\[\d,\d\]; 1:\[\d,\d\]; STANDBY: 1:\[\d,\d\]; TARGET", members)), 2, members)
     kill_coordinator(cx, "app")
     count_to(cx, application, 2)
-    shut_down(cx, application)
     records = [record for record in read_committed(cx, OFFSETS_TOPIC, 8) if record.value()]
+    shut_down(cx, application)
     lines = "".join(f"{record.key().hex()} {record.value().hex()}\n" for record in records)
     decoded = cx.java_tool(SOURCES / "GroupRecords.java", stdin=lines)
     equal(len(set(re.findall(r"StreamsGroup\w+Value", decoded))), 6, "types of records that Kafka decodes")
