@@ -26,7 +26,9 @@ impl Pattern {
         };
         let pattern = translate(pattern)?;
         // First alone, since the added parentheses would balance `a)(b`.
-        build(&pattern)?;
+        if build(&pattern)?.captures_len() > 1 {
+            return Err("a group is malformed".to_owned());
+        }
         build(&format!(r"\A(?:{pattern})\z")).map(Pattern)
     }
 
@@ -36,13 +38,17 @@ impl Pattern {
 }
 
 /// Rewrites the RE2 syntax that the library lacks: `\Q…\E`, Unicode classes, and literal braces and brackets.
+/// Groups stop capturing, since a search needs memory for the number of captures times the size of the pattern.
 fn translate(pattern: &str) -> Result<String, String> {
     let (mut out, mut rest, mut in_class) = (String::new(), pattern, false);
     while let Some(first) = rest.chars().next() {
         let through = |end: &str| rest.find(end).map_or(rest.len(), |at| at + end.len());
         let length = match rest.as_bytes() {
             [b'\\', b'Q', ..] => through(r"\E"),
-            [b'\\', b'p' | b'P' | b'x', b'{', ..] | [b'{', b'0'..=b'9', ..] => through("}"),
+            [b'\\', b'p' | b'P' | b'x', b'{', ..] => through("}"),
+            [b'{', b'0'..=b'9', ..] | [b'(', b'?', b'<', b'=' | b'!', ..] => 2,
+            [b'(', b'?', b'<', ..] | [b'(', b'?', b'P', b'<', ..] if !in_class => through(">"),
+            [b'(', b'?', ..] => 2,
             [b'\\', b'p' | b'P', ..] => rest.ceil_char_boundary(3),
             [b'\\', ..] => rest.ceil_char_boundary(2),
             [b'[', b':', ..] if in_class => through(":]"),
@@ -57,6 +63,7 @@ fn translate(pattern: &str) -> Result<String, String> {
             [b'\\', b'p' | b'P', ..] if in_class => out += &ascii_class(token)?,
             [b'\\', b'p' | b'P', ..] => out += &format!("[{}]", ascii_class(token)?),
             [b'[' | b'&' | b'~'] if in_class => out.extend(['\\', first]),
+            [b'('] | [b'(', .., b'>'] if !in_class => out += "(?:",
             [b'{'] => out += r"\{",
             _ => out += token,
         }
@@ -89,6 +96,8 @@ mod tests {
             (r"\pL+[\p{Nd}_]\PL", "ab1-", "ab1c"),
             (r"[[:upper:][&&]+", "AB", "ab"),
             (r"[]a]\x{62}|{x}", "ab", "x"),
+            ("(?P<one>a)(?<two>b)[(]?", "ab", "ab:"),
+            (&"(a?)".repeat(8_000), "aa", "ab"),
             ("(a*)*b", "aab", &"a".repeat(249)),
         ] {
             let compiled = Pattern::compile(pattern).unwrap();

@@ -175,3 +175,68 @@ fn write_pattern(out: &mut Writer, value: &PatternTopics) -> Vec<u8> {
 fn read_pattern(reader: &mut Reader<'_>) -> Result<PatternTopics, CodecError> {
     Ok(PatternTopics { topics: reader.array(Reader::string)?, version: reader.i64()?, timestamp_ms: reader.i64()? })
 }
+
+#[cfg(test)]
+mod tests {
+    use chronik_state::ids::TopicId;
+
+    use super::*;
+
+    /// The keys and values that Kafka 4.3's own classes write for [`records`].
+    const KAFKA: [(&str, &str); 7] = [
+        ("0003000167", "0000000000050100080000000000000006"),
+        ("0006000167", "00000000000500"),
+        ("000500016700016d", "00000269000263026802027404742e2a000000090672616e676501000100"),
+        ("000500016700016d", "00000269000263026802027404742e2a000000090672616e676501000c010000000802027002010000"),
+        ("000700016700016d", "000002070707070707070707070707070707070300000000000000010000"),
+        (
+            "000800016700016d",
+            "000000000005000000040102070707070707070707070707070707070300000000000000010100090300000002000000\
+             0302070707070707070707070707070707070200000002010005020000000400",
+        ),
+        ("00100001670003742e2a", "00000202740000000000000001000000000000000200"),
+    ];
+
+    fn records() -> [ConsumerRecord; 7] {
+        let topic = TopicId([7; 16]);
+        let member = |classic| Member {
+            instance_id: Some("i".into()),
+            rack_id: None,
+            client_id: "c".into(),
+            client_host: "h".into(),
+            topics: Arc::new(["t".into()].into()),
+            pattern: "t.*".into(),
+            rebalance_timeout_ms: 9,
+            assignor: Some("range".into()),
+            classic,
+        };
+        let classic =
+            ClassicMember { session_timeout_ms: 8, protocols: vec![Protocol { name: "p".into(), metadata: vec![1] }] };
+        let held = |partition| (LogId { topic, partition }, partition + 2);
+        let (assigned, revoking) = ([held(0), held(1)].into(), [held(2)].into());
+        let current = Current { epoch: 5, previous_epoch: 4, state: MemberState::Revoking, assigned, revoking };
+        let matched = PatternTopics { topics: ["t".into()].into(), version: 1, timestamp_ms: 2 };
+        [
+            ConsumerRecord::Epoch(Some(GroupEpoch { epoch: 5, metadata_hash: 6 })),
+            ConsumerRecord::TargetEpoch(Some(TargetEpoch { epoch: 5, timestamp_ms: 0 })),
+            ConsumerRecord::Member("m".into(), Some(member(None).into())),
+            ConsumerRecord::Member("m".into(), Some(member(Some(classic)).into())),
+            ConsumerRecord::Target("m".into(), Some(Arc::new([(topic, [0, 1].into())].into()))),
+            ConsumerRecord::Current("m".into(), Some(current.into())),
+            ConsumerRecord::Pattern("t.*".into(), Some(matched.into())),
+        ]
+    }
+
+    #[test]
+    fn records_have_the_bytes_that_kafka_writes() {
+        let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+        for (record, expected) in records().into_iter().zip(KAFKA) {
+            let (key, Some(value)) = encode("g", &record) else { panic!("{record:?} has a value") };
+            assert_eq!((hex(&key).as_str(), hex(&value).as_str()), expected);
+            let read = |value| super::super::decode(Some(&key), value).map(|found| found.unwrap().record);
+            assert_eq!(read(Some(&value)), Ok(GroupRecord::Consumer { group_id: "g".into(), record }));
+            assert_eq!(super::super::encode(&read(None).unwrap(), None), (key.clone(), None));
+            assert!((0..value.len() - 1).all(|length| read(Some(&value[..length])).is_err()));
+        }
+    }
+}

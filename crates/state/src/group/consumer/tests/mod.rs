@@ -14,7 +14,7 @@ use crate::group::topics::Assignment;
 use crate::group::*;
 use crate::ids::TopicId;
 use crate::metadata::configs::ConsumerGroupSettings;
-use crate::metadata::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+use crate::metadata::record::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 
 const GROUP: &str = "g";
 const REBALANCE_MS: i32 = 20_000;
