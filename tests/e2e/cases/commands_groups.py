@@ -3,10 +3,14 @@
 import json
 
 from confluent_kafka import TopicPartition
+from harness import share
+from harness.applications import long_case
 from harness.commands import NOT_FOUND, REFUSED, USAGE, document, run
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
 from harness.registry import case
+
+from cases import share_groups, streams_groups
 
 
 def filled(cx, partitions=2, records=20):
@@ -136,3 +140,34 @@ def groups_of_all_coordinators(cx):
     equal({one["lag"] for one in found}, {33})
     assert len({one["coordinator"] for one in found}) > 1, "one broker coordinates all twelve"
     run(cx, "group", "delete", *groups, "--yes")
+
+
+@case(settings=share_groups.SETTINGS, only_chronik=True)
+def a_share_group_is_described_reset_and_deleted(cx):
+    group = share_groups.queue(cx, 5)
+    member = share.Member(group)
+    member.fetch()
+    member.acknowledge(0, share.ACCEPT, share.RELEASE, share.ACCEPT)
+    found = document(cx, "group", "describe", group.name)[0]
+    equal((found["type"], found["lag"], found["members"][0]["partitions"]), ("share", 3, {group.topic: [0]}))
+    equal(committed(cx, group.name, group.topic), [1])
+    run(cx, "group", "reset", group.name, "--to", "end", code=REFUSED)
+    member.leave()
+    run(cx, "group", "reset", group.name, "--shift-by", "3")
+    equal(committed(cx, group.name, group.topic), [4])
+    run(cx, "group", "delete", group.name, "--yes")
+    run(cx, "group", "describe", group.name, code=NOT_FOUND)
+
+
+@long_case()
+def a_streams_group_is_described_reset_and_deleted(cx):
+    application = streams_groups.word_count(cx)
+    streams_groups.count_to(cx, application, 1)
+    found = document(cx, "group", "describe", "app")[0]
+    read = {(offset["topic"], offset["partition"]) for offset in found["offsets"] if offset["member_id"]}
+    equal(read, {(topic, partition) for topic in ("words", "app-counts-repartition") for partition in range(4)})
+    streams_groups.shut_down(cx, application)
+    eventually(lambda: document(cx, "group", "list", "--type", "streams", "--state", "Empty"), "the group is empty", 90)
+    run(cx, "group", "reset", "app", "--topic", "words", "--to", "start")
+    equal(committed(cx, "app", "words"), [0] * 4)
+    run(cx, "group", "delete", "app", "--yes")

@@ -17,6 +17,7 @@ fn run(steps: &[Step]) {
     // A classic assignment names its topics, so it cannot tell a topic from an earlier one of the same name.
     let mut was_deleted = false;
     for &(action, slot, choice) in steps {
+        let written = group.log.len();
         match action {
             0..70 => clients[slot].step(&mut group, action < 6),
             70..74 => {
@@ -35,8 +36,11 @@ fn run(steps: &[Step]) {
             _ => group.pass(choice as i32),
         }
         check_owners(&group, &mut clients);
-        check_replay(&group, choice);
+        if group.log.len() > written {
+            check_replay(&group, choice);
+        }
     }
+    check_replay(&group, steps.len());
     // The leader of a classic group would notice the changed topics; here a new member causes that rebalance.
     clients.push(Client::new(Style::Eager, 3));
     settle(&mut group, &mut clients);
