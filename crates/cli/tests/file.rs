@@ -213,6 +213,22 @@ fn what_is_not_toml_is_shown_in_its_line() {
 fn bounds_of_two_keys_may_not_contradict_each_other() {
     let file = "[kafka]\n\"group.min.session.timeout.ms\" = 2000000\n";
     refused(file, &["error[CHK0113]: `group.min.session.timeout.ms` is above `group.max.session.timeout.ms`"]);
+    let file = "[kafka]\n\"group.share.min.delivery.count.limit\" = 11\n";
+    refused(file, &["`group.share.min.delivery.count.limit` is above `group.share.max.delivery.count.limit`"]);
+    let file = "[kafka]\n\"group.consumer.session.timeout.ms\" = 5000\n";
+    refused(file, &["`group.consumer.heartbeat.interval.ms` is not below `group.consumer.session.timeout.ms`"]);
+}
+
+#[test]
+fn fractions_and_lists_of_words_are_checked() {
+    let file = |ratio: &str, policy: &str| {
+        format!("[kafka]\n\"log.cleaner.min.cleanable.ratio\" = {ratio}\n\"log.cleanup.policy\" = \"{policy}\"\n")
+    };
+    for ratio in ["0.25", "1", "\"0.25\""] {
+        Workplace::with_file(&file(ratio, "compact, delete")).run(CHECK, &[]).says(0, &[]);
+    }
+    refused(&file("1.5", "delete,compakt"), &["expected a number from 0 to 1, found `1.5`", "did you mean `compact`?"]);
+    refused(&file("nan", ""), &["2 errors"]);
 }
 
 #[test]

@@ -17,7 +17,8 @@ ABOUT = (
     "The C client library that confluent-kafka, kcat and others use. Its sources come with the npm package "
     "`@confluentinc/kafka-javascript`. Not run: tests without a broker, tests that emulate a bad network, and tests marked as "
     "manual. Two tests of groups run with Kafka's default `group.initial.rebalance.delay.ms`. Tests that create topics with three "
-    "replicas, such as `0103_transactions`, run on three nodes. `0098_consumer_txn` skips itself without the library RapidJSON."
+    "replicas, such as `0103_transactions`, run on three nodes. `0098_consumer_txn` skips itself without the library RapidJSON, "
+    "and `do_test_all_compression_codecs` fails without zstd."
 )
 PACKAGE = "@confluentinc/kafka-javascript@1.10.1"
 SETTINGS = {"group.share.min.record.lock.duration.ms": "1000"}
@@ -45,7 +46,7 @@ FEATURES = ["--disable-gssapi", "--disable-curl", "--disable-zstd", "--disable-s
 FLAGS = ["--CFLAGS=-O1 -w", "--CXXFLAGS=-O1 -w"]
 
 DECLARED = re.compile(r"^\s+_TEST\((\w+),(.*?)(?=^\s+_TEST\(|\{NULL\})", re.MULTILINE | re.DOTALL)
-# Tests of which a part lies outside what is served: each sub-test counts by itself, and gets a process of its own.
+# Tests of which a part needs security or zstd, or takes long: each sub-test counts by itself, and gets a process of its own.
 # Their names are texts that the sub-test's description contains; None for all functions with sub-tests in the file.
 PARTS = {
     "0055_producer_latency": [
@@ -61,6 +62,7 @@ PARTS = {
     "0061_consumer_lag": ["without transactions", "with transactions"],
     "0081_admin": None,
     "0137_barrier_batch_consume": None,
+    "0171_share_consumer_consume": None,
 }
 
 # They count on members that start together to be in one generation: Kafka's own delay, not none as for the rest.

@@ -12,7 +12,7 @@ sys.path[:0] = [str(CONFORMANCE), str(CONFORMANCE.parent / "e2e")]
 from harness import registry  # noqa: E402
 from harness.context import Context  # noqa: E402
 
-MODULES = ("cases.java_tools", "tools.cluster", "tools.groups", "tools.records", "tools.topics")
+MODULES = ("cases.java_tools", "tools.cluster", "tools.configs", "tools.groups", "tools.records", "tools.topics")
 
 
 def load():

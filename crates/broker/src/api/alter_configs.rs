@@ -22,16 +22,19 @@ serves!(AlterConfigs);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterConfigsRequest = request.decode()?;
-    let (resources, refused): (Vec<_>, Vec<_>) = body
-        .resources
-        .iter()
-        .map(|item| match alterable(request.node(), item.resource_type, &item.resource_name) {
-            Ok(resource) => (Some(configs(item, resource)), None),
-            Err(failure) => (None, Some(failure)),
-        })
-        .unzip();
-    let command =
-        AlterConfigs { resources: resources.into_iter().flatten().collect(), validate_only: body.validate_only };
+    let (mut resources, mut refused) = (Vec::new(), Vec::new());
+    for item in &body.resources {
+        let values = item.configs.iter().map(|config| (&config.name, &config.value));
+        let resource = alterable(request.node(), item.resource_type, &item.resource_name, values).await;
+        match resource.map(|resource| configs(item, resource)) {
+            Ok(accepted) => {
+                resources.push(accepted);
+                refused.push(None);
+            }
+            Err(failure) => refused.push(Some(failure)),
+        }
+    }
+    let command = AlterConfigs { resources, validate_only: body.validate_only };
     let metadata = &request.node().metadata;
     let altered = metadata.submit_at(request.reactor, |controller, offset| controller.alter_configs(&command, offset)).await;
     let results = merge(refused, altered);

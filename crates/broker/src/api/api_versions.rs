@@ -13,6 +13,7 @@ use chronik_wire::messages::api_versions_response::{FinalizedFeatureKey, Support
 use chronik_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use chronik_wire::{ErrorCode, advertise, api_versions_response, api_versions_unsupported, message};
 
+use super::telemetry;
 use crate::dispatch::table::{self, serves};
 use crate::dispatch::{BadRequest, Reply, Request};
 
@@ -22,10 +23,13 @@ serves!(ApiVersions);
 const FEATURES: i16 = 3;
 /// The first version in which a feature may be supported from level 0 on.
 const LEVEL_ZERO: i16 = 4;
+/// A connection keeps this much of the name and of the version of its client.
+const SOFTWARE_LENGTH_MAX: usize = 128;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let is_level_4 = request.node().metadata.image().is_level_4();
-    let advertised = advertise(table::keys().filter(|api| is_level_4 || !table::needs_level_4(*api)));
+    let image = request.node().metadata.image();
+    let served = table::keys().filter(|api| image.is_level_4() || !table::needs_level_4(*api));
+    let advertised = advertise(served.filter(|api| !telemetry::is_hidden(*api, &image)));
     if !request.header().is_supported() {
         let mut buffer = BytesMut::new();
         api_versions_unsupported(&mut buffer, request.header())?;
@@ -39,6 +43,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         response.api_keys.clear();
     } else if request.version() >= FEATURES {
         tell_features(&request, &mut response);
+        let (name, version) = (body.client_software_name.as_str(), body.client_software_version.as_str());
+        request.connection.software = format!("{name:.SOFTWARE_LENGTH_MAX$} {version:.SOFTWARE_LENGTH_MAX$}").into();
     }
     request.reply(&response)
 }

@@ -1,14 +1,18 @@
 //! What the config APIs share: the layers in which configs stand, and whom a request means by a resource.
 
-use chronik_state::metadata::configs::{ConfigDescription, ConfigMap, describe_topic, without_effect};
+use chronik_state::metadata::configs::{
+    ConfigDescription, ConfigMap, describe_topic, validate_client_match, without_effect,
+};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
 use chronik_state::metadata::{Image, MetadataError, topic_name};
-use chronik_wire::ErrorCode;
+use chronik_wire::{ErrorCode, StrBytes};
 use tracing::warn;
 
 use crate::dispatch::errors::Failure;
 use crate::metadata::SubmitError;
+use crate::net::examiner::on_another_thread;
 use crate::node::Node;
+use crate::pattern::Pattern;
 
 /// Kafka's numbers of resources that carry configs (`ConfigResource.Type`).
 pub(crate) mod resource {
@@ -27,11 +31,21 @@ pub(crate) fn topic_configs(node: &Node, image: &Image, configs: &ConfigMap) -> 
     describe_topic(configs, node.live.load().layers(image, &name))
 }
 
-/// The resource whose configs a request wants to change.
-pub(crate) fn alterable(node: &Node, kind: i8, name: &str) -> Result<ConfigResource, Failure> {
+/// The resource whose configs a request wants to change. `configs` are the names and values in the request.
+pub(crate) async fn alterable<'a>(
+    node: &Node,
+    kind: i8,
+    name: &str,
+    mut configs: impl Iterator<Item = (&'a StrBytes, &'a Option<StrBytes>)>,
+) -> Result<ConfigResource, Failure> {
     let kind = match kind {
         resource::TOPIC => check_topic_name(name).map(|()| ConfigResourceKind::Topic),
         resource::BROKER => check_broker_name(node, name).map(|()| ConfigResourceKind::Broker),
+        resource::CLIENT_METRICS => {
+            let conditions = configs.find(|(name, _)| name.as_str() == "match").and_then(|(_, value)| value.clone());
+            check_patterns(conditions.unwrap_or_default()).await.map(|()| ConfigResourceKind::ClientMetrics)
+        }
+        resource::GROUP => Ok(ConfigResourceKind::Group),
         other => Err(invalid_request(format!("Unknown resource type {other}"))),
     };
     Ok(ConfigResource { kind: kind?, name: name.to_owned() })
@@ -60,6 +74,11 @@ pub(crate) fn merge(
         None => results.next().expect("one result for each that was not refused").map_err(Failure::from),
     };
     refused.into_iter().map(|refused| refused.map_or_else(&mut decided, Err)).collect()
+}
+
+async fn check_patterns(conditions: StrBytes) -> Result<(), Failure> {
+    let check = move || validate_client_match(&conditions, |pattern| Pattern::compile(pattern).is_ok());
+    Ok(on_another_thread(check).await?)
 }
 
 fn check_topic_name(name: &str) -> Result<(), Failure> {

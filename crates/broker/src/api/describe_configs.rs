@@ -1,4 +1,4 @@
-//! DescribeConfigs (key 32): configs of topics and brokers by Kafka's names. Versions 1 to 4.
+//! DescribeConfigs (key 32): configs of topics, brokers, groups and client metrics by Kafka's names. Versions 1 to 4.
 //!
 //! A topic is described with all configs a topic can have; this broker, by its number, with all it knows; all brokers (the
 //! empty name) with what was set for all of them while they run. Only the names asked for, if any; a name that does not
@@ -7,12 +7,13 @@
 //! version 3 on (KIP-569).
 //!
 //! Errors, each for its resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, INVALID_REQUEST (another broker's
-//! number, a kind of resource that has no configs here: loggers, client metrics, groups). A kind that does not exist makes the
+//! number, loggers, a group or subscription without a name). A kind that does not exist makes the
 //! whole request INVALID_REQUEST.
 
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::{
     BrokerLayers, ConfigDescription, ConfigMap, ConfigSource, ConfigSynonym, ConfigType, describe_broker,
+    describe_client_metrics, describe_group,
 };
 use chronik_state::metadata::topic_name;
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
@@ -74,8 +75,12 @@ fn configs(node: &Node, image: &Image, asked: &DescribeConfigsResource) -> Resul
         resource::BROKER if asked.resource_name.is_empty() => Ok(configs_of_all_brokers(image)),
         resource::BROKER => configs_of_broker(node, image, &asked.resource_name),
         resource::BROKER_LOGGER => refuse("Log levels cannot be read as broker configuration".to_owned()),
-        resource::CLIENT_METRICS => refuse("Unsupported resource type: CLIENT_METRICS".to_owned()),
-        resource::GROUP => refuse("Unsupported resource type: GROUP".to_owned()),
+        resource::CLIENT_METRICS if asked.resource_name.is_empty() => {
+            refuse("Client metrics subscription name must not be empty".to_owned())
+        }
+        resource::CLIENT_METRICS => Ok(describe_client_metrics(image.client_metrics_configs(&asked.resource_name))),
+        resource::GROUP if asked.resource_name.is_empty() => refuse("Group name must not be empty".to_owned()),
+        resource::GROUP => Ok(node.with_group_configs(&asked.resource_name, describe_group)),
         other => unreachable!("kind {other} was refused"),
     }
 }

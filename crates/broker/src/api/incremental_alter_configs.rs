@@ -23,21 +23,19 @@ serves!(IncrementalAlterConfigs);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: IncrementalAlterConfigsRequest = request.decode()?;
-    let (resources, refused): (Vec<_>, Vec<_>) = body
-        .resources
-        .iter()
-        .map(|item| {
-            let resource = alterable(request.node(), item.resource_type, &item.resource_name);
-            match resource.and_then(|resource| changes(item, resource)) {
-                Ok(changes) => (Some(changes), None),
-                Err(failure) => (None, Some(failure)),
+    let (mut resources, mut refused) = (Vec::new(), Vec::new());
+    for item in &body.resources {
+        let values = item.configs.iter().map(|config| (&config.name, &config.value));
+        let resource = alterable(request.node(), item.resource_type, &item.resource_name, values).await;
+        match resource.and_then(|resource| changes(item, resource)) {
+            Ok(accepted) => {
+                resources.push(accepted);
+                refused.push(None);
             }
-        })
-        .unzip();
-    let command = IncrementalAlterConfigs {
-        resources: resources.into_iter().flatten().collect(),
-        validate_only: body.validate_only,
-    };
+            Err(failure) => refused.push(Some(failure)),
+        }
+    }
+    let command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
     let metadata = &request.node().metadata;
     let altered = metadata.submit_at(request.reactor, |controller, offset| controller.incremental_alter_configs(&command, offset)).await;
     let results = merge(refused, altered);

@@ -1,6 +1,6 @@
 //! ListConfigResources (key 74): which resources may have configs. Versions 0 and 1.
 //!
-//! Version 0 asks for client metrics subscriptions (KIP-1000), of which there are none. Version 1 (KIP-1142) asks for kinds of
+//! Version 0 asks for client metrics subscriptions (KIP-1000). Version 1 (KIP-1142) asks for kinds of
 //! resources, for all of them where it names none; a kind that does not exist is UNSUPPORTED_VERSION.
 
 use chronik_state::metadata::Image;
@@ -40,7 +40,9 @@ fn resources(image: &Image, kind: i8) -> Vec<ConfigResource> {
     match kind {
         resource::TOPIC => image.topics().map(|topic| named(StrBytes::from(&*topic.name))).collect(),
         resource::BROKER => image.active_brokers().map(|broker| named(broker.id.to_string().into())).collect(),
-        // Nothing keeps configs of loggers, client metrics or groups.
+        resource::CLIENT_METRICS => image.client_metrics().map(|(name, _)| named(name.into())).collect(),
+        resource::GROUP => image.configured_groups().map(|group_id| named(group_id.into())).collect(),
+        // Loggers have no configs.
         _ => Vec::new(),
     }
 }

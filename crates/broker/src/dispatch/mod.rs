@@ -34,6 +34,8 @@ pub(crate) struct Connection {
     pub(crate) peer: SocketAddr,
     /// Where it reached us.
     pub(crate) local: SocketAddr,
+    /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
+    pub(crate) software: Box<str>,
     gone: Rc<Gone>,
     /// Of the request that was served last: a part of it was refused.
     failed: Cell<bool>,
@@ -77,7 +79,7 @@ pub(crate) enum BadRequest {
 
 impl Connection {
     pub(crate) fn new(peer: SocketAddr, local: SocketAddr) -> Self {
-        Connection { peer, local, gone: Rc::default(), failed: Cell::new(false), share_sessions: Vec::new() }
+        Connection { peer, local, software: Box::default(), gone: Rc::default(), failed: Cell::new(false), share_sessions: Vec::new() }
     }
 
     /// A part of the request is refused.

@@ -83,6 +83,8 @@ const TABLE: &[&Api] = &[
     &api::streams_group_heartbeat::API,
     &api::sync_group::API,
     &api::txn_offset_commit::API,
+    &api::telemetry::PUSH,
+    &api::telemetry::SUBSCRIBE,
     &api::unregister_broker::API,
     &api::update_features::API,
     &api::write_txn_markers::API,

@@ -218,7 +218,7 @@ fn configure(node: &Node, image: &Image, resource: &ConfigResource) {
             image.topics().for_each(|topic| configure_topic(node, image, &topic.name));
         }
         // Read from the image with each request.
-        ConfigResourceKind::Group => {}
+        ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => {}
     }
 }
 

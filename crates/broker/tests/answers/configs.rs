@@ -8,10 +8,10 @@ use crate::requests::*;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
-const SET: i8 = 0;
-const DELETE: i8 = 1;
-const APPEND: i8 = 2;
-const SUBTRACT: i8 = 3;
+pub(crate) const SET: i8 = 0;
+pub(crate) const DELETE: i8 = 1;
+pub(crate) const APPEND: i8 = 2;
+pub(crate) const SUBTRACT: i8 = 3;
 
 const KEYS: Option<&[&str]> = Some(&["cleanup.policy", "nonsense", "retention.bytes", "segment.bytes"]);
 

@@ -8,6 +8,7 @@
 mod ask;
 mod cluster;
 mod configs;
+mod group_configs;
 mod metadata;
 mod node;
 mod offsets;
@@ -15,4 +16,5 @@ mod records;
 mod replicas;
 mod requests;
 mod strangers;
+mod telemetry;
 mod topics;

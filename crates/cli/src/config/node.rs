@@ -5,9 +5,10 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use chronik_broker::{Config, Detail, MetricsConfig, OneLeader, Part, SyncPolicy};
+use chronik_state::metadata::configs::{GROUP_CONFIGS, HEARTBEATS_AND_SESSIONS};
 
 use super::addresses::Resolve;
-use super::problem::Problem;
+use super::problem::{Code, Problem};
 use super::schema::{self, KEYS};
 use super::settings::{Origin, Settings};
 use super::value::Value;
@@ -22,6 +23,7 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
     let session_bounds = ["kafka.group.min.session.timeout.ms", "kafka.group.max.session.timeout.ms"]
         .map(|path| schema::find(path).expect("both are in the schema"));
     problems.extend(contradiction(session_bounds[0], session_bounds[1], settings));
+    problems.extend(group_contradictions(settings));
     let cluster = cluster::config(settings, &listen, problems, resolve);
     let one_leader = one_leader::config(settings, &listen, problems, resolve);
     Config {
@@ -59,6 +61,26 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         },
         kafka: kafka(settings),
     }
+}
+
+/// Finds limits of group configs that no value satisfies, and sessions that end between two heartbeats.
+fn group_contradictions(settings: &Settings) -> Vec<Problem> {
+    let key = |name: &str| schema::find(&format!("kafka.{name}")).expect("the defaults and limits of groups are keys");
+    let limits = GROUP_CONFIGS.iter().filter_map(|config| config.min.zip(config.max));
+    let mut problems: Vec<_> =
+        limits.filter_map(|(min, max)| contradiction(key(min.name), key(max.name), settings)).collect();
+    for names in HEARTBEATS_AND_SESSIONS {
+        let [heartbeat, session] = [names.0, names.1].map(|name| key(&format!("group.{name}")));
+        let (heartbeat_ms, session_ms) = (settings.integer(heartbeat), settings.integer(session));
+        if heartbeat_ms >= session_ms {
+            problems.push(
+                Problem::error(Code::Contradiction, format!("`{}` is not below `{}`", heartbeat.name, session.name))
+                    .why("members would be removed from their group between two heartbeats")
+                    .fix(format!("lower the interval below {session_ms}, or raise the timeout above {heartbeat_ms}")),
+            );
+        }
+    }
+    problems
 }
 
 /// Where the broker listens, and for what.

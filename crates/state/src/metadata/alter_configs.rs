@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
 use crate::metadata::configs::{
-    ConfigType, SyncPolicy, items_of, topic_config, validate_dynamic_broker_configs, validate_group_configs,
-    validate_topic_configs,
+    ConfigType, SyncPolicy, client_metrics_type, items_of, topic_config, validate_client_metrics,
+    validate_dynamic_broker_configs, validate_group_configs, validate_topic_configs,
 };
 use crate::metadata::elect::Edit;
 use crate::metadata::record::{BrokerRecord, ConfigRecord, ConfigResource, ConfigResourceKind, Record, Unsynced};
@@ -209,6 +209,7 @@ impl Controller {
         match resource.kind {
             ConfigResourceKind::Topic => self.image.topic(&resource.name).map_or(&NONE, |topic| &*topic.configs),
             ConfigResourceKind::Broker => self.image.broker_configs(&resource.name),
+            ConfigResourceKind::ClientMetrics => self.image.client_metrics_configs(&resource.name),
             ConfigResourceKind::Group => self.image.group_configs(&resource.name),
         }
     }
@@ -216,6 +217,13 @@ impl Controller {
     /// Configs first, then existence, as Kafka does.
     fn validate_configs(&self, resource: &ConfigResource, configs: &ConfigMap) -> Result<(), MetadataError> {
         let name = &resource.name;
+        let (needed, level) = (resource.kind.level(), self.image.chronik_version());
+        if level < needed {
+            return Err(MetadataError::InvalidRequest(format!(
+                "Configs of groups and client metrics need chronik.version {needed}, and the cluster is at {level}. \
+                 Upgrade all nodes and finalize the upgrade."
+            )));
+        }
         match resource.kind {
             ConfigResourceKind::Topic => {
                 validate_topic_configs(configs).map_err(MetadataError::InvalidConfig)?;
@@ -232,6 +240,13 @@ impl Controller {
                     return Err(MetadataError::InvalidConfig(text.into()));
                 }
                 validate_dynamic_broker_configs(configs)
+            }
+            ConfigResourceKind::ClientMetrics if name.is_empty() => {
+                Err(MetadataError::InvalidRequest("Subscription name can't be empty".into()))
+            }
+            ConfigResourceKind::ClientMetrics => validate_client_metrics(configs),
+            ConfigResourceKind::Group if name.is_empty() => {
+                Err(MetadataError::InvalidRequest("Default group resources are not allowed.".into()))
             }
             ConfigResourceKind::Group => {
                 validate_group_configs(configs, layers(&self.settings, &self.image)).map_err(MetadataError::InvalidConfig)
@@ -287,14 +302,17 @@ fn changed_list(
     resource: &ConfigResource,
     change: &ConfigChange,
 ) -> Result<String, MetadataError> {
-    let key = topic_config(&change.name)
-        .filter(|key| resource.kind == ConfigResourceKind::Topic && key.config_type == ConfigType::List);
-    let Some(key) = key else {
+    let key = match resource.kind {
+        ConfigResourceKind::Topic => topic_config(&change.name).map(|key| (key.config_type, key.default)),
+        ConfigResourceKind::ClientMetrics => client_metrics_type(&change.name).map(|config_type| (config_type, None)),
+        ConfigResourceKind::Broker | ConfigResourceKind::Group => None,
+    };
+    let Some((ConfigType::List, default)) = key else {
         let (operation, name) = (change.operation.name(), &change.name);
         let text = format!("Can't {operation} to key {name} because its type is not LIST.");
         return Err(MetadataError::InvalidConfig(text));
     };
-    let mut items: Vec<&str> = items_of(current.or(key.default).unwrap_or_default()).collect();
+    let mut items: Vec<&str> = items_of(current.or(default).unwrap_or_default()).collect();
     for item in items_of(change.value.as_deref().unwrap_or_default()) {
         match change.operation {
             ConfigOperation::Append if !items.contains(&item) => items.push(item),

@@ -26,6 +26,7 @@ pub struct Image {
     brokers: Arc<BTreeMap<BrokerId, Arc<BrokerRecord>>>,
     broker_configs: Arc<BTreeMap<String, ConfigMap>>,
     group_configs: ConfigsByName,
+    client_metrics: ConfigsByName,
     topics: SharedMap<TopicId, Arc<Topic>>,
     topic_ids: SharedMap<Arc<str>, TopicId>,
     /// Names that hold '.' or '_', by the form in which they could collide in a metric's name.
@@ -177,6 +178,16 @@ impl Image {
         self.group_configs.iter().map(|(group_id, _)| &**group_id)
     }
 
+    /// Returns the configs of a client metrics subscription (KIP-714).
+    pub fn client_metrics_configs(&self, name: &str) -> &ConfigMap {
+        configs_of(&self.client_metrics, name)
+    }
+
+    /// Returns all client metrics subscriptions by ascending name.
+    pub fn client_metrics(&self) -> impl Iterator<Item = (&str, &ConfigMap)> {
+        self.client_metrics.iter().map(|(name, configs)| (&**name, &**configs))
+    }
+
     /// The first producer id that nobody has.
     pub fn next_producer_id(&self) -> ProducerId {
         self.next_producer_id
@@ -306,7 +317,10 @@ impl Image {
     }
 
     fn named_configs_towards(&self, after: &Image, records: &mut Vec<Record>) {
-        let kinds = [(ConfigResourceKind::Group, &self.group_configs, &after.group_configs)];
+        let kinds = [
+            (ConfigResourceKind::ClientMetrics, &self.client_metrics, &after.client_metrics),
+            (ConfigResourceKind::Group, &self.group_configs, &after.group_configs),
+        ];
         for (kind, before, after) in kinds {
             for name in before.iter().chain(after.iter()).map(|(name, _)| name).collect::<BTreeSet<_>>() {
                 let resource = ConfigResource { kind, name: name.to_string() };
@@ -431,6 +445,7 @@ impl Image {
                 set_config(configs.entry(name.clone()).or_default(), record);
                 configs.retain(|_, configs| !configs.is_empty());
             }
+            ConfigResourceKind::ClientMetrics => set_named_config(&mut self.client_metrics, record),
             ConfigResourceKind::Group => set_named_config(&mut self.group_configs, record),
         }
     }

@@ -319,23 +319,34 @@ pub enum ConfigResourceKind {
     Topic,
     /// 4
     Broker,
+    /// 16
+    ClientMetrics,
     /// 32
     Group,
 }
 
 impl ConfigResourceKind {
+    /// Returns the lowest `chronik.version` at which such a resource can have configs.
+    pub fn level(self) -> i16 {
+        match self {
+            ConfigResourceKind::Topic | ConfigResourceKind::Broker => 0,
+            ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => 4,
+        }
+    }
+
     /// The number in Kafka's requests.
     pub fn code(self) -> i8 {
         match self {
             ConfigResourceKind::Topic => 2,
             ConfigResourceKind::Broker => 4,
+            ConfigResourceKind::ClientMetrics => 16,
             ConfigResourceKind::Group => 32,
         }
     }
 
     /// The kind of that number, if configs of it are kept here.
     pub fn from_code(code: i8) -> Option<Self> {
-        [Self::Topic, Self::Broker, Self::Group].into_iter().find(|kind| kind.code() == code)
+        [Self::Topic, Self::Broker, Self::ClientMetrics, Self::Group].into_iter().find(|kind| kind.code() == code)
     }
 }
 

@@ -84,6 +84,7 @@ impl Record {
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,
+            Record::Config(config) => config.resource.kind.level(),
             Record::Cluster(_)
             | Record::FeatureLevel(_)
             | Record::Broker(_)
@@ -91,7 +92,6 @@ impl Record {
             | Record::Partition(_)
             | Record::PartitionChange(_)
             | Record::RemoveTopic(_)
-            | Record::Config(_)
             | Record::ProducerIds(_)
             | Record::Succession(_) => 0,
         }

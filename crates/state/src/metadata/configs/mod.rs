@@ -5,6 +5,7 @@
 //! for it, sometimes several of them (`log.retention.ms`, `log.retention.minutes`, `log.retention.hours`).
 
 mod broker;
+mod client_metrics;
 mod describe;
 mod group;
 mod group_settings;
@@ -20,6 +21,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use broker::{BROKER_CONFIGS, BrokerConfig, broker_config, known_broker_config};
+pub use client_metrics::{RequestedMetrics, TelemetryClient, describe_client_metrics, validate_client_match};
+pub(crate) use client_metrics::{client_metrics_type, validate_client_metrics};
 pub use describe::{ConfigDescription, ConfigSource, ConfigSynonym, describe_broker, describe_topic};
 pub(crate) use group::validate_group_configs;
 pub use group::{GROUP_CONFIGS, GroupConfigKey, HEARTBEATS_AND_SESSIONS, describe_group};
@@ -180,5 +183,7 @@ fn unknown_name(kind: &str, name: &str, known: impl Iterator<Item = &'static str
     }
 }
 
+#[cfg(test)]
+mod group_tests;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,6 @@
 use super::*;
 
-fn configs(pairs: &[(&str, &str)]) -> ConfigMap {
+pub(super) fn configs(pairs: &[(&str, &str)]) -> ConfigMap {
     pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 

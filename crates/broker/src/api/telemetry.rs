@@ -1,0 +1,93 @@
+//! GetTelemetrySubscriptions (key 71) and PushTelemetry (key 72), version 0: client metrics (KIP-714).
+//!
+//! The node keeps no state for a client. A subscription id is a checksum of the requested metrics, so every node accepts a
+//! push, and answers UNKNOWN_SUBSCRIPTION_ID once the subscriptions have changed. Pushed metrics are not stored.
+//!
+//! Other errors of a push: INVALID_REQUEST (no client instance id), UNSUPPORTED_COMPRESSION_TYPE, TELEMETRY_TOO_LARGE.
+
+use chronik_state::metadata::Image;
+use chronik_state::metadata::configs::TelemetryClient;
+use chronik_wire::messages::{
+    GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest, PushTelemetryResponse,
+};
+use chronik_wire::{ApiKey, ErrorCode, StrBytes, Uuid, message};
+use tracing::debug;
+
+use crate::dispatch::table::Api;
+use crate::dispatch::{BadRequest, Reply, Request};
+use crate::net::examiner::on_another_thread;
+use crate::node::{format_id, random_id};
+use crate::pattern::Pattern;
+
+pub(crate) const SUBSCRIBE: Api =
+    Api { key: ApiKey::GetTelemetrySubscriptions, serve: |request| Box::pin(subscribe(request)) };
+pub(crate) const PUSH: Api = Api { key: ApiKey::PushTelemetry, serve: |request| Box::pin(push(request)) };
+
+/// Kafka's default of `telemetry.max.bytes`.
+const PUSH_BYTES_MAX: usize = 1 << 20;
+/// zstd, lz4, gzip and snappy, in the order of preference.
+const COMPRESSION_TYPES: [i8; 4] = [4, 3, 1, 2];
+
+/// Without a subscription the two APIs are not advertised, as on Kafka without a metrics plugin. Otherwise every client would
+/// poll for subscriptions, and librdkafka would log a line about it.
+pub(crate) fn is_hidden(api: ApiKey, image: &Image) -> bool {
+    [SUBSCRIBE.key, PUSH.key].contains(&api) && image.client_metrics().next().is_none()
+}
+
+async fn subscribe(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: GetTelemetrySubscriptionsRequest = request.decode()?;
+    let is_new = body.client_instance_id == Uuid::default();
+    let instance_id = if is_new { Uuid::from_bytes(random_id()) } else { body.client_instance_id };
+    request.reply(&subscription(&request, instance_id).await)
+}
+
+async fn push(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: PushTelemetryRequest = request.decode()?;
+    let error = if body.client_instance_id == Uuid::default() {
+        ErrorCode::InvalidRequest
+    } else if body.subscription_id != subscription(&request, body.client_instance_id).await.subscription_id {
+        ErrorCode::UnknownSubscriptionId
+    } else if body.compression_type != 0 && !COMPRESSION_TYPES.contains(&body.compression_type) {
+        ErrorCode::UnsupportedCompressionType
+    } else if body.metrics.len() > PUSH_BYTES_MAX {
+        ErrorCode::TelemetryTooLarge
+    } else {
+        debug!(client_id = request.client_id(), bytes = body.metrics.len(), "client metrics received");
+        return request.reply(&PushTelemetryResponse::default());
+    };
+    request.connection.note_failure();
+    request.reply(&message!(PushTelemetryResponse { error_code: error.code() }))
+}
+
+/// Matches the client against all subscriptions. Patterns are compiled on another thread, so that producers do not wait.
+async fn subscription(request: &Request<'_>, client_instance_id: Uuid) -> GetTelemetrySubscriptionsResponse {
+    let image = Image::clone(&request.node().metadata.image());
+    let (id, software, peer) =
+        (request.client_id().to_owned(), request.connection.software.clone(), request.connection.peer);
+    let evaluate = move || {
+        let (software_name, software_version) = software.split_once(' ').unwrap_or(("unknown", "unknown"));
+        let client = TelemetryClient {
+            instance_id: &format_id(*client_instance_id.as_bytes()),
+            id: &id,
+            software_name,
+            software_version,
+            source_address: &peer.ip().to_canonical().to_string(),
+            source_port: &peer.port().to_string(),
+        };
+        let matches =
+            |pattern: &str, value: &str| Pattern::compile(pattern).is_ok_and(|pattern| pattern.matches(value));
+        let requested = client.requested(image.client_metrics().map(|(_, configs)| configs), matches);
+        let prefixes = Vec::from_iter(requested.prefixes);
+        let summary = format!("{} {} {}", client.instance_id, requested.interval_ms, prefixes.join(","));
+        message!(GetTelemetrySubscriptionsResponse {
+            client_instance_id,
+            subscription_id: crc32c::crc32c(summary.as_bytes()).cast_signed(),
+            accepted_compression_types: COMPRESSION_TYPES.to_vec(),
+            push_interval_ms: requested.interval_ms,
+            telemetry_max_bytes: PUSH_BYTES_MAX as i32,
+            delta_temporality: true,
+            requested_metrics: prefixes.into_iter().map(StrBytes::from).collect(),
+        })
+    };
+    on_another_thread(evaluate).await
+}
