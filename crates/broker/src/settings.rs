@@ -86,8 +86,6 @@ pub struct Settings {
     pub share_topic_partitions: i32,
     /// `share.coordinator.state.topic.segment.bytes`
     pub share_topic_segment_bytes: u64,
-    /// `share.coordinator.snapshot.update.records.per.snapshot`
-    pub share_updates_per_snapshot: usize,
     /// `group.share.max.share.sessions`
     pub share_sessions_max: usize,
 }
@@ -126,7 +124,6 @@ pub const NAMES: &[&str] = &[
     "transaction.state.log.segment.bytes",
     "share.coordinator.state.topic.num.partitions",
     "share.coordinator.state.topic.segment.bytes",
-    "share.coordinator.snapshot.update.records.per.snapshot",
     "group.share.max.share.sessions",
 ];
 
@@ -171,7 +168,6 @@ impl Settings {
             transaction_topic_segment_bytes: reader.described("transaction.state.log.segment.bytes"),
             share_topic_partitions: reader.described("share.coordinator.state.topic.num.partitions"),
             share_topic_segment_bytes: reader.described("share.coordinator.state.topic.segment.bytes"),
-            share_updates_per_snapshot: reader.described("share.coordinator.snapshot.update.records.per.snapshot"),
             share_sessions_max: reader.described("group.share.max.share.sessions"),
         };
         if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }

@@ -696,7 +696,6 @@ pub(crate) static KEYS: &[&Key] = &[
     &described("transaction.state.log.segment.bytes", BYTES),
     &described("share.coordinator.state.topic.num.partitions", NO_UNIT),
     &described("share.coordinator.state.topic.segment.bytes", BYTES),
-    &described("share.coordinator.snapshot.update.records.per.snapshot", NO_UNIT),
     &described("group.consumer.session.timeout.ms", MS),
     &described("group.consumer.min.session.timeout.ms", MS),
     &described("group.consumer.max.session.timeout.ms", MS),

@@ -209,7 +209,6 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("producer.id.expiration.ms", Int, "86400000", AtLeast(1), "Time after which the state of an inactive idempotent producer is deleted."),
     node("replica.lag.time.max.ms", Long, "30000", AtLeast(1), "Time after which a follower that has not caught up with its leader leaves the in-sync set."),
     node("request.timeout.ms", Int, "30000", AtLeast(1), "Timeout of requests to other nodes."),
-    node("share.coordinator.snapshot.update.records.per.snapshot", Int, "500", Between(0, 500), "Number of updates to the state of a share partition between two snapshots of it."),
     node("share.coordinator.state.topic.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__share_group_state`. Fixed when that topic is created."),
     node("share.coordinator.state.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__share_group_state`. Applies when that topic is created."),
     node("socket.request.max.bytes", Int, "104857600", AtLeast(1), "Maximum size of a request."),
