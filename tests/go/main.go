@@ -29,6 +29,7 @@ var cases = map[string]func(ctx context.Context, e *env) error{
 	"admin":            admin,
 	"delete-records":   deleteRecords,
 	"errors":           wrongInput,
+	"read-compacted":   readCompacted,
 	"regex":            regex,
 	"produce-until":    produceUntil,
 	"list-transitions": groupStates,

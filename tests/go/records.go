@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -257,4 +258,19 @@ func until(arguments []string) (over func(n int) bool, pause time.Duration, err 
 		ended.Store(true)
 	}()
 	return func(int) bool { return ended.Load() }, pause, nil
+}
+
+// readCompacted prints the first COUNT committed values of TOPIC, with fetches that have room for one empty batch.
+func readCompacted(ctx context.Context, e *env) error {
+	count, err := strconv.Atoi(e.arguments[1])
+	if err != nil {
+		return err
+	}
+	consumer := e.client(kgo.ConsumeTopics(e.arguments[0]), kgo.FetchMaxPartitionBytes(70), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	defer consumer.Close()
+	found, err := take(ctx, consumer, count)
+	for _, record := range found {
+		fmt.Println(string(record.Value))
+	}
+	return err
 }

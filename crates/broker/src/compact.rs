@@ -23,8 +23,25 @@ pub struct Compaction {
     pub before: WalUse,
     /// And after.
     pub after: WalUse,
+    /// `None` for a stopped node, and for a cluster whose `chronik.version` is below 4.
+    pub topics: Option<TopicsCompacted>,
     /// How long it took.
     pub duration: Duration,
+}
+
+/// The replicas of compacted topics on a node, after their compaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TopicsCompacted {
+    /// Their number.
+    pub partitions: u64,
+    /// How many of them could not be compacted.
+    pub failed_partitions: u64,
+    /// The bytes that were removed.
+    pub removed_bytes: u64,
+    /// Their size now.
+    pub bytes: u64,
+    /// The part of it that is too new, or belongs to an open transaction.
+    pub dirty_bytes: u64,
 }
 
 /// What a write-ahead log takes.
@@ -83,11 +100,13 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
         Err(StorageError::Locked { .. }) => return Err(CompactError::InUse(data_dir.clone())),
         opened => opened.map_err(StartError::Storage)?,
     };
+    // Opening a log completes a swap of segments that a crash has interrupted, which an earlier version could not do.
+    storage.log_ids().into_iter().filter_map(|id| storage.log(id)).for_each(|log| _ = log.segments(now_ms()));
     storage.close(now_ms()).map_err(|error| failed(&error))?;
     storage.remove_spares().map_err(|error| failed(&error))?;
     let after = wal_use(&storage, data_dir);
     let before = WalUse { file_bytes, replay_bytes: recovered.bytes };
-    Ok(Compaction { node_id: identity.node_id, before, after, duration: began.elapsed() })
+    Ok(Compaction { node_id: identity.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
 /// The same of this node, by its upkeep thread.
@@ -96,7 +115,7 @@ pub(crate) fn compact(node: &Node) -> Result<Compaction, UpkeepError> {
     let before = wal_use(&node.storage, &node.config.data_dir);
     node.storage.compact(now_ms())?;
     let after = wal_use(&node.storage, &node.config.data_dir);
-    Ok(Compaction { node_id: node.config.node_id, before, after, duration: began.elapsed() })
+    Ok(Compaction { node_id: node.config.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
 fn wal_use(storage: &Storage, data_dir: &Path) -> WalUse {

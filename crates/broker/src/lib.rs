@@ -7,6 +7,7 @@
 //! (what it counts), `observe` (whether it lives, is ready, is well).
 
 mod api;
+mod cleaner;
 mod cluster;
 mod compact;
 pub mod config;
@@ -39,7 +40,7 @@ mod transaction;
 mod upkeep;
 mod versions;
 
-pub use compact::{CompactError, Compaction, WalUse, compact_running, compact_stopped};
+pub use compact::{CompactError, Compaction, TopicsCompacted, WalUse, compact_running, compact_stopped};
 pub use config::{Advertise, ClusterConfig, Config, Dns, HostPort, MetricsConfig, OneLeader, Part, Peer, SnapshotCompression, SyncPolicy};
 pub use chronik_state::health;
 pub use live::is_live;

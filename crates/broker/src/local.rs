@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::net::UnixStream as Connection;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::geteuid;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
@@ -15,7 +15,8 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::compact::{CompactError, Compaction, WalUse};
+use crate::cleaner;
+use crate::compact::{CompactError, Compaction, TopicsCompacted, WalUse};
 use crate::node::Node;
 
 /// The socket's name within the data directory.
@@ -79,13 +80,28 @@ async fn answer(node: &Node, mut stream: UnixStream) -> io::Result<()> {
         match node.upkeep.compact().await {
             Ok(Ok(done)) => {
                 info!(wal_bytes = done.after.file_bytes, wal_bytes_before = done.before.file_bytes, "write-ahead log compacted on request");
-                encode(&done)
+                encode(&compact_topics(node, done, &mut stream).await?)
             }
             Ok(Err(error)) => format!("error={}\n", error.to_string().replace('\n', " ")),
             Err(_) => "error=the node is stopping\n".to_owned(),
         }
     };
     timeout(PATIENCE, stream.write_all(answer.as_bytes())).await?
+}
+
+/// Sends an empty line from time to time, because this can take longer than the command waits for a silent node.
+async fn compact_topics(node: &Node, done: Compaction, stream: &mut UnixStream) -> io::Result<Compaction> {
+    if !node.metadata.image().allows_compaction() {
+        return Ok(done);
+    }
+    let (began, mut result) = (Instant::now(), cleaner::compact_now(node));
+    loop {
+        if let Ok(topics) = timeout(ANSWER_WITHIN / 2, &mut result).await {
+            let topics = Some(topics.map_err(io::Error::other)?);
+            return Ok(Compaction { topics, duration: done.duration + began.elapsed(), ..done });
+        }
+        timeout(PATIENCE, stream.write_all(b"\n")).await??;
+    }
 }
 
 /// Has the node that runs in `data_dir` compact its log; nothing if none listens there.
@@ -117,9 +133,13 @@ fn question(mut stream: Connection) -> io::Result<String> {
 }
 
 fn encode(done: &Compaction) -> String {
-    let Compaction { node_id, before, after, duration } = done;
+    let Compaction { node_id, before, after, topics, duration } = done;
+    let topics = topics.map_or_else(String::new, |topics| {
+        let TopicsCompacted { partitions, failed_partitions, removed_bytes, bytes, dirty_bytes } = topics;
+        format!("topics={partitions} {failed_partitions} {removed_bytes} {bytes} {dirty_bytes}\n")
+    });
     format!(
-        "node_id={node_id}\nbefore={} {}\nafter={} {}\nduration_ms={}\n",
+        "node_id={node_id}\nbefore={} {}\nafter={} {}\n{topics}duration_ms={}\n",
         before.file_bytes,
         before.replay_bytes,
         after.file_bytes,
@@ -134,7 +154,13 @@ fn decode(answer: &str) -> Option<Compaction> {
         let (file_bytes, replay_bytes) = value(name)?.split_once(' ')?;
         Some(WalUse { file_bytes: file_bytes.parse().ok()?, replay_bytes: replay_bytes.parse().ok()? })
     };
+    let topics = value("topics").and_then(|numbers| {
+        let numbers: Vec<u64> = numbers.split(' ').map_while(|number| number.parse().ok()).collect();
+        let [partitions, failed_partitions, removed_bytes, bytes, dirty_bytes] = *numbers.first_chunk()?;
+        Some(TopicsCompacted { partitions, failed_partitions, removed_bytes, bytes, dirty_bytes })
+    });
     Some(Compaction {
+        topics,
         node_id: value("node_id")?.parse().ok()?,
         before: wal_use("before")?,
         after: wal_use("after")?,
@@ -174,7 +200,8 @@ mod tests {
     #[test]
     fn what_a_node_answers_is_understood_and_half_of_it_is_not() {
         let wal_use = |file_bytes, replay_bytes| WalUse { file_bytes, replay_bytes };
-        let done = Compaction { node_id: 3, before: wal_use(7, 5), after: wal_use(4, 0), duration: Duration::from_millis(12) };
+        let topics = Some(TopicsCompacted { partitions: 2, failed_partitions: 1, removed_bytes: 9, bytes: 8, dirty_bytes: 6 });
+        let done = Compaction { node_id: 3, topics, before: wal_use(7, 5), after: wal_use(4, 0), duration: Duration::from_millis(12) };
         let text = encode(&done);
         assert_eq!(decode(&text), Some(done));
         let cut = &text[..text.find("duration").unwrap()];

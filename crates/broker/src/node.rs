@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 use tracing::error;
 
 use crate::api::fetch::sessions::FetchSessions;
+use crate::cleaner::Cleaner;
 use crate::cluster::Cluster;
 use crate::cluster::disk::DiskState;
 use crate::config::{Advertise, Config};
@@ -67,6 +68,7 @@ pub(crate) struct Node {
     pub(crate) examiner: Examiner,
     /// Rung when upkeep should look at the storage.
     pub(crate) upkeep: Bell,
+    pub(crate) cleaner: Cleaner,
     pub(crate) connections: AtomicUsize,
     pub(crate) metrics: Metrics,
     /// Clients, by whether they come where they are told.

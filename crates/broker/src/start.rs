@@ -462,6 +462,7 @@ impl Prepared {
             flusher: Committer::default(),
             examiner: Examiner::default(),
             upkeep: Bell::default(),
+            cleaner: Default::default(),
             connections: AtomicUsize::new(0),
             metrics: Metrics::new(threads),
             guests: Guests::new(&config),

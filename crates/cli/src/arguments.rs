@@ -51,7 +51,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Config(ConfigCommand),
     /// Move the write-ahead log of a node into segments now, write a checkpoint, and free its files. A running node does this while it
-    /// serves clients. Topics with cleanup.policy=compact keep all records: this build does not compact by key
+    /// serves clients, and then compacts its replicas of topics with cleanup.policy=compact
     Compact(CompactArguments),
     /// Measure the performance of a Kafka-compatible broker
     #[command(subcommand)]

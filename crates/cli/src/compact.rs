@@ -1,4 +1,5 @@
-//! `compact`: the write-ahead log put away now, by the node that runs in a directory, or in its place.
+//! `compact`: the write-ahead log put away now, by the node that runs in a directory, or in its place. A running node also
+//! compacts its topics.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -48,7 +49,15 @@ pub(crate) fn run(arguments: &CompactArguments, old: &OldFlags) -> Exit {
     match done {
         Ok((done, is_running)) => {
             tell(&done, is_running, output.output);
-            Exit::Done
+            let failed = done.topics.map_or(0, |topics| topics.failed_partitions);
+            if failed == 0 {
+                return Exit::Done;
+            }
+            let problem = Problem::error(Code::Start, format!("{failed} of the partitions could not be compacted"))
+                .why("they were moved, truncated or deleted meanwhile, have damaged records, or the disk is full")
+                .fix("check the log of the node, and run the command again");
+            print::problems(&[problem]);
+            Exit::Failed
         }
         Err(error) => {
             let (problem, exit) = explain(error, &loaded.broker);
@@ -74,7 +83,7 @@ fn not_ours(data_dir: &Path, owner: u32) -> Exit {
 }
 
 fn tell(done: &Compaction, is_running: bool, output: Output) {
-    let Compaction { node_id, before, after, duration } = done;
+    let Compaction { node_id, before, after, topics, duration } = done;
     if output != Output::Table {
         let wal_use = |wal: &chronik_broker::WalUse| json!({ "file_bytes": wal.file_bytes, "replay_bytes": wal.replay_bytes });
         let document = json!({
@@ -82,6 +91,13 @@ fn tell(done: &Compaction, is_running: bool, output: Output) {
             "was_running": is_running,
             "before": wal_use(before),
             "after": wal_use(after),
+            "topics": topics.map(|topics| json!({
+                "partitions": topics.partitions,
+                "failed_partitions": topics.failed_partitions,
+                "removed_bytes": topics.removed_bytes,
+                "bytes": topics.bytes,
+                "dirty_bytes": topics.dirty_bytes,
+            })),
             "duration_ms": duration.as_millis() as u64,
         });
         return print::document(&document, output);
@@ -92,6 +108,12 @@ fn tell(done: &Compaction, is_running: bool, output: Output) {
         row("files", before.file_bytes, after.file_bytes),
         row("replayed at start", before.replay_bytes, after.replay_bytes),
     ];
+    if let Some(topics) = topics.filter(|topics| topics.partitions > 0) {
+        let columns = [Column::left("COMPACTED PARTITIONS"), Column::right("BEFORE"), Column::right("AFTER"), Column::right("DIRTY")];
+        let mut row = row(&topics.partitions.to_string(), topics.bytes.saturating_add(topics.removed_bytes), topics.bytes);
+        row.push(print::bytes(topics.dirty_bytes));
+        print::out(&format!("{}\n", print::aligned(&columns, &[row])));
+    }
     let state = if is_running { "running" } else { "stopped" };
     print::out(&format!("{}\nnode {node_id} ({state}), compacted in {:.2} s\n", print::aligned(&columns, &rows), duration.as_secs_f64()));
 }

@@ -13,6 +13,7 @@
 //! Source: Kafka's `DefaultRecordBatch`, KIP-98.
 
 use chronik_state::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use chronik_state::partition::stream::BatchBounds;
 
 /// Bytes before the first record.
 pub const HEADER_BYTES: usize = 61;
@@ -225,6 +226,16 @@ impl<'a> BatchView<'a> {
         (last % (i64::from(i32::MAX) + 1)) as i32
     }
 
+    /// Its offsets and its leader epoch.
+    pub fn bounds(&self) -> BatchBounds {
+        BatchBounds { base_offset: self.base_offset(), last_offset: self.last_offset(), epoch: self.leader_epoch() }
+    }
+
+    /// Whether it only covers the offsets of batches that compaction has removed.
+    pub fn is_filler(&self) -> bool {
+        self.bytes.len() == HEADER_BYTES && self.record_count() == 0 && self.producer_id() < 0
+    }
+
     /// How many records it says it holds.
     pub fn record_count(&self) -> i32 {
         i32_at(self.bytes, RECORD_COUNT_AT)
@@ -337,6 +348,7 @@ pub(crate) struct HeaderFields {
 }
 
 impl HeaderFields {
+    pub(crate) const DELETE_HORIZON: i16 = DELETE_HORIZON_BIT;
     pub(crate) const CONTROL: i16 = CONTROL_BIT;
     pub(crate) const TRANSACTIONAL: i16 = TRANSACTIONAL_BIT;
 

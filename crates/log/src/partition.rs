@@ -28,6 +28,7 @@ mod aborted;
 mod adopt;
 mod append;
 mod behind;
+mod compact;
 mod cut;
 mod files;
 mod index;
@@ -44,6 +45,7 @@ mod transactions;
 
 pub use append::{Append, Appended, Replicate};
 pub use behind::Behind;
+pub use compact::{Compact, CompactError, Compacted, SegmentCopy, Throttle};
 pub use mend::{Checked, MendError, Place};
 pub(crate) use cut::Prune;
 pub(crate) use files::OpenFiles;
@@ -106,8 +108,10 @@ pub struct PartitionLog {
     high_watermark: AtomicI64,
     /// Set before the log's end passes the first transactional batch. Until then the last stable offset needs no lock.
     has_transactions: AtomicBool,
-    /// Held while the transactions are read from the log again.
+    /// Held while the transactions are read from the log again, and while segments are rewritten.
     rebuilder: Mutex<()>,
+    /// Held while compaction or deletion changes names in the directory; after the checkpointer, before `segments_writer`.
+    swapper: Mutex<()>,
     /// Held by whoever changes segments, before `state`.
     segments_writer: Mutex<()>,
     state: Mutex<State>,
@@ -154,6 +158,7 @@ struct State {
     /// Written since the last checkpoint.
     unsynced: Vec<Arc<Segment>>,
     referring: Referring,
+    compaction: Option<Box<compact::Compaction>>,
     /// It has changed since its row in the checkpoint, and is on the list of those that have.
     dirty: bool,
     /// It is on the list of those whose tail is to be moved to segments.
@@ -195,6 +200,7 @@ impl PartitionLog {
             high_watermark: AtomicI64::new(0),
             has_transactions: AtomicBool::new(false),
             rebuilder: Mutex::new(()),
+            swapper: Mutex::new(()),
             segments_writer: Mutex::new(()),
             state: Mutex::new(State::empty(config)),
         })
@@ -362,6 +368,7 @@ impl State {
             replayed_end: None,
             unsynced: Vec::new(),
             referring: Referring::default(),
+            compaction: None,
             dirty: false,
             ripe: false,
             touched_ms: 0,

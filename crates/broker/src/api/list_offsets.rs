@@ -22,6 +22,7 @@ use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
+use crate::cleaner::CLEAN_OFFSET;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::turn::Turns;
@@ -40,7 +41,7 @@ const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// Who asks for the end of a replica, readable or not, whoever leads: for those who look how far followers are (Kafka's
 /// `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
-const ANY_REPLICA: i32 = -2;
+pub(crate) const ANY_REPLICA: i32 = -2;
 
 const TAGGED_FIELDS_VERSION: i16 = 6;
 
@@ -113,6 +114,12 @@ impl Lookup<'_> {
     async fn partition(&self, topic: &StrBytes, asked: &ListOffsetsPartition) -> Result<Option<Found>, ErrorCode> {
         if self.repeated.contains(&(topic.as_str(), asked.partition_index)) {
             return Err(ErrorCode::InvalidRequest);
+        }
+        if self.any_replica && asked.timestamp == CLEAN_OFFSET {
+            let partition = held_here(self.node, self.image, topic, asked.partition_index)?;
+            partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
+            let offset = partition.log.clean_offset().map_err(|_| ErrorCode::KafkaStorageError)?;
+            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch: partition.leader_epoch(), is_damaged: false, transaction_age_ms: None }));
         }
         if !is_known(asked.timestamp, self.version) {
             return Err(ErrorCode::UnsupportedVersion);

@@ -15,6 +15,7 @@ use super::messages::{Addressee, ForwardRequest, ForwardResponse, VERSION};
 use crate::dispatch::{self, Connection, Reply};
 use crate::metrics::Rpc;
 use crate::net::reactor::Reactor;
+use crate::node::Node;
 
 /// Bytes of the length before a frame.
 const LENGTH_BYTES: usize = 4;
@@ -47,8 +48,13 @@ async fn exchange(reactor: &Rc<Reactor>, to: BrokerId, frame: Bytes) -> Option<B
     if to == reactor.node.config.node_id {
         return serve(reactor, frame).await;
     }
+    exchange_with_other(&reactor.node, to, frame).await
+}
+
+/// Sends a request without its length to another node, from any thread. The response has its length.
+pub(crate) async fn exchange_with_other(node: &Node, to: BrokerId, frame: Bytes) -> Option<Bytes> {
     let (tell, told) = oneshot::channel();
-    reactor.node.cluster.as_ref()?.events.send(Event::AskPeer { to, frame, tell }).ok()?;
+    node.cluster.as_ref()?.events.send(Event::AskPeer { to, frame, tell }).ok()?;
     told.await.ok()?
 }
 

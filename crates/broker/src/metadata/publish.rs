@@ -14,7 +14,7 @@ use chronik_state::partition::leader::AgreedPartition;
 use tracing::{error, info};
 
 use super::{LoadError, Metadata, changes};
-use crate::coordinator;
+use crate::{cleaner, coordinator};
 use crate::config::Config;
 use crate::net::turn::Turns;
 use crate::node::{Node, format_id};
@@ -47,6 +47,7 @@ impl Metadata {
                 }
             }
         }
+        cleaner::on_change(node);
         Ok(())
     }
 
@@ -68,7 +69,7 @@ impl Metadata {
         if node.live.replace(config) {
             let image = self.image();
             image.topics().for_each(|topic| configure_topic(node, &image, &topic.name));
-            node.upkeep.ring();
+            cleaner::on_change(node);
         }
     }
 
@@ -94,7 +95,7 @@ impl Metadata {
                 remove_topic(node, &before, topic, &mut turns).await;
             }
         }
-        node.upkeep.ring();
+        cleaner::on_change(node);
     }
 }
 

@@ -131,6 +131,31 @@ pub(crate) const MOVING_PARTITIONS: Metric = Metric {
     help: "Number of partitions in the cluster to which a move is adding a replica.",
     ..gauge("chronik_cluster_moving_partitions")
 };
+pub(crate) const COMPACTION_BYTES: Metric = Metric {
+    labels: &["state"],
+    unit: BYTES,
+    help: "Size of the replicas of compacted topics at the last check, by `state`: `clean`, or `dirty` for segments \
+           that compaction has not reached yet.",
+    ..gauge("chronik_compaction_log_bytes")
+};
+pub(crate) const COMPACTION_FAILING: Metric = Metric {
+    help: "Replicas whose last compaction failed. The log of the node gives the reason.",
+    ..gauge("chronik_compaction_failing_partitions")
+};
+pub(crate) const COMPACTION_PASSES: Metric = Metric {
+    help: "Completed compaction passes.",
+    ..counter("chronik_compaction_passes_total")
+};
+pub(crate) const COMPACTION_REMOVED_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Bytes that completed compaction passes have removed.",
+    ..counter("chronik_compaction_removed_bytes_total")
+};
+pub(crate) const COMPACTION_SECONDS: Metric = Metric {
+    unit: SECONDS,
+    help: "Duration of the completed compaction passes, throttling included.",
+    ..counter("chronik_compaction_seconds_total")
+};
 pub(crate) const MOVE_BYTES_REMAINING: Metric = Metric {
     unit: BYTES,
     help: "Estimate of the bytes that this node, as leader, has yet to send to replicas that a move is adding and to \
@@ -535,6 +560,11 @@ pub static METRICS: &[&Metric] = &[
     &RAFT_NODES,
     &MOVING_PARTITIONS,
     &MOVE_BYTES_REMAINING,
+    &COMPACTION_BYTES,
+    &COMPACTION_FAILING,
+    &COMPACTION_PASSES,
+    &COMPACTION_REMOVED_BYTES,
+    &COMPACTION_SECONDS,
     &REQUEST_DURATION,
     &NODE_BYTES,
     &NODE_RECORDS,

@@ -5,6 +5,7 @@
 //! and looked up when somebody asks ([`scrape`]).
 
 mod catalogue;
+mod compaction;
 mod disk;
 mod exporters;
 mod histogram;

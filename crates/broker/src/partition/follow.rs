@@ -10,6 +10,7 @@ use chronik_log::batch::ValidBatch;
 use chronik_log::{AppendError, CutError, Fatal, Replicate as AppendReplica, SyncClass};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::configs::SyncPolicy;
+use chronik_state::partition::compaction::truncation_drops_log;
 use chronik_state::partition::follower::{Effects, Follower, Misfit};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId};
 use thiserror::Error;
@@ -228,7 +229,7 @@ impl Partition {
         }
         following.follower.on_log_start(self.log.log_start_offset());
         let before = following.follower.clone();
-        let effects = following.follower.on_answer(answer, &self.log.epochs());
+        let mut effects = following.follower.on_answer(answer, &self.log.epochs());
         let cut = effects.truncate_to.is_some() || effects.reset_to.is_some();
         if cut {
             match self.cut(&effects) {
@@ -243,6 +244,11 @@ impl Partition {
                 done => done?,
             }
             self.link.get().expect("a follower has one").cut_lsn.store(self.log.last_lsn(), Ordering::Release);
+            if self.log.log_end_offset() < following.follower.log_end_offset() {
+                tracing::warn!(partition = %self.id, "the truncation reached compacted records: copying the log from the leader again");
+                following.follower.on_refused(self.log.log_end_offset());
+                effects = following.follower.on_connected(&self.log.epochs());
+            }
         }
         assert_eq!(
             following.follower.log_end_offset(),
@@ -363,6 +369,10 @@ impl Partition {
                 was elected without them (unclean election)");
         } else if offset < log_end_offset {
             tracing::info!(partition = %self.id, offset, log_end_offset, "truncating records that the leader does not have");
+        }
+        // A replica that has copied a compacted log does not know how far its leader had compacted it.
+        if self.settings().compact && truncation_drops_log(offset, high_watermark) {
+            return self.log.reset_to(self.log.log_start_offset());
         }
         self.log.truncate_to(offset, now_ms())
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use chronik_log::batch::batches;
+use chronik_log::records::trim_filler;
 use chronik_log::{ReadError, ReadRequest};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::partition::leader::{Effects, Lag, NotEnoughReplicas, Outcome};
@@ -322,7 +323,9 @@ impl Partition {
             now_ms: now_ms(),
         };
         let outcome = self.log.read(request)?;
-        outcome.to_vec().map_err(|source| ReadError::Io { path: self.id.to_string().into(), source })
+        let mut bytes = outcome.to_vec().map_err(|source| ReadError::Io { path: self.id.to_string().into(), source })?;
+        trim_filler(&mut bytes, offset);
+        Ok(bytes)
     }
 }
 

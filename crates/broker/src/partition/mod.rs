@@ -274,5 +274,5 @@ fn rules(settings: &TopicSettings, lag_max_ms: i64) -> Rules {
 
 /// What a frame says of a batch.
 pub(crate) fn bounds(batch: &BatchView<'_>) -> BatchBounds {
-    BatchBounds { base_offset: batch.base_offset(), last_offset: batch.last_offset(), epoch: batch.leader_epoch() }
+    batch.bounds()
 }

@@ -11,6 +11,7 @@
 //!
 //! [`docs/replication.md`]: ../../../../docs/replication.md
 
+mod copy;
 mod peer;
 mod scrub;
 
@@ -237,18 +238,18 @@ async fn mend_at(node: &Node, log: &PartitionLog, at: Place) -> Result<BrokerId,
     let mut all_lack_them = true;
     for id in others(partition, node.config.node_id) {
         let addresses = image.broker(id).map(|broker| peer::addresses(broker)).unwrap_or_default();
-        let mut answer = Answer::Later;
+        let mut answer = None;
         for address in addresses {
             match peer::fetch(&address, log.id(), at.offset).await {
                 Ok(found) => {
-                    answer = found;
+                    answer = Some((found, address));
                     break;
                 }
                 Err(error) => debug!(node = id, "records to replace damaged ones could not be fetched: {error}"),
             }
         }
         match answer {
-            Answer::Records(bytes) => match log.mend(at, &bytes, now_ms()) {
+            Some((Answer::Records(bytes), address)) => match copy::repair(node, log, at, &address, bytes).await {
                 Ok(()) => return Ok(id),
                 Err(MendError::Fatal(fatal)) => {
                     node.fail(&fatal);
@@ -257,12 +258,12 @@ async fn mend_at(node: &Node, log: &PartitionLog, at: Place) -> Result<BrokerId,
                 Err(MendError::Moved) => return Err(Outcome::Continues),
                 Err(error) => {
                     // It has them; they could not be written here.
-                    all_lack_them &= !matches!(error, MendError::Read(_));
+                    all_lack_them &= !matches!(error, MendError::Read(_) | MendError::Postponed(_));
                     warn!(partition = %name(&image, log.id()), node = id, offset = at.offset, "damaged records could not be replaced: {error}")
                 }
             },
-            Answer::None => {}
-            Answer::Later => all_lack_them = false,
+            Some((Answer::None, _)) => {}
+            Some((Answer::Later, _)) | None => all_lack_them = false,
         }
     }
     Err(if all_lack_them { Outcome::Lost } else { Outcome::Later })
@@ -276,7 +277,7 @@ fn others(partition: &Partition, own: BrokerId) -> Vec<BrokerId> {
 }
 
 /// As people know a partition.
-fn name(image: &Image, id: LogId) -> String {
-    let topic = image.topics().find(|topic| topic.id == id.topic);
+pub(crate) fn name(image: &Image, id: LogId) -> String {
+    let topic = image.topic_by_id(id.topic);
     topic.map_or_else(|| id.to_string(), |topic| format!("{}-{}", topic.name, id.partition))
 }

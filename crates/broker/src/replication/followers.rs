@@ -146,6 +146,8 @@ async fn keep_informed(hub: &Hub, follower: Follower, mut stream: TcpStream) -> 
     let heartbeat = (patience / 4).min(HEARTBEAT_MAX);
     let mut published = hub.node.metadata.published();
     let mut lacked = None;
+    // It may have come back with an empty directory.
+    hub.node.cleaner.reports.receive(id, &[]);
     loop {
         published.mark_unchanged();
         let image = hub.node.metadata.image();
@@ -163,6 +165,12 @@ async fn keep_informed(hub: &Hub, follower: Follower, mut stream: TcpStream) -> 
             let frame = guide::hear(&mut stream, 0, patience).await?;
             if guide::decode(&frame)? != Message::Heartbeat {
                 return Err(Parted::OutOfPlace);
+            }
+            if let Some(report) = hub.node.cleaner.reports.encode(&hub.node, id) {
+                guide::say_bytes(&mut stream, &Message::Guide(&report)).await?;
+                let frame = guide::hear(&mut stream, guide::METADATA_BYTES_MAX, patience).await?;
+                let Message::Guide(report) = guide::decode(&frame)? else { return Err(Parted::OutOfPlace) };
+                hub.node.cleaner.reports.receive(id, report);
             }
         }
     }

@@ -16,6 +16,7 @@ use super::connect::HANDSHAKE_MAX;
 use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, METADATA_BYTES_MAX, Parted, VERSION};
 use super::thread::Hub;
+use crate::cleaner::Reports;
 use crate::cluster::messages::Levels;
 use crate::config::SyncPolicy;
 
@@ -67,6 +68,12 @@ async fn serve(hub: &Hub, stream: &mut TcpStream, peer: SocketAddr, greeting: &[
         replication.shared.hear_leader();
         match guide::decode(&frame)? {
             Message::Heartbeat => guide::say_bytes(stream, &Message::Heartbeat).await?,
+            Message::Guide(report) if Reports::is_report(report) => {
+                let reports = &hub.node.cleaner.reports;
+                reports.receive(greeting.node_id, report);
+                let own = reports.encode(&hub.node, greeting.node_id).unwrap_or_default();
+                guide::say_bytes(stream, &Message::Guide(&own)).await?;
+            }
             Message::Guide(records) => {
                 let copied = copy(hub, records).await;
                 // The leader waits for the answer, however long the disk takes.

@@ -14,6 +14,7 @@ use parking_lot::{Condvar, Mutex};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
+use crate::cleaner::Rounds;
 use crate::compact::{self, Compaction};
 use crate::node::{Node, now_ms};
 
@@ -108,12 +109,14 @@ pub(crate) fn spawn(node: &Arc<Node>) -> std::io::Result<std::thread::JoinHandle
     })
 }
 
-fn run(node: &Node) {
+fn run(node: &Arc<Node>) {
+    let mut cleaner = Rounds::default();
     let mut schedule = Schedule::new(node);
     while !*node.stopping.borrow() {
         let pressure = node.storage.pressure();
         let unsynced = is_unsynced(&node.storage);
         let deadline = schedule.next(pressure.dirty, unsynced);
+        let deadline = cleaner.poll(node).map_or(deadline, |round_at| round_at.min(deadline));
         let is_pressed = pressure.urgent || pressure.wants_memory || pressure.due && schedule.step.is_none();
         if !is_pressed || schedule.retry.is_some() {
             node.upkeep.asleep.store(!pressure.dirty, Ordering::SeqCst);

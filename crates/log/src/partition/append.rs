@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
 use chronik_state::partition::producers::{self, Verdict};
+use chronik_state::partition::stream::BatchBounds;
 
 use super::reference::Incoming;
 use super::transactions::{Admission, ProducerEntry};
@@ -11,6 +12,7 @@ use super::{PartitionLog, State, TailBatch};
 use crate::batch::{self, ValidBatch};
 use crate::disk::BLOCK_BYTES;
 use crate::errors::AppendError;
+use crate::records::filler;
 use crate::storage::Mutation;
 use crate::wal::entry::EntryKind;
 use crate::wal::{Lsn, NewEntry, SyncClass};
@@ -122,10 +124,10 @@ impl PartitionLog {
     }
 
     /// Appends a batch as a follower: as the leader wrote it, with its offset, epoch and time. What its producer wrote before
-    /// is noted, not asked about: the leader did that.
+    /// is noted, not asked about: the leader did that. A log has no gaps: a filler covers the offsets before a batch that leaves one.
     ///
     /// # Panics
-    /// If the batch begins before the log's end; but the first batch of an empty log may reach over its start.
+    /// If the batch begins before the log's end, or more than 2³¹ offsets after it; but the first batch of an empty log may reach over its start.
     pub fn append_replica(&self, batch: ValidBatch<'_>, replicate: Replicate) -> Result<Appended, AppendError> {
         let mut state = self.state.lock();
         if state.deleted {
@@ -139,6 +141,12 @@ impl PartitionLog {
         let Replicate { now_ms, sync, privileged } = replicate;
         let leader_epoch = batch.leader_epoch();
         let append = Append { leader_epoch, now_ms, sync, privileged };
+        if base_offset > end {
+            let epoch = state.epochs.epoch_at(end - 1).unwrap_or(leader_epoch);
+            let filler = filler(BatchBounds { base_offset: end, last_offset: base_offset - 1, epoch });
+            let assigned = Assigned { base_offset: end, leader_epoch: epoch, times: Times::AsWritten };
+            self.append_new(&mut state, filler.as_valid(), None, append, assigned)?;
+        }
         let assigned = Assigned { base_offset, leader_epoch, times: Times::AsWritten };
         let producer = ProducerEntry::of(&batch);
         self.append_new(&mut state, batch, producer, append, assigned)

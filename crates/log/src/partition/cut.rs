@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use chronik_state::ids::{OFFSET_MAX, Offset, TimestampMs};
+use chronik_state::partition::compaction::truncation_drops_log;
 
 use super::segment::{Bounds, Segment, SegmentError, SegmentView};
 use super::adopt::ReplayedEnd;
@@ -37,6 +38,8 @@ impl PartitionLog {
 
     /// Cuts the log's end: the batch that holds `offset`, and all after it, are gone. Returns when that is durable,
     /// for a follower that must not forget it (KIP-101). For slow paths: it waits for the disk.
+    ///
+    /// A cut into records that this replica has compacted leaves the log empty at its start offset.
     pub fn truncate_to(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CutError> {
         self.truncate_durably(offset, now_ms)?;
         // If this fails, no record is stable, and the next `read_committed` consumer starts another attempt.
@@ -49,7 +52,11 @@ impl PartitionLog {
         let mut checkpointer = self.shared.checkpointer.lock();
         {
             let _writer = self.segments_writer.lock();
-            self.truncate_as_writer(offset, now_ms)?;
+            let start = self.log_start_offset();
+            match offset >= start && truncation_drops_log(offset, self.compacted_end_offset()?) {
+                true => _ = self.reset_as_writer(start)?,
+                false => self.truncate_as_writer(offset, now_ms)?,
+            }
         }
         // With its own row at once, so that no replay has to cut the files again. Should the disk be full, the next checkpoint does it.
         match checkpointer.write_one(&self.shared, self, now_ms) {
@@ -83,6 +90,7 @@ impl PartitionLog {
 
     /// Removes all files of a deleted log.
     pub(crate) fn remove_files(&self) -> Result<(), UpkeepError> {
+        let _swapper = self.swapper.lock();
         let _writer = self.segments_writer.lock();
         let (opened, bytes) = {
             let mut state = self.state.lock();
@@ -178,6 +186,9 @@ impl PartitionLog {
 
     /// Does in the files what replayed cuts did. Only the last one: an earlier one may need what it removed.
     pub(super) fn repeat_cut(&self, state: &mut State, cut: Cut) -> Result<(), StorageError> {
+        if cut.base == RESET {
+            self.remove_progress().map_err(StorageError::io("resetting", &self.directory()))?;
+        }
         let mut removed = self.open_for_cut(state, cut.base).map_err(|error| self.unreadable(error))?;
         removed.extend(self.cut_segments(state, cut, 0, None).map_err(|error| self.unreadable(error))?);
         for segment in removed {
@@ -297,7 +308,10 @@ impl PartitionLog {
             state.tail_bytes -= batch.bytes.len() as u64;
             self.shared.note_moved(batch.bytes.len() as u64);
         }
-        let into_segments = cut.offset < state.segments_end || cut.base == NOTHING;
+        // In a replay: the row names an empty active segment, which this cut has removed.
+        let drops_active = cut.offset == state.segments_end
+            && state.active.is_some_and(|active| active.base == cut.offset && (0..active.base).contains(&cut.base));
+        let into_segments = cut.offset < state.segments_end || cut.base == NOTHING || drops_active;
         if into_segments {
             state.segments_end = cut.offset;
         }
@@ -391,7 +405,7 @@ impl PartitionLog {
     }
 
     /// How much the segments hold, and how old the first of them is: by that retention is due.
-    fn note_segments(&self, state: &mut State, now_ms: TimestampMs) {
+    pub(super) fn note_segments(&self, state: &mut State, now_ms: TimestampMs) {
         let context = self.context(state, now_ms);
         let segments: Vec<_> = state.opened.iter().flat_map(Opened::all).cloned().collect();
         let nexts = segments.iter().skip(1).map(|next| Some(next.base)).chain([None]);

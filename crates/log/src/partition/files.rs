@@ -14,6 +14,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 
 use crate::disk::{Disk, DiskFile, FileHandle, OpenMode};
+use crate::errors::ReadError;
 
 /// Descriptors of one segment at most: its records, its index, and the records once more for large writes past the page cache.
 const DESCRIPTORS: usize = 3;
@@ -47,11 +48,30 @@ struct Slot {
     closed: Option<Weak<dyn DiskFile>>,
     /// The files were asked for since they were last looked at.
     is_used: bool,
+    /// The files do not have their names yet, so they stay open.
+    is_pinned: bool,
+    /// Compaction has replaced the segment: its names may belong to other files.
+    is_retired: bool,
     /// Writes that are under way.
     writers: u32,
     /// Counts when a write begins and when it ends; the last sync covered those up to `synced`.
     writes: u64,
     synced: u64,
+}
+
+/// The reason why a retired segment cannot be opened.
+#[derive(Debug, thiserror::Error)]
+#[error("compaction has replaced the segment")]
+struct Retired;
+
+/// Repeats `read` while it fails because compaction has replaced a segment under it.
+pub(super) fn retry_replaced<T>(mut read: impl FnMut() -> Result<T, ReadError>) -> Result<T, ReadError> {
+    loop {
+        match read() {
+            Err(ReadError::Io { source, .. }) if source.get_ref().is_some_and(|inner| inner.is::<Retired>()) => {}
+            other => return other,
+        }
+    }
 }
 
 struct Open {
@@ -112,6 +132,28 @@ impl SegmentFiles {
         Ok(())
     }
 
+    /// Takes records and index that still have temporary names.
+    pub(super) fn pin(self: &Arc<Self>, (data, index): (FileHandle, FileHandle)) {
+        let mut slot = self.slot.lock();
+        slot.is_pinned = true;
+        self.note_open(&mut slot, data, index);
+    }
+
+    /// Lets them be closed, now that they can be opened by their names.
+    pub(super) fn unpin(&self) {
+        self.slot.lock().is_pinned = false;
+    }
+
+    /// Closes the files for good. A reader keeps the descriptors that it has.
+    pub(super) fn retire(&self) {
+        let mut slot = self.slot.lock();
+        (slot.is_retired, slot.open) = (true, None);
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        self.slot.lock().is_retired
+    }
+
     pub(crate) fn remove(&self, disk: &dyn Disk) -> io::Result<()> {
         for path in [&self.path, &self.index_path] {
             match disk.remove(path) {
@@ -142,6 +184,9 @@ impl SegmentFiles {
         note: impl FnOnce(&mut Slot),
     ) -> io::Result<(FileHandle, FileHandle)> {
         let mut slot = self.slot.lock();
+        if slot.is_retired {
+            return Err(io::Error::other(Retired));
+        }
         let is_new = slot.open.is_none();
         if is_new {
             // One that is gone must not come back empty.
@@ -180,7 +225,7 @@ impl SegmentFiles {
         }
         let (writes, open) = {
             let slot = self.slot.lock();
-            if !slot.is_unsynced() && !with_index {
+            if slot.is_retired || (!slot.is_unsynced() && !with_index) {
                 return Ok(());
             }
             (slot.writes, slot.open.as_ref().map(|open| (Arc::clone(&open.data), Arc::clone(&open.index))))
@@ -268,7 +313,7 @@ impl OpenFiles {
             return true;
         };
         let is_used = std::mem::take(&mut slot.is_used) && if_unused;
-        if is_used || slot.is_unsynced() && !self.closes_unsynced() {
+        if is_used || slot.is_pinned || slot.is_unsynced() && !self.closes_unsynced() {
             drop(slot);
             self.segments.lock().push_back(next);
             return true;

@@ -222,9 +222,17 @@ impl PartitionLog {
 
     /// Seals the active segment, if there is one, and opens the next for the first batch of the tail.
     fn roll(&self, state: &mut State) -> io::Result<()> {
+        let &TailBatch { base_offset, appended_ms, .. } = state.tail.front().expect("the tail has batches");
+        self.roll_at(state, base_offset, appended_ms)
+    }
+
+    pub(super) fn roll_at(
+        &self,
+        state: &mut State,
+        first_base: Offset,
+        first_append_ms: TimestampMs,
+    ) -> io::Result<()> {
         let disk = self.shared.disk.as_ref();
-        let first = state.tail.front().expect("the tail has batches");
-        let (first_base, first_append_ms) = (first.base_offset, first.appended_ms);
         let directory = self.directory();
         disk.create_directory(&directory)?;
         let created = Segment::create(&directory, first_base, &self.shared.open_files, disk);

@@ -1,6 +1,7 @@
 //! Damaged batches are written anew from what another replica has.
 //!
-//! Below the high watermark every replica holds the same batches, byte for byte. So the batch that another replica has at an offset fits exactly
+//! Below the high watermark every replica holds the same batches, byte for byte, unless the log is compacted (`compact/copy.rs`).
+//! So the batch that another replica has at an offset fits exactly
 //! where the damaged one lies. It is verified first and then written over the damage: nothing is cut, deleted or moved, and a crash in between
 //! leaves a batch that is damaged, as it was before.
 //!
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use chronik_state::ids::{Offset, TimestampMs};
 
+use super::files::retry_replaced;
 use super::recover::base_of;
 use super::segment::{ReadContext, Segment};
 use super::{Opened, PartitionLog};
@@ -28,7 +30,7 @@ pub struct Place {
     /// First offset of the batch.
     pub offset: Offset,
     /// In bytes.
-    position: u64,
+    pub(super) position: u64,
 }
 
 impl Place {
@@ -58,6 +60,9 @@ pub enum MendError {
     /// The log was cut, and written again, since the damage was found.
     #[error("no batch begins at the damaged position any more")]
     Moved,
+    /// The segment has to be copied, which is not possible now.
+    #[error(transparent)]
+    Postponed(super::CompactError),
     /// The segment cannot be written.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -67,13 +72,13 @@ pub enum MendError {
 }
 
 /// A segment and how far it should go.
-struct Extent {
-    segment: Arc<Segment>,
+pub(super) struct Extent {
+    pub(super) segment: Arc<Segment>,
     /// One past its last offset.
-    end: Offset,
+    pub(super) end: Offset,
     length: u64,
-    is_sealed: bool,
-    context: ReadContext,
+    pub(super) is_sealed: bool,
+    pub(super) context: ReadContext,
 }
 
 impl PartitionLog {
@@ -92,6 +97,10 @@ impl PartitionLog {
     /// # Errors
     /// What keeps the segment from being read at all.
     pub fn check(&self, place: Place, bytes_max: u64, now_ms: TimestampMs) -> Result<Checked, ReadError> {
+        retry_replaced(|| self.check_once(place, bytes_max, now_ms))
+    }
+
+    fn check_once(&self, place: Place, bytes_max: u64, now_ms: TimestampMs) -> Result<Checked, ReadError> {
         let Some(extent) = self.extent(place.base, now_ms)? else { return Ok(Checked::Whole) };
         let mut next = place;
         let stop = place.position.saturating_add(bytes_max.max(1)).min(extent.length);
@@ -105,6 +114,11 @@ impl PartitionLog {
             Err(error) if is_damage(&error) => true,
             Err(error) => return Err(error),
         };
+        // Compaction may have moved the batches since the place was found.
+        let has_moved = || extent.segment.check_cut(place.position, place.offset, &extent.context).is_err();
+        if is_damaged && next == place && place.position > 0 && self.compacted_end_offset()? > 0 && has_moved() {
+            return Ok(Checked::Until(Place::start_of(place.base)));
+        }
         // It may have been removed, or cut, while it was read.
         let is_there = is_damaged && self.has(&extent);
         Ok(if is_there { Checked::Damaged(next) } else { Checked::Whole })
@@ -139,6 +153,11 @@ impl PartitionLog {
             taken += batch.bytes().len();
             position += batch.bytes().len() as u64;
             offset = batch.last_offset() + 1;
+        }
+        // An intact batch among those to be overwritten: only one of the two replicas has compacted these offsets.
+        let indexed = extent.segment.indexed_before(position, extent.length, &extent.context);
+        if indexed.is_some_and(|(at, offset)| at > place.position && is_whole(at, offset)) {
+            return Err(MendError::Unlike);
         }
         let ends_there = position == extent.length || extent.is_sealed;
         if offset == extent.end && !ends_there
@@ -190,7 +209,7 @@ impl PartitionLog {
     }
 
     /// None for a segment that is gone, or all of whose records are before the log's start.
-    fn extent(&self, base: Offset, now_ms: TimestampMs) -> Result<Option<Extent>, ReadError> {
+    pub(super) fn extent(&self, base: Offset, now_ms: TimestampMs) -> Result<Option<Extent>, ReadError> {
         let mut state = self.state.lock();
         if state.deleted {
             return Ok(None);

@@ -6,9 +6,11 @@ use std::os::fd::BorrowedFd;
 
 use chronik_state::ids::{Offset, TimestampMs};
 
+use super::files::retry_replaced;
 use super::mend::is_damage;
 use super::segment::{ReadContext, SegmentError, SegmentView};
 use super::{PartitionLog, State, TailBatch};
+use crate::batch::HEADER_BYTES;
 use crate::chunk::ChunkSlice;
 use crate::disk::FileHandle;
 use crate::errors::ReadError;
@@ -114,7 +116,7 @@ pub(super) enum Source {
 impl PartitionLog {
     /// Reads whole batches from the one that holds `request.offset` on.
     pub fn read(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {
-        self.read_pieces(request).map_err(|error| {
+        retry_replaced(|| self.read_records(request)).map_err(|error| {
             // What was to be read may have been deleted meanwhile: that is no fault of the disk.
             let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
             if request.offset >= log_start_offset {
@@ -123,6 +125,20 @@ impl PartitionLog {
             let gone = matches!(error, ReadError::Io { .. } | ReadError::Corrupt { .. }) && request.offset < log_start_offset;
             if gone { ReadError::OffsetOutOfRange { offset: request.offset, log_start_offset, log_end_offset } } else { error }
         })
+    }
+
+    /// An empty batch does not count as the one batch that is always given: some clients take an answer without records for a batch
+    /// that is too large.
+    fn read_records(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {
+        let mut outcome = self.read_pieces(request)?;
+        if request.at_least_one
+            && outcome.bytes == HEADER_BYTES
+            && let Ok(next) = self.read_pieces(ReadRequest { offset: outcome.next_offset, max_bytes: 0, ..request })
+        {
+            outcome.pieces.extend(next.pieces);
+            (outcome.bytes, outcome.next_offset) = (outcome.bytes + next.bytes, next.next_offset);
+        }
+        Ok(outcome)
     }
 
     fn read_pieces(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {

@@ -281,13 +281,13 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// The base offsets of the segments on disk, ascending.
+    /// The base offsets of the segments on disk, ascending. Only for a log that is not open.
     pub(super) fn segment_bases(&self) -> io::Result<Vec<Offset>> {
         let names = match self.shared.disk.list(&self.directory()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             other => other?,
         };
-        let mut bases: Vec<Offset> = names.iter().filter_map(|name| base_of(name)).collect();
+        let mut bases: Vec<Offset> = self.recover_swap(names)?.iter().filter_map(|name| base_of(name)).collect();
         bases.sort_unstable();
         Ok(bases)
     }

@@ -35,7 +35,7 @@ impl PartitionLog {
         }
     }
 
-    fn reset_as_writer(&self, offset: Offset) -> Result<TimestampMs, CutError> {
+    pub(super) fn reset_as_writer(&self, offset: Offset) -> Result<TimestampMs, CutError> {
         let mut state = self.state.lock();
         if state.deleted {
             return Err(CutError::Deleted);
@@ -49,6 +49,7 @@ impl PartitionLog {
         drop(state);
         // Before anything is written where something was.
         self.shared.wal.sync_all()?;
+        self.remove_progress().map_err(|error| self.shared.wal.stop(Fatal::io("resetting", &self.directory(), &error)))?;
         let disk = self.shared.disk.as_ref();
         for segment in &removed {
             segment.remove(disk).map_err(|error| self.stop("removing", segment, &error))?;
@@ -78,6 +79,8 @@ impl PartitionLog {
         self.shared.note_moved(std::mem::take(&mut state.tail_bytes));
         state.epochs = Arc::default();
         state.producers = Producers::default();
+        state.compaction = Some(Box::default());
+        state.truncations = state.truncations.wrapping_add(1);
         state.cut = true;
         state.last_lsn = end_lsn;
         state.log_start_lsn = end_lsn;

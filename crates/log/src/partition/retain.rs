@@ -37,6 +37,7 @@ impl PartitionLog {
     /// Where the log should start.
     fn retention_offset(&self, state: &mut State, now_ms: TimestampMs) -> Result<Offset, ReadError> {
         self.ensure_open(state, now_ms)?;
+        self.recount_compacted(state, now_ms)?;
         let context = self.context(state, now_ms);
         let high_watermark = self.high_watermark();
         let mut size = state.segments_bytes + state.tail_bytes;
@@ -75,7 +76,7 @@ impl PartitionLog {
             return state.opened.is_none();
         }
         let last_is_known = state.active.is_some() || state.segments_bytes == 0;
-        if last_is_known {
+        if last_is_known && !self.rebuilder.is_locked() {
             state.opened = None;
         }
         state.opened.is_none()

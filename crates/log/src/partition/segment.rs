@@ -160,6 +160,10 @@ impl Segment {
         Ok(segment)
     }
 
+    pub(super) fn files(&self) -> &Arc<SegmentFiles> {
+        &self.files
+    }
+
     pub(crate) fn path(&self) -> &Path {
         self.files.path()
     }
@@ -238,7 +242,7 @@ impl Segment {
 
     /// Whether a reader has found damage since this was last asked.
     pub(crate) fn take_found_damage(&self) -> bool {
-        self.found_damage.load(Ordering::Relaxed) && self.found_damage.swap(false, Ordering::Relaxed)
+        self.found_damage.load(Ordering::Relaxed) && self.found_damage.swap(false, Ordering::Relaxed) && !self.files.is_retired()
     }
 
     /// What it was sealed with, if that is known.
@@ -280,6 +284,13 @@ impl Segment {
         }
         let found = self.verify(0, length, length, context, self.base, |_| {})?;
         if found == end { Ok(()) } else { Err(self.corrupt(length, format!("expected offset {end}, found {found}"))) }
+    }
+
+    /// Returns position and offset of the last batch before `position` that has an entry in the index.
+    pub(super) fn indexed_before(&self, position: u64, segment_length: u64, context: &ReadContext) -> Option<(u64, Offset)> {
+        let file = self.index(context.disk.as_ref()).ok()?;
+        let index = Index { file: file.as_ref(), base: self.base, length: file.length().ok()?, segment_length };
+        index.before(position).ok()?.map(|(entry, _)| (entry.position, entry.offset))
     }
 
     /// Cuts the index with the segment. One that does not lead to the new end is built anew.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
 
+use super::files::retry_replaced;
 use super::segment::{BatchPlace, ReadContext, Segment, SegmentError, SegmentView};
 use super::PartitionLog;
 use crate::batch::BatchView;
@@ -34,6 +35,10 @@ struct Stretch {
 impl PartitionLog {
     /// The first record at or after the log's start and before `end_offset` whose timestamp is at least `timestamp_ms`.
     pub fn offset_for_timestamp(&self, timestamp_ms: TimestampMs, end_offset: Offset) -> Result<Option<TimestampOffset>, ReadError> {
+        retry_replaced(|| self.find_by_timestamp(timestamp_ms, end_offset))
+    }
+
+    fn find_by_timestamp(&self, timestamp_ms: TimestampMs, end_offset: Offset) -> Result<Option<TimestampOffset>, ReadError> {
         let mut from = 0;
         loop {
             let stretch = self.stretch()?;
@@ -50,8 +55,10 @@ impl PartitionLog {
 
     /// The first of the records before `end_offset` with the greatest timestamp (KIP-734).
     pub fn max_timestamp(&self, end_offset: Offset) -> Result<Option<TimestampOffset>, ReadError> {
-        let stretch = self.stretch()?;
-        let mut newest = stretch.max_timestamp(end_offset)?;
+        let (mut newest, stretch) = retry_replaced(|| {
+            let stretch = self.stretch()?;
+            Ok((stretch.max_timestamp(end_offset)?, stretch))
+        })?;
         for batch in self.state.lock().tail.iter().filter(|batch| (stretch.log_start..end_offset).contains(&batch.last_offset)) {
             newest = newest.max(batch.max_timestamp);
         }

@@ -84,6 +84,7 @@ pub struct Records<'a> {
 impl<'a> Iterator for Records<'a> {
     type Item = Result<Record<'a>, RecordError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if let Some(error) = self.refused.take() {
             self.count = self.index;
@@ -102,6 +103,14 @@ impl<'a> Iterator for Records<'a> {
 }
 
 impl<'a> Records<'a> {
+    /// Returns the next record with all its bytes; `None` at the end, or after an error.
+    pub(super) fn next_encoded(&mut self) -> Option<(Record<'a>, &'a [u8])> {
+        let before = self.rest;
+        let record = self.next()?.ok()?;
+        Some((record, &before[..before.len() - self.rest.len()]))
+    }
+
+    #[inline]
     fn read_one(&mut self) -> Option<Record<'a>> {
         let length = usize::try_from(take_varint(&mut self.rest)?).ok()?;
         let mut body = take(&mut self.rest, length)?;
@@ -122,6 +131,7 @@ fn take<'a>(bytes: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
 }
 
 /// The outer option is whether there is such a thing, the inner one whether it is null.
+#[inline]
 fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match take_varint(bytes)? {
         -1 => Some(None),
@@ -129,7 +139,8 @@ fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     }
 }
 
-fn take_varint(bytes: &mut &[u8]) -> Option<i64> {
+#[inline]
+pub(super) fn take_varint(bytes: &mut &[u8]) -> Option<i64> {
     let mut value = 0_u64;
     for shift in (0..64).step_by(7) {
         let byte = take(bytes, 1)?[0];

@@ -72,7 +72,7 @@ pub fn rebuild(
 
 const MEMORY: &str = "memory takes what is written";
 
-enum Writer {
+pub(super) enum Writer {
     Plain(Vec<u8>),
     Gzip(flate2::write::GzEncoder<Vec<u8>>),
     Snappy(Box<Xerial>),
@@ -81,7 +81,7 @@ enum Writer {
 }
 
 impl Writer {
-    fn new(codec: Codec, mut out: Vec<u8>) -> Self {
+    pub(super) fn new(codec: Codec, mut out: Vec<u8>) -> Self {
         match codec {
             Codec::None => Writer::Plain(out),
             Codec::Gzip(level) => Writer::Gzip(flate2::write::GzEncoder::new(out, flate2::Compression::new(level))),
@@ -100,7 +100,7 @@ impl Writer {
         }
     }
 
-    fn write_all(&mut self, piece: &[u8]) {
+    pub(super) fn write_all(&mut self, piece: &[u8]) {
         let written: io::Result<()> = match self {
             Writer::Plain(out) => out.write_all(piece),
             Writer::Gzip(encoder) => encoder.write_all(piece),
@@ -125,7 +125,7 @@ impl Writer {
         }
     }
 
-    fn finish(self) -> Vec<u8> {
+    pub(super) fn finish(self) -> Vec<u8> {
         match self {
             Writer::Plain(out) => out,
             Writer::Gzip(encoder) => encoder.finish().expect(MEMORY),
@@ -137,7 +137,7 @@ impl Writer {
 }
 
 /// Snappy in blocks, each with its length before it.
-struct Xerial {
+pub(super) struct Xerial {
     out: Vec<u8>,
     block: Vec<u8>,
     encoder: snap::raw::Encoder,

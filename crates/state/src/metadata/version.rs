@@ -57,7 +57,7 @@ impl Image {
         self.chronik_version() >= 4
     }
 
-    /// May logs be compacted, which leaves gaps in their offsets?
+    /// May logs be compacted?
     pub fn allows_compaction(&self) -> bool {
         self.is_level_4()
     }

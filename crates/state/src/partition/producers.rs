@@ -258,6 +258,11 @@ impl ProducerState {
         self.batches.last().filter(|batch| !batch.is_place()).map(|batch| batch.appended.last_offset)
     }
 
+    /// Offset of its last transaction marker.
+    pub fn last_marker_offset(&self) -> Option<Offset> {
+        Some(self.marker_offset).filter(|offset| *offset >= 0)
+    }
+
     /// Max timestamp of its last batch or marker; −1 where none is remembered.
     pub fn last_timestamp(&self) -> TimestampMs {
         let last = self.batches.last().filter(|batch| batch.appended.last_offset > self.marker_offset);

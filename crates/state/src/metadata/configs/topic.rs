@@ -104,7 +104,7 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .doc("When a write is acknowledged. With commit, after the records are synced to disk. With interval, after they are written to the page cache, which is synced at regular intervals; a power failure can then lose acknowledged records."),
     key("cleanup.policy", List, "delete", ListOf(CLEANUP_POLICIES))
         .from(&[same("log.cleanup.policy")])
-        .doc("How old data is removed. With delete, whole segments are deleted by time and size. With compact, each record needs a key, but all records are kept, because this version does not compact logs. Both can be set together."),
+        .doc("How old data is removed. With delete, whole segments are deleted by time and size. With compact, each record needs a key, and the newest record of each key is kept. Both can be set together."),
     key("compression.gzip.level", Int, "-1", GzipLevel)
         .from(&[same("compression.gzip.level")])
         .doc("Compression level for compression.type gzip, from 1 (fastest) to 9 (smallest). -1 means 6."),
@@ -118,8 +118,8 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .from(&[same("compression.zstd.level")])
         .doc("Compression level for compression.type zstd."),
     key("delete.retention.ms", Long, "86400000", AtLeast(0))
-        .from(&[same("log.cleaner.delete.retention.ms")]).without_effect()
-        .doc("Time for which a compacted topic keeps the tombstone of a deleted key. Has no effect: this version does not compact logs."),
+        .from(&[same("log.cleaner.delete.retention.ms")])
+        .doc("Time for which a compacted topic keeps the tombstone of a deleted key."),
     key("errors.deadletterqueue.group.enable", Boolean, "false", Any).without_effect()
         .doc("Whether share groups can use the topic as their dead letter queue. Has no effect: this version does not support share groups."),
     key("file.delete.delay.ms", Long, "60000", AtLeast(0))
@@ -147,8 +147,8 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .from(&[same("log.local.retention.ms")]).without_effect()
         .doc("Time for which a tiered partition keeps records on the local disk. -2 means the value of retention.ms. Has no effect: this version does not support tiered storage."),
     key("max.compaction.lag.ms", Long, "9223372036854775807", AtLeast(1))
-        .from(&[same("log.cleaner.max.compaction.lag.ms")]).without_effect()
-        .doc("Maximum time until a record is compacted. Has no effect: this version does not compact logs."),
+        .from(&[same("log.cleaner.max.compaction.lag.ms")])
+        .doc("Maximum time until a record is compacted."),
     key("max.decompressed.message.bytes", Int, "2147483639", Between(1, ARRAY_BYTES_MAX))
         .from(&[same("max.decompressed.message.bytes")])
         .doc("Maximum size of the records in a compressed batch after decompression."),
@@ -165,11 +165,11 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .from(&[same("log.message.timestamp.type")])
         .doc("Source of the record timestamps: the producer (CreateTime), or the broker when it appends the record (LogAppendTime)."),
     key("min.cleanable.dirty.ratio", Double, "0.5", Fraction)
-        .from(&[same("log.cleaner.min.cleanable.ratio")]).without_effect()
-        .doc("Fraction of a compacted log that must be uncompacted before the log is compacted again. Has no effect: this version does not compact logs."),
+        .from(&[same("log.cleaner.min.cleanable.ratio")])
+        .doc("Fraction of a compacted log that must be uncompacted before the log is compacted again."),
     key("min.compaction.lag.ms", Long, "0", AtLeast(0))
-        .from(&[same("log.cleaner.min.compaction.lag.ms")]).without_effect()
-        .doc("Minimum time before a record is compacted. Has no effect: this version does not compact logs."),
+        .from(&[same("log.cleaner.min.compaction.lag.ms")])
+        .doc("Minimum time before a record is compacted."),
     key("min.insync.replicas", Int, "1", AtLeast(1))
         .from(&[same("min.insync.replicas")])
         .doc("Number of in-sync replicas, including the leader, that a write with acks=all needs. With fewer in-sync replicas the write fails."),

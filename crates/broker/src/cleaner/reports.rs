@@ -1,0 +1,75 @@
+//! Clean offsets between a configured leader and its followers, which cannot send requests to each other.
+//!
+//! After a heartbeat the leader sends a follower the lowest clean offset of all other replicas, and the follower answers with its own.
+
+use std::collections::BTreeMap;
+
+use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
+use chronik_state::metadata::Partition;
+use parking_lot::Mutex;
+
+use crate::node::Node;
+
+/// The first byte of a report. Metadata begin with a length below 2³¹.
+const MARK: u8 = 0xff;
+/// Topic id, partition, leader epoch, offset.
+const ENTRY_BYTES: usize = 16 + 4 + 4 + 8;
+
+type Report = BTreeMap<(LogId, LeaderEpoch), Offset>;
+
+/// The last report of each connected node.
+#[derive(Default)]
+pub(crate) struct Reports(Mutex<BTreeMap<BrokerId, Report>>);
+
+impl Reports {
+    pub(crate) fn is_report(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&MARK)
+    }
+
+    /// Replaces the report of `sender`. Bytes that are no report leave an empty one.
+    pub(crate) fn receive(&self, sender: BrokerId, bytes: &[u8]) {
+        let (entries, _) = bytes.strip_prefix(&[MARK]).unwrap_or_default().as_chunks::<ENTRY_BYTES>();
+        let decode = |entry: &[u8; ENTRY_BYTES]| {
+            let number = |at: usize| entry[at..].first_chunk().copied().map(i32::from_be_bytes);
+            let id = LogId { topic: TopicId(*entry.first_chunk()?), partition: number(16)? };
+            Some(((id, number(20)?), i64::from_be_bytes(*entry.last_chunk()?)))
+        };
+        self.0.lock().insert(sender, entries.iter().filter_map(decode).collect());
+    }
+
+    /// Returns the report for `receiver`; `None` if this node has compacted nothing.
+    pub(crate) fn encode(&self, node: &Node, receiver: BrokerId) -> Option<Vec<u8>> {
+        let image = Some(node.metadata.image()).filter(|image| image.allows_compaction())?;
+        let ids: Vec<_> = node.cleaner.status.lock().partitions.keys().copied().collect();
+        let entry = |id: LogId| {
+            let (partition, log) = (image.partition(id.topic, id.partition)?, node.storage.log(id)?);
+            let own =
+                Some(log).filter(|log| log.log_end_offset() > 0)?.clean_offset().ok().filter(|offset| *offset > 0)?;
+            let offset = own.min(self.lowest(node, id, partition, Some(receiver)));
+            Some(
+                [
+                    &id.topic.0[..],
+                    &id.partition.to_be_bytes(),
+                    &partition.leader_epoch.to_be_bytes(),
+                    &offset.to_be_bytes(),
+                ]
+                .concat(),
+            )
+        };
+        let bytes: Vec<u8> = [MARK].into_iter().chain(ids.into_iter().filter_map(entry).flatten()).collect();
+        (bytes.len() > 1).then_some(bytes)
+    }
+
+    /// Returns the lowest offset that the replicas which report to this node have reported, apart from `except`.
+    pub(super) fn lowest(&self, node: &Node, id: LogId, partition: &Partition, except: Option<BrokerId>) -> Offset {
+        let senders: Vec<_> = match node.config.follows() {
+            true => vec![partition.leader],
+            false => partition.replicas.iter().copied().filter(|replica| *replica != node.config.node_id).collect(),
+        };
+        let reports = self.0.lock();
+        let reported = |sender| reports.get(&sender)?.get(&(id, partition.leader_epoch)).copied();
+        let offsets =
+            senders.into_iter().filter(|sender| Some(*sender) != except).map(|sender| reported(sender).unwrap_or(0));
+        offsets.min().unwrap_or(Offset::MAX)
+    }
+}

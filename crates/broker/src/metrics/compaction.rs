@@ -1,0 +1,19 @@
+//! Metrics of log compaction.
+
+use super::catalogue::{
+    COMPACTION_BYTES, COMPACTION_FAILING, COMPACTION_PASSES, COMPACTION_REMOVED_BYTES, COMPACTION_SECONDS,
+};
+use super::text::Text;
+use crate::node::Node;
+
+pub(super) fn compaction(text: &mut Text, node: &Node) {
+    let status = node.cleaner.status.lock();
+    let partitions = || status.partitions.values();
+    let mut bytes = text.family(&COMPACTION_BYTES);
+    bytes.sample(&["clean"], partitions().map(|partition| partition.clean_bytes).sum::<u64>() as f64);
+    bytes.sample(&["dirty"], partitions().map(|partition| partition.dirty_bytes).sum::<u64>() as f64);
+    text.one(&COMPACTION_FAILING, partitions().filter(|partition| partition.failed_at.is_some()).count() as f64);
+    text.one(&COMPACTION_PASSES, status.passes as f64);
+    text.one(&COMPACTION_REMOVED_BYTES, status.removed_bytes as f64);
+    text.one(&COMPACTION_SECONDS, status.busy.as_secs_f64());
+}

@@ -1,0 +1,54 @@
+//! Chooses between overwriting damaged batches and, in a compacted log, copying the rest of their segment.
+
+use bytes::Bytes;
+use chronik_log::batch::batches;
+use chronik_log::{CompactError, MendError, PartitionLog, Place, UpkeepError};
+
+use super::peer::{self, Answer};
+use crate::config::HostPort;
+use crate::node::{Node, now_ms};
+
+/// Repairs the damage at `place`. `records` are the batches that the replica at `address` has there.
+pub(super) async fn repair(
+    node: &Node,
+    log: &PartitionLog,
+    place: Place,
+    address: &HostPort,
+    records: Bytes,
+) -> Result<(), MendError> {
+    let is_allowed = node.metadata.image().allows_compaction();
+    let may_differ = (is_allowed
+        && node.partitions.partition(log.id()).is_some_and(|partition| partition.settings().compact))
+        || log.compacted_end_offset()? > 0
+        || batches(&records).flatten().any(|batch| batch.record_count() <= batch.last_offset_delta());
+    if !may_differ {
+        match log.mend(place, &records, now_ms()) {
+            // This replica may have copied a compacted log before the policy was changed.
+            Err(MendError::Unlike) if is_allowed => {}
+            mended => return mended,
+        }
+    }
+    match copy(log, place, address, &records).await {
+        Ok(()) => Ok(()),
+        // The log cannot be opened because its active segment is damaged, which no pass of this replica has rewritten.
+        Err(CompactError::Read(_)) => log.mend(place, &records, now_ms()),
+        Err(CompactError::Unlike | CompactError::SegmentTooLarge) => Err(MendError::Unlike),
+        Err(CompactError::Write(UpkeepError::Fatal(fatal))) => Err(fatal.into()),
+        Err(error) => Err(MendError::Postponed(error)),
+    }
+}
+
+async fn copy(log: &PartitionLog, place: Place, address: &HostPort, records: &[u8]) -> Result<(), CompactError> {
+    let mut copy = log.copy_segment(place, now_ms())?;
+    if copy.next_offset().is_some() {
+        copy.extend(records)?;
+    }
+    while let Some(offset) = copy.next_offset() {
+        match peer::fetch(address, log.id(), offset).await {
+            Ok(Answer::Records(records)) => copy.extend(&records)?,
+            Ok(Answer::None) => return Err(CompactError::Unlike),
+            Ok(Answer::Later) | Err(_) => return Err(CompactError::Interrupted),
+        }
+    }
+    copy.finish()
+}

@@ -1,0 +1,100 @@
+//! Repairs a segment of a compacted log. Replicas compact at different times, so the batches of another replica do not fit into the
+//! place of the damaged ones: the segment is written again, with the other replica's batches from the damage on.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use chronik_state::ids::{Offset, TimestampMs};
+use chronik_state::partition::stream::BatchBounds;
+use parking_lot::MutexGuard;
+
+use super::CompactError;
+use super::output::Output;
+use super::progress::Progress;
+use super::scan::Scan;
+use super::swap::Rewrite;
+use crate::batch::batches;
+use crate::partition::mend::Extent;
+use crate::partition::segment::{Bounds, SegmentView};
+use crate::partition::{PartitionLog, Place};
+
+/// A segment that is being written again. Dropping it leaves the log as it was.
+pub struct SegmentCopy<'a> {
+    output: Output<'a>,
+    rewrite: Rewrite<'a>,
+    extent: Extent,
+    damaged_offset: Offset,
+    has_transactions: bool,
+    _rebuilder: MutexGuard<'a, ()>,
+}
+
+impl PartitionLog {
+    /// Begins a new copy of the segment that is damaged at `place`, with the batches before the damage.
+    pub fn copy_segment(&self, place: Place, now_ms: TimestampMs) -> Result<SegmentCopy<'_>, CompactError> {
+        let _rebuilder = self.rebuilder.try_lock().ok_or(CompactError::Interrupted)?;
+        let rewrite = self.rewrite(now_ms);
+        self.ensure_open(&mut self.state.lock(), now_ms)?;
+        rewrite.release_positions(place.base + 1)?;
+        let extent =
+            self.extent(place.base, now_ms)?.filter(|extent| extent.is_sealed).ok_or(CompactError::Interrupted)?;
+        let mut output = Output::create(rewrite, place.base)?;
+        let bounds = Bounds { length: place.position, index_length: 0, end: place.offset, max_timestamp: -1 };
+        let intact = SegmentView { segment: Arc::clone(&extent.segment), bounds };
+        let mut scan = Scan::new(&intact, &extent.context);
+        while let Some(batch) = scan.next(&mut |_| true).map_err(|_| CompactError::Interrupted)? {
+            output.keep(&batch, &mut |_| true)?;
+        }
+        Ok(SegmentCopy { output, rewrite, extent, damaged_offset: place.offset, has_transactions: false, _rebuilder })
+    }
+}
+
+impl SegmentCopy<'_> {
+    /// Returns the offset from which batches are needed; `None` when the copy is complete.
+    pub fn next_offset(&self) -> Option<Offset> {
+        Some(self.output.end_offset).filter(|offset| *offset < self.extent.end)
+    }
+
+    /// Adds the batches that another replica has from [`next_offset`](Self::next_offset) on.
+    pub fn extend(&mut self, bytes: &[u8]) -> Result<(), CompactError> {
+        let before = self.output.end_offset;
+        for batch in batches(bytes).map_while(Result::ok) {
+            let Some(offset) = self.next_offset() else { break };
+            let epochs = &self.extent.context.epochs;
+            let fitted = BatchBounds {
+                base_offset: offset,
+                last_offset: batch.last_offset().min(self.extent.end - 1),
+                ..batch.bounds()
+            };
+            let is_of_this_log = batch.verify().is_ok()
+                && (batch.base_offset()..=batch.last_offset()).contains(&offset)
+                && [offset, fitted.last_offset]
+                    .iter()
+                    .all(|at| epochs.epoch_at(*at).is_none_or(|epoch| epoch == fitted.epoch));
+            match is_of_this_log {
+                true if batch.is_filler() => self.output.remove(fitted),
+                true if batch.bounds() == fitted => self.output.keep(&batch, &mut |_| true)?,
+                _ => return Err(CompactError::Unlike),
+            }
+            self.has_transactions |= batch.is_transactional();
+        }
+        if self.output.end_offset > before { Ok(()) } else { Err(CompactError::Unlike) }
+    }
+
+    /// Replaces the damaged segment.
+    ///
+    /// # Panics
+    /// If the copy is not complete.
+    pub fn finish(self) -> Result<(), CompactError> {
+        assert_eq!(self.next_offset(), None, "the copy is complete");
+        let (rewrite, log) = (self.rewrite, self.rewrite.log);
+        // The copy may bring back replaced records, and aborted ones that the index of this replica never had.
+        let before = log.progress()?;
+        rewrite.store_progress(Progress { clean_offset: before.clean_offset.min(self.damaged_offset), ..before })?;
+        if self.has_transactions {
+            log.state.lock().producers.request_rebuild();
+            log.has_transactions.store(true, Ordering::Release);
+            rewrite.release_positions(self.extent.end)?;
+        }
+        self.output.replace(&[self.extent.segment], &mut |_| true).map(drop)
+    }
+}

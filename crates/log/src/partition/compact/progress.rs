@@ -1,0 +1,122 @@
+//! The file `compaction` of a log: how far it is compacted. Without the file, the whole log counts as dirty.
+
+use std::io::{self, IoSlice};
+
+use chronik_state::ids::{Offset, TimestampMs};
+use chronik_state::partition::compaction::Tombstones;
+
+use super::swap::Rewrite;
+use super::{CompactError, Compaction};
+use crate::disk::OpenMode;
+use crate::errors::ReadError;
+use crate::partition::mend::is_damage;
+use crate::partition::{PartitionLog, State};
+
+const NAME: &str = "compaction";
+const MAGIC: i64 = i64::from_be_bytes(*b"CHKCMPCT");
+const FIELDS: usize = 6;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Progress {
+    /// The end of the last complete pass.
+    pub(super) clean_offset: Offset,
+    /// The highest end of any pass, complete or not.
+    pub(super) compacted_end_offset: Offset,
+    pub(super) tombstones: Option<Tombstones>,
+}
+
+impl PartitionLog {
+    /// Returns the offset before which this replica has no replaced and no aborted records.
+    pub fn clean_offset(&self) -> Result<Offset, ReadError> {
+        Ok(self.progress()?.clean_offset.max(self.log_start_offset()))
+    }
+
+    /// Returns the offset before which records may have replaced older ones on this replica; 0 if it never compacted the log.
+    pub fn compacted_end_offset(&self) -> Result<Offset, ReadError> {
+        Ok(self.progress()?.compacted_end_offset)
+    }
+
+    /// Counts the bytes of a compacted log again: after a crash its row may have the size from before a pass.
+    pub(in crate::partition) fn recount_compacted(
+        &self,
+        state: &mut State,
+        now_ms: TimestampMs,
+    ) -> Result<(), ReadError> {
+        if state.opened.is_some() && self.compaction(state)?.progress.compacted_end_offset > 0 {
+            self.note_segments(state, now_ms);
+        }
+        Ok(())
+    }
+
+    /// Durably removes the file, after the log was reset.
+    pub(in crate::partition) fn remove_progress(&self) -> io::Result<()> {
+        let (disk, directory) = (&self.shared.disk, self.directory());
+        match disk.remove(&directory.join(NAME)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed.and_then(|()| disk.sync_directory(&directory)),
+        }
+    }
+
+    pub(super) fn progress(&self) -> Result<Progress, ReadError> {
+        Ok(self.compaction(&mut self.state.lock())?.progress)
+    }
+
+    pub(super) fn compaction<'a>(&self, state: &'a mut State) -> Result<&'a mut Compaction, ReadError> {
+        if state.compaction.is_none() {
+            let progress = self.load_progress(state)?.unwrap_or_default();
+            state.compaction = Some(Box::new(Compaction { progress, survey: None }));
+        }
+        Ok(state.compaction.get_or_insert_default())
+    }
+
+    fn load_progress(&self, state: &State) -> Result<Option<Progress>, ReadError> {
+        let (path, mut bytes) = (self.directory().join(NAME), [0; FIELDS * 8 + 4]);
+        if let Err(source) = self.shared.disk.open(&path, OpenMode::Read).and_then(|file| file.read_at(&mut bytes, 0)) {
+            let is_missing = source.kind() == io::ErrorKind::NotFound;
+            let error = ReadError::Io { path, source };
+            return if is_missing || is_damage(&error) { Ok(None) } else { Err(error) };
+        }
+        let (fields, checksum) = bytes.as_chunks();
+        let [magic, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms] =
+            std::array::from_fn(|index| i64::from_be_bytes(fields[index]));
+        let tombstones = (first_offset >= 0).then_some(Tombstones { first_offset, horizon_ms });
+        // A version without compaction truncates a log and leaves this file.
+        let is_valid = magic == MAGIC
+            && checksum == crc32c::crc32c(fields.as_flattened()).to_be_bytes()
+            && (0..=compacted_end_offset).contains(&clean_offset)
+            && compacted_end_offset <= self.log_end_offset()
+            && epoch == epoch_before(state, compacted_end_offset);
+        Ok(is_valid.then_some(Progress { clean_offset, compacted_end_offset, tombstones }))
+    }
+}
+
+impl Rewrite<'_> {
+    /// Makes `progress` durable, and then visible to other replicas.
+    pub(super) fn store_progress(&self, progress: Progress) -> Result<(), CompactError> {
+        let (log, _locks) = (self.log, self.lock()?);
+        if log.progress()? == progress {
+            return Ok(());
+        }
+        let Progress { clean_offset, compacted_end_offset, tombstones } = progress;
+        let epoch = epoch_before(&log.state.lock(), compacted_end_offset);
+        let (first_offset, horizon_ms) = tombstones.map_or((-1, -1), |left| (left.first_offset, left.horizon_ms));
+        let fields = [MAGIC, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms].map(i64::to_be_bytes);
+        let checksum = crc32c::crc32c(fields.as_flattened()).to_be_bytes();
+
+        let (disk, path) = (&log.shared.disk, log.directory().join(NAME));
+        let temporary = path.with_extension("tmp");
+        let written = disk.open(&temporary, OpenMode::Write).and_then(|file| {
+            file.write_at(&[IoSlice::new(fields.as_flattened()), IoSlice::new(&checksum)], 0)?;
+            file.sync()?;
+            disk.rename(&temporary, &path)
+        });
+        written.map_err(|error| self.write_error(&error))?;
+        self.sync_directory()?;
+        log.state.lock().compaction = Some(Box::new(Compaction { progress, survey: None }));
+        Ok(())
+    }
+}
+
+fn epoch_before(state: &State, offset: Offset) -> i64 {
+    state.epochs.epoch_at(offset - 1).unwrap_or(-1).into()
+}

@@ -1,0 +1,71 @@
+//! Reads the batches of a segment in order, through one buffer.
+
+use chronik_state::ids::Offset;
+
+use super::{CompactError, Throttle};
+use crate::batch::{BatchView, HEADER_BYTES, total_bytes};
+use crate::errors::ReadError;
+use crate::partition::segment::{ReadContext, SegmentView};
+
+/// Small enough to stay in the processor's cache between the read and the checksum.
+const READ_BYTES: usize = 256 << 10;
+
+pub(super) struct Scan<'a> {
+    view: &'a SegmentView,
+    context: &'a ReadContext,
+    buffer: Vec<u8>,
+    /// The position of `buffer` in the segment.
+    buffer_position: u64,
+    /// Position and offset of the next batch.
+    position: u64,
+    offset: Offset,
+}
+
+impl<'a> Scan<'a> {
+    pub(super) fn new(view: &'a SegmentView, context: &'a ReadContext) -> Self {
+        Scan { view, context, buffer: Vec::new(), buffer_position: 0, position: 0, offset: view.segment.base }
+    }
+
+    /// Returns the next batch, verified: a new checksum must never cover damaged bytes.
+    pub(super) fn next(&mut self, throttle: &mut Throttle<'_>) -> Result<Option<BatchView<'_>>, CompactError> {
+        let (SegmentView { segment, bounds }, position) = (self.view, self.position);
+        if position == bounds.length && self.offset == bounds.end {
+            return Ok(None);
+        }
+        let start = self.fill(HEADER_BYTES, throttle)?;
+        let length =
+            total_bytes(&self.buffer[start..]).map_err(|error| segment.corrupt(position, error.to_string()))?;
+        let start = self.fill(length, throttle)?;
+        let batch = segment.check(position, &self.buffer[start..start + length], self.offset, self.context)?;
+        self.position += length as u64;
+        self.offset = batch.last_offset() + 1;
+        Ok(Some(batch))
+    }
+
+    /// Returns the place in the buffer of the next `length` bytes.
+    fn fill(&mut self, length: usize, throttle: &mut Throttle<'_>) -> Result<usize, CompactError> {
+        let start = (self.position - self.buffer_position) as usize;
+        if start + length <= self.buffer.len() {
+            return Ok(start);
+        }
+        let (segment, left) = (&self.view.segment, (self.view.bounds.length - self.position) as usize);
+        if length > left {
+            return Err(self.too_short().into());
+        }
+        let kept = self.buffer.len() - start;
+        self.buffer.copy_within(start.., 0);
+        self.buffer.resize(length.max(READ_BYTES).max(self.buffer.len()).min(left), 0);
+        self.buffer_position = self.position;
+        let file = segment.data(self.context.disk.as_ref());
+        let read = file.and_then(|file| file.read_at(&mut self.buffer[kept..], self.position + kept as u64));
+        let count = read.map_err(|error| segment.io(error))?;
+        if kept + count < self.buffer.len() {
+            return Err(self.too_short().into());
+        }
+        if throttle(count as u64) { Ok(0) } else { Err(CompactError::Interrupted) }
+    }
+
+    fn too_short(&self) -> ReadError {
+        self.view.segment.corrupt(self.position, "a batch extends beyond the end of the file")
+    }
+}

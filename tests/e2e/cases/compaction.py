@@ -1,0 +1,266 @@
+"""Log compaction on one node and on several. The names of cases are short, because the path of `node.sock` contains them."""
+
+import json
+import os
+import time
+
+import kafka
+from confluent_kafka import KafkaError, TopicPartition
+from confluent_kafka.admin import NewTopic
+from harness import commands, disk, http, released
+from harness.cluster import tolerant
+from harness.context import equal, eventually
+from harness.records import produce_all
+from harness.registry import case
+
+from cases.cluster_moves import arrives
+from cases.librdkafka_admin import AlterConfigOpType, alter
+from cases.one_leader import three
+from cases.released_version import FEATURE, features, wait_for_level
+
+OFTEN = {"log.cleaner.backoff.ms": "50"}
+ON_COMMAND = {"log.cleaner.enable": "false", "min.insync.replicas": "1"}
+COMPACT = {"cleanup.policy": "compact", "delete.retention.ms": "0"}
+
+
+@case(fresh=True, only_chronik=True, settings={**OFTEN, "log.cleaner.dedupe.buffer.size": "1024"})
+def the_policy_is_switched_both_ways(cx):
+    """Existing records in every codec, with more keys than fit into one pass."""
+    topic = cx.topic(configs={"max.compaction.lag.ms": "100"})
+    for codec in ("gzip", "snappy", "lz4", "zstd", "none"):
+        producer = cx.producer(compression_type=codec, linger_ms=50)
+        produce_all(producer, topic, pairs(50, "replaced"))
+        produce_all(producer, topic, [*pairs(50, codec), (codec, "kept" * 50), (f"no {codec}", None)])
+    newest = sorted({record[1]: record for record in read(cx, topic)}.values())
+    configure(cx, topic, {"cleanup.policy": "compact"})
+    eventually(lambda: read(cx, topic) == newest, "one record of each key is left, tombstones included")
+    eventually(lambda: metric(cx.broker, "log_bytes", state="dirty") == 0, "nothing is dirty")
+    assert metric(cx.broker, "passes_total") > 5 and metric(cx.broker, "removed_bytes_total") > 0
+
+    cx.broker.kill()
+    cx.broker.start()
+    equal(read_with_command(cx, topic), [value or "" for _, _, value, _ in newest])
+
+    configure(cx, topic, {"cleanup.policy": "delete"})
+    produce_all(cx.producer(), topic, pairs(50, "again"))
+    compact(cx, cx.broker)
+    equal(len(read(cx, topic)), len(newest) + 50)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def clients_read_over_fillers(cx):
+    """With fetches so small that some of them contain only empty batches."""
+    topic, producer = cx.topic(configs=COMPACT), cx.producer(transactional_id="writer")
+    for _ in range(4):
+        produce_all(cx.producer(enable_idempotence=True), topic, [("0", "replaced")])
+    producer.init_transactions(60)
+    wanted = [str(number) for number in range(15)]
+    for key in wanted:
+        for value, end in ((key, producer.commit_transaction), ("aborted", producer.abort_transaction)):
+            producer.begin_transaction()
+            produce_all(producer, topic, [(key, "replaced"), (key, value)])
+            end(60)
+
+    def is_compacted():
+        compact(cx, cx.broker)
+        equal(values(cx, topic), wanted)
+        return stored_records(cx, cx.broker, topic) == 2 * len(wanted) + 1
+
+    eventually(is_compacted, "the values, their markers and the last marker are left")
+    equal(values(cx, topic, isolation_level="read_uncommitted", max_partition_fetch_bytes=70), wanted)
+    equal(read_with_command(cx, topic), wanted)
+    equal(cx.go("read-compacted", topic, len(wanted)).split(), wanted)
+    small = {"auto_offset_reset": "earliest", "max_partition_fetch_bytes": 70, "consumer_timeout_ms": 30_000}
+    consumer = kafka.KafkaConsumer(topic, bootstrap_servers=cx.bootstrap, **small)
+    equal([next(consumer).value.decode() for _ in wanted], wanted)
+    consumer.close()
+    arguments = ["--bootstrap-server", cx.bootstrap, "--topic", topic, "--partition", "0", "--offset", "0", "--max-messages", "15"]
+    options = ["--isolation-level", "read_committed", "--command-property", "max.partition.fetch.bytes=70"]
+    printed = cx.java_tool("org.apache.kafka.tools.consumer.ConsoleConsumer", *arguments, *options)
+    equal([line for line in printed.splitlines() if line.isalnum()], wanted)
+
+
+@case(fresh=True, only_chronik=True, settings=OFTEN)
+def ratio_lag_and_horizon_apply(cx):
+    differences = [{"min.cleanable.dirty.ratio": "1"}, {"min.compaction.lag.ms": "3600000"}, {}]
+    lazy, young, normal = topics = [cx.topic(configs={**COMPACT, "segment.ms": "100", **more}) for more in differences]
+    producer, now_ms = cx.producer(), int(time.time() * 1000)
+    for topic in topics:
+        for key, value, age_ms in (("a", "old", 1000), ("a", None, 1000), ("b", "in the active segment", 0)):
+            producer.produce(topic, value, key, timestamp=now_ms - age_ms)
+            equal(producer.flush(30), 0)
+    eventually(lambda: len(read(cx, normal)) == 1, "the tombstone goes without further records")
+    equal([len(read(cx, topic)) for topic in (lazy, young)], [3, 3])
+    assert compact(cx, cx.broker)["dirty_bytes"] > 0
+    assert len(read(cx, lazy)) < 3 and len(read(cx, young)) == 3
+
+
+@case(fresh=True, only_chronik=True, settings={**OFTEN, "log.cleaner.io.max.bytes.per.second": "1"})
+def a_throttled_pass_holds_up_neither_producers_nor_a_stop(cx):
+    topic = cx.topic(configs={**COMPACT, "max.compaction.lag.ms": "1"})
+    directory = disk.directory(cx.broker, topic, disk.topic_id(cx, topic), 0)
+    produce_all(cx.producer(), topic, [("key", "v" * 10_000)] * 10)
+    eventually(lambda: len(list(directory.glob("*.log"))) > 1, "the pass has closed the segment")
+    produce_all(cx.producer(), topic, [("key", "v" * 500_000)] * 10)
+    equal((len(read(cx, topic)), metric(cx.broker, "passes_total"), cx.broker.stop()), (20, 0, 0))
+
+
+@case(fresh=True, only_chronik=True, settings={**OFTEN, "log.cleaner.enable": "false", "offsets.topic.num.partitions": "1"})
+def a_grown_offsets_topic_shrinks_to_its_groups(cx):
+    topic, consumer = cx.topic(partitions=10), cx.consumer("group")
+    for offset in range(1, 101):
+        consumer.commit(offsets=[TopicPartition(topic, number, offset, "m" * 2000) for number in range(10)], asynchronous=False)
+    consumer.close()
+    equal(len(read(cx, "__consumer_offsets")), 1000)
+    cx.broker.stop()
+    cx.broker.settings["log.cleaner.enable"] = "true"
+    cx.broker.start()
+    eventually(lambda: len(read(cx, "__consumer_offsets")) == 10, "one record of each partition is left to load")
+    cx.broker.kill()
+    cx.broker.start()
+    committed = cx.consumer("group").committed([TopicPartition(topic, number) for number in range(10)], timeout=30)
+    equal([found.offset for found in committed], [100] * 10)
+
+
+@case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
+def replicas_end_with_equal_content(cx):
+    """One is offline for longer than the horizon, one is damaged, and one is added by a move."""
+    cluster, topic = cx.cluster, on_two_nodes(cx, COMPACT)
+    producer = cx.producer()
+    produce_all(producer, topic, [("deleted", "old"), *pairs(5, "old")])
+    cluster[2].stop()
+    # The log of node 2 now ends within the offsets that one filler will cover.
+    for records in (pairs(5, "newer"), [("deleted", None), *pairs(5, "newest")]):
+        produce_all(producer, topic, records)
+    compact(cx, cluster[1], cluster[1], cluster[1])
+    equal(values(cx, topic), [None] + ["newest"] * 5, "the tombstone waits for the offline replica")
+    cluster.come_back([cluster[2]])
+    cluster.wait_in_sync(topic)
+
+    # Node 2 has other bytes in this place.
+    cluster[1].stop()
+    segment = min(disk.directory(cluster[1], topic, disk.topic_id(cx, topic), 0).glob("*.log"))
+    segment.write_bytes(b"\1" + segment.read_bytes()[1:])
+    cluster.come_back([cluster[1]])
+    commands.run(cx, "compact", "-d", cluster[1].data_dir, bootstrap=False, code=None)
+    eventually(lambda: "the damaged segment is repaired" in cluster[1].log_path.read_text(), "node 1 has copied the segment")
+    cluster.wait_in_sync(topic)
+    compact(cx, cluster[1], cluster[2])
+
+    admin, wanted = kafka.KafkaAdminClient(bootstrap_servers=cx.bootstrap), {kafka.TopicPartition(topic, 0): [3, 2, 1]}
+    equal(admin.alter_partition_reassignments(wanted), dict.fromkeys(wanted))
+    admin.close()
+    arrives(cluster, topic, [3, 2, 1])
+    for node in cluster.nodes:
+        eventually(lambda node=node: compact(cx, node)["dirty_bytes"] == 0, "the replica is clean")
+    compact(cx, *cluster.nodes)
+    for node in cluster.nodes:
+        equal(stored_records(cx, node, topic), 5, f"node {node.node_id}")
+    cluster[1].stop()
+    equal(values(cx, topic), ["newest"] * 5)
+
+
+@case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
+def an_unclean_election_restores_values(cx):
+    cluster, topic = cx.cluster, on_two_nodes(cx, {**COMPACT, "unclean.leader.election.enable": "true"})
+    produce_all(cx.producer(), topic, pairs(5, "shared"))
+    cluster[2].stop()
+    produce_all(cx.producer(), topic, pairs(5, "lost"))
+    assert compact(cx, cluster[1])["removed_bytes"] > 0
+    cluster[1].kill()
+    cluster.come_back([cluster[2]])
+    eventually(tolerant(lambda: cluster.partitions(topic, cluster[3])[0].leader == 2), "node 2 leads", timeout_s=60)
+    cluster.come_back([cluster[1]])
+    cluster.wait_in_sync(topic)
+    cluster[2].stop()
+    equal(values(cx, topic), ["shared"] * 5)
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def fixed_followers_remove_tombstones(cx):
+    *nodes, topic = three(cx)
+    configure(cx, topic, COMPACT)
+    produce_all(cx.producer(), topic, [("a", "old"), ("a", None), ("b", "kept")], partition=0)
+
+    nodes[2].stop()
+    compact(cx, *nodes[:2] * 3)
+    equal(values(cx, topic), [None, "kept"], "the tombstone waits for the offline follower")
+    nodes[2].start()
+
+    def is_compacted():
+        compact(cx, *nodes)
+        return [stored_records(cx, node, topic) for node in nodes] == [1, 1, 1]
+
+    eventually(is_compacted, "each node has one record")
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def the_released_program_reads_the_log(cx):
+    node, topic = cx.broker, cx.topic(configs={"cleanup.policy": "compact"})
+    for records in (pairs(5, "old"), [*pairs(5, "new"), ("0", None)]):
+        produce_all(cx.producer(), topic, records)
+    compact(cx, node)
+    compacted = read(cx, topic)
+    equal(len(compacted), 5)
+    features(cx, "downgrade", "--feature", f"{FEATURE}=0")
+    wait_for_level(node, 0)
+    equal(compact(cx, node), None, "below level 4 nothing is compacted")
+    for program in (released.program(), os.environ["E2E_SERVER"]):
+        node.stop()
+        node.binary = program
+        node.start()
+        produce_all(cx.producer(), topic, pairs(5, "later"))
+        equal(read(cx, topic)[:5], compacted)
+    features(cx, "upgrade", "--feature", f"{FEATURE}=4")
+    compact(cx, node)
+    equal(values(cx, topic), ["later"] * 5)
+
+
+def pairs(keys, value):
+    return [(str(key), value) for key in range(keys)]
+
+
+def on_two_nodes(cx, configs):
+    cx.cluster.wait_for_nodes()
+    topic = cx.name()
+    cx.admin().create_topics([NewTopic(topic, 1, replica_assignment=[[1, 2]], config=configs)])[topic].result(30)
+    cx.cluster.wait_in_sync(topic)
+    return topic
+
+
+def configure(cx, topic, configs):
+    alter(cx, topic, [(name, value, AlterConfigOpType.SET) for name, value in configs.items()])
+
+
+def compact(cx, *nodes):
+    """Runs the command on each node. Returns its last report on topics."""
+    reports = [commands.run(cx, "compact", "-d", node.data_dir, "-o", "json", bootstrap=False) for node in nodes]
+    return json.loads(reports[-1].out)["topics"]
+
+
+def metric(node, name, **labels):
+    return http.scrape(node)(f"chronik_compaction_{name}", **labels)
+
+
+def stored_records(cx, node, topic):
+    return sum(int.from_bytes(raw[57:61], "big") for _, raw in disk.batches(node, topic, disk.topic_id(cx, topic), 0))
+
+
+def read(cx, topic, **settings):
+    """Returns offset, key, value and timestamp of all records of partition 0."""
+    consumer, found = cx.consumer(enable_partition_eof=True, check_crcs=True, fetch_wait_max_ms=10, **settings), []
+    consumer.assign([TopicPartition(topic, 0, 0)])
+    while (message := consumer.poll(60)).error() is None:
+        value = message.value() and message.value().decode("latin-1")
+        found.append((message.offset(), message.key(), value, message.timestamp()[1]))
+    equal(message.error().code(), KafkaError._PARTITION_EOF)
+    consumer.close()
+    return found
+
+
+def values(cx, topic, **settings):
+    return [value for _, _, value, _ in read(cx, topic, **settings)]
+
+
+def read_with_command(cx, topic):
+    return commands.run(cx, "consume", topic, "--exit").out.splitlines()
