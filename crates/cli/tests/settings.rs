@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use chronik_state::metadata::configs::{BROKER_CONFIGS, TOPIC_CONFIGS, without_effect};
+use chronik_state::metadata::configs::{BROKER_CONFIGS, GROUP_CONFIGS, TOPIC_CONFIGS, without_effect};
 
 /// A test, and the configs whose effect it shows.
 #[rustfmt::skip]
@@ -58,6 +58,7 @@ const SHOWN: &[(&str, &[&str])] = &[
     ("tests/e2e/cases/librdkafka_records.py::timestamps_are_kept", &["log.message.timestamp.type", "message.timestamp.type"]),
     ("tests/e2e/cases/transaction_coordinator.py::internal_topics_follow_their_settings", &["offsets.topic.segment.bytes", "share.coordinator.state.topic.num.partitions", "share.coordinator.state.topic.segment.bytes", "transaction.state.log.num.partitions", "transaction.state.log.segment.bytes"]),
     ("tests/e2e/cases/transaction_coordinator.py::timeouts_are_limited_and_idle_ids_expire", &["transaction.max.timeout.ms", "transaction.remove.expired.transaction.cleanup.interval.ms", "transactional.id.expiration.ms"]),
+    ("tests/e2e/cases/transactions.py::an_operator_finds_and_aborts_a_hanging_transaction", &["transaction.partition.verification.enable"]),
     ("tests/e2e/cases/storage.py::small_segments_and_retention", &["log.retention.check.interval.ms"]),
 ];
 
@@ -70,7 +71,9 @@ const INTERNAL: &[&str] = &["producer.id.expiration.check.interval.ms"];
 
 #[test]
 fn every_setting_has_an_effect_or_says_that_it_has_none() {
-    let shown: BTreeSet<&str> = SHOWN.iter().flat_map(|(_, settings)| settings.iter().copied()).collect();
+    let mut shown: BTreeSet<&str> = SHOWN.iter().flat_map(|(_, settings)| settings.iter().copied()).collect();
+    // `every_limit_refuses_new_values_and_clamps_stored_ones` in the state crate runs over this table.
+    shown.extend(GROUP_CONFIGS.iter().flat_map(|key| [key.min, key.max]).flatten().map(|limit| limit.name));
     let of_topics = TOPIC_CONFIGS.iter().filter(|key| !key.internal && without_effect(true, key.name).is_none());
     let of_brokers =
         BROKER_CONFIGS.iter().filter(|key| !TOLD_ONLY.contains(&key.name) && without_effect(false, key.name).is_none());

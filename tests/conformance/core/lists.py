@@ -14,17 +14,10 @@ HERE = Path(__file__).resolve().parents[1]
 LISTS = HERE / "lists"
 DIFFERENCES = HERE / "differences.toml"
 
-# Not supported yet, or not possible with a single node. Tests that need it do not count in the share. The texts appear on the page.
-OUTSIDE = {
-    "transactions": "transactions",
-    "kip-848": "the consumer group protocol of KIP-848",
-    "share-groups": "share groups (KIP-932)",
-    "security": "TLS, SASL and ACLs",
-    "several-brokers": "several brokers (each test has a single one, on Chronik and on Kafka)",
-}
+# Tests that need these do not count in the share. The texts appear on the page.
+OUTSIDE = {"security": "TLS, SASL or ACLs"}
 # These count as failures.
 INSIDE = {
-    "not-served-yet": "a request or setting that Chronik does not support yet",
     "by-design": "Chronik differs on purpose",
     "bug-in-test": "the test depends on a coincidence in Kafka",
 }

@@ -14,17 +14,18 @@ For users who want to know whether their Kafka client works with Chronik: which 
 others do not. `cargo xtask conformance --page` generates this page from `tests/conformance`; do not edit it here.
 
 **{good} of {within} tests within scope pass ({share}).** {passing} tests pass on Kafka. A test is out of scope if it fails on Chronik
-because it needs one of these: {outside}.
+because it needs {outside}.
 
 The suites run unchanged against Apache Kafka {kafka} and against `chronik-server`, each as a single node on one machine with the
 same settings: {settings}. The section of a suite lists its
-other settings. A test that passes on Apache Kafka has to pass on Chronik; every exception is listed with its cause.
+other settings, and the tests that run on three nodes. A test that passes on Apache Kafka has to pass on Chronik; every exception is listed with its cause.
 
 | to run | command |
 |---|---|
 | a suite | `cargo xtask conformance librdkafka` |
 | one test | `cargo xtask conformance librdkafka 0081_admin` |
 | the same on Apache Kafka | add `--against kafka` |
+| several tests at a time (librdkafka, Kafka's client tests) | add `--parallel 4` |
 
 The command fetches and builds what it needs. `cargo xtask test` runs some tests of nearly every suite. A run fails if a test fails
 that is not listed here, if a test that passed before did not run, or if a test that is listed as failing passes.

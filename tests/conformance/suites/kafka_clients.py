@@ -17,7 +17,8 @@ VERSION = xml.parse(HERE / "pom.xml").find("{*}properties/{*}kafka.version").tex
 ABOUT = (
     "The tests of Apache Kafka for its own consumer, producer and admin client, from Maven Central "
     "(`kafka-clients-integration-tests`, classifier `test`). Each test gets a new broker in a separate process, also for "
-    "Apache Kafka. Tests that access objects inside the broker, or load a Java class into it, are skipped on both."
+    "Apache Kafka. Tests that access objects inside the broker, or load a Java class into it, are skipped on both. Tests that "
+    "need several brokers or read the broker's Java metrics fail on both."
 )
 SETTINGS = {}
 PINS = [HERE / "pom.xml", *SOURCES]

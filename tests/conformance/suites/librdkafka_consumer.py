@@ -21,10 +21,13 @@ def prepare(cache):
 def tests(cx):
     files = (librdkafka.sources(cx) / "tests").glob("0*.c*")
     numbers = {file.name[:4] for file in files if USES_GROUPS.search(file.read_text())}
-    return [name for name in librdkafka.tests(cx) if name[:4] in numbers and not is_same_in_both_protocols(name)]
+    return [name for name in librdkafka.tests(cx) if name[:4] in numbers and not is_left_out(name)]
 
 
-def is_same_in_both_protocols(name):
+def is_left_out(name):
+    """Share groups and most admin requests do not depend on the protocol, and librdkafka describes only classic groups here."""
+    if name == "0081_admin/do_test_DescribeConsumerGroups":
+        return True
     return "_share_consumer_" in name or (name.startswith("0081_admin/") and "group" not in name.lower())
 
 

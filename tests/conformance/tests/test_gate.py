@@ -12,7 +12,7 @@ from core.lists import Difference, Explanations, Unsteady  # noqa: E402
 
 KAFKA = {"a": "pass", "b": "pass", "c": "fail", "d": "skip"}
 OURS = {"a": "pass", "b": "fail", "c": "fail", "d": "skip"}
-CAUSE = Difference("s", "b", "not-served-yet", "no such request")
+CAUSE = Difference("s", "b", "by-design", "no such request")
 
 
 class Judge(unittest.TestCase):
@@ -56,8 +56,8 @@ class Explained(unittest.TestCase):
 
     def test_a_difference_without_cause(self):
         self.assertEqual(len(self.findings()), 1)
-        self.assertEqual(len(self.findings(Difference("other", "b", "not-served-yet", "…"))), 1)
-        self.assertEqual(len(self.findings(Difference("s", "b", "not-served-yet", "  "))), 1)
+        self.assertEqual(len(self.findings(Difference("other", "b", "by-design", "…"))), 1)
+        self.assertEqual(len(self.findings(Difference("s", "b", "by-design", "  "))), 1)
 
     def test_a_test_that_ours_does_not_have_is_a_difference(self):
         self.assertEqual(len(self.findings(CAUSE, ours={"b": "fail"})), 1)
@@ -81,12 +81,12 @@ class Explained(unittest.TestCase):
 
 class Share(unittest.TestCase):
     def test_what_lies_outside_does_not_count(self):
-        inside, outside = CAUSE, Difference("s", "b", "transactions", "…")
+        inside, outside = CAUSE, Difference("s", "b", "security", "…")
         self.assertEqual(gate.counts("s", KAFKA, OURS, Explanations((inside,))), (2, 2, 1))
         self.assertEqual(gate.counts("s", KAFKA, OURS, Explanations((outside,))), (2, 1, 1))
 
     def test_a_passing_test_counts_whatever_a_pattern_says(self):
-        explanations = Explanations((Difference("s", "*", "transactions", "…"),))
+        explanations = Explanations((Difference("s", "*", "security", "…"),))
         self.assertEqual(gate.counts("s", KAFKA, OURS, explanations), (2, 1, 1))
 
     def test_the_bound(self):

@@ -8,9 +8,9 @@ use chronik_state::metadata::{Image, MetadataError, topic_name};
 use chronik_wire::{ErrorCode, StrBytes};
 use tracing::warn;
 
+use super::telemetry::on_pattern_thread;
 use crate::dispatch::errors::Failure;
 use crate::metadata::SubmitError;
-use crate::net::examiner::on_another_thread;
 use crate::node::Node;
 use crate::pattern::Pattern;
 
@@ -78,7 +78,7 @@ pub(crate) fn merge(
 
 async fn check_patterns(conditions: StrBytes) -> Result<(), Failure> {
     let check = move || validate_client_match(&conditions, |pattern| Pattern::compile(pattern).is_ok());
-    Ok(on_another_thread(check).await?)
+    Ok(on_pattern_thread(check).await?)
 }
 
 fn check_topic_name(name: &str) -> Result<(), Failure> {

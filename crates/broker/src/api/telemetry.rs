@@ -3,7 +3,10 @@
 //! The node keeps no state for a client. A subscription id is a checksum of the requested metrics, so every node accepts a
 //! push, and answers UNKNOWN_SUBSCRIPTION_ID once the subscriptions have changed. Pushed metrics are not stored.
 //!
-//! Other errors of a push: INVALID_REQUEST (no client instance id), UNSUPPORTED_COMPRESSION_TYPE, TELEMETRY_TOO_LARGE.
+//! Other errors of a push: INVALID_REQUEST (no client instance id), UNSUPPORTED_COMPRESSION_TYPE, TELEMETRY_TOO_LARGE. Both requests
+//! get THROTTLING_QUOTA_EXCEEDED if the patterns of the subscriptions take too long.
+
+use std::time::{Duration, Instant};
 
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::TelemetryClient;
@@ -11,6 +14,7 @@ use chronik_wire::messages::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest, PushTelemetryResponse,
 };
 use chronik_wire::{ApiKey, ErrorCode, StrBytes, Uuid, message};
+use tokio::sync::Semaphore;
 use tracing::debug;
 
 use crate::dispatch::table::Api;
@@ -27,6 +31,10 @@ pub(crate) const PUSH: Api = Api { key: ApiKey::PushTelemetry, serve: |request| 
 const PUSH_BYTES_MAX: usize = 1 << 20;
 /// zstd, lz4, gzip and snappy, in the order of preference.
 const COMPRESSION_TYPES: [i8; 4] = [4, 3, 1, 2];
+/// A longer client id matches no pattern, which bounds the time of one match.
+const MATCHED_BYTES_MAX: usize = 256;
+/// For all patterns of one request, including the wait for the thread.
+const MATCHING_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Without a subscription the two APIs are not advertised, as on Kafka without a metrics plugin. Otherwise every client would
 /// poll for subscriptions, and librdkafka would log a line about it.
@@ -38,29 +46,40 @@ async fn subscribe(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: GetTelemetrySubscriptionsRequest = request.decode()?;
     let is_new = body.client_instance_id == Uuid::default();
     let instance_id = if is_new { Uuid::from_bytes(random_id()) } else { body.client_instance_id };
-    request.reply(&subscription(&request, instance_id).await)
+    let refused = |error: ErrorCode| message!(GetTelemetrySubscriptionsResponse { error_code: error.code() });
+    request.reply(&subscription(&request, instance_id).await.unwrap_or_else(refused))
 }
 
 async fn push(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: PushTelemetryRequest = request.decode()?;
-    let error = if body.client_instance_id == Uuid::default() {
-        ErrorCode::InvalidRequest
-    } else if body.subscription_id != subscription(&request, body.client_instance_id).await.subscription_id {
-        ErrorCode::UnknownSubscriptionId
-    } else if body.compression_type != 0 && !COMPRESSION_TYPES.contains(&body.compression_type) {
-        ErrorCode::UnsupportedCompressionType
-    } else if body.metrics.len() > PUSH_BYTES_MAX {
-        ErrorCode::TelemetryTooLarge
-    } else {
-        debug!(client_id = request.client_id(), bytes = body.metrics.len(), "client metrics received");
-        return request.reply(&PushTelemetryResponse::default());
-    };
-    request.connection.note_failure();
-    request.reply(&message!(PushTelemetryResponse { error_code: error.code() }))
+    let checked = check_push(&request, &body).await;
+    match checked {
+        Ok(()) => debug!(client_id = request.client_id(), bytes = body.metrics.len(), "client metrics received"),
+        Err(_) => request.connection.note_failure(),
+    }
+    request.reply(&message!(PushTelemetryResponse { error_code: checked.err().map_or(0, ErrorCode::code) }))
 }
 
-/// Matches the client against all subscriptions. Patterns are compiled on another thread, so that producers do not wait.
-async fn subscription(request: &Request<'_>, client_instance_id: Uuid) -> GetTelemetrySubscriptionsResponse {
+async fn check_push(request: &Request<'_>, body: &PushTelemetryRequest) -> Result<(), ErrorCode> {
+    if body.client_instance_id == Uuid::default() {
+        Err(ErrorCode::InvalidRequest)
+    } else if body.subscription_id != subscription(request, body.client_instance_id).await?.subscription_id {
+        Err(ErrorCode::UnknownSubscriptionId)
+    } else if body.compression_type != 0 && !COMPRESSION_TYPES.contains(&body.compression_type) {
+        Err(ErrorCode::UnsupportedCompressionType)
+    } else if body.metrics.len() > PUSH_BYTES_MAX {
+        Err(ErrorCode::TelemetryTooLarge)
+    } else {
+        Ok(())
+    }
+}
+
+/// Matches the client against all subscriptions.
+async fn subscription(
+    request: &Request<'_>,
+    client_instance_id: Uuid,
+) -> Result<GetTelemetrySubscriptionsResponse, ErrorCode> {
+    let deadline = Instant::now() + MATCHING_TIME_MAX;
     let image = Image::clone(&request.node().metadata.image());
     let (id, software, peer) =
         (request.client_id().to_owned(), request.connection.software.clone(), request.connection.peer);
@@ -74,12 +93,14 @@ async fn subscription(request: &Request<'_>, client_instance_id: Uuid) -> GetTel
             source_address: &peer.ip().to_canonical().to_string(),
             source_port: &peer.port().to_string(),
         };
-        let matches =
-            |pattern: &str, value: &str| Pattern::compile(pattern).is_ok_and(|pattern| pattern.matches(value));
-        let requested = client.requested(image.client_metrics().map(|(_, configs)| configs), matches);
+        let in_time = image.client_metrics().take_while(|_| Instant::now() < deadline);
+        let requested = client.requested(in_time.map(|(_, configs)| configs), matches);
+        if Instant::now() >= deadline {
+            return Err(ErrorCode::ThrottlingQuotaExceeded);
+        }
         let prefixes = Vec::from_iter(requested.prefixes);
         let summary = format!("{} {} {}", client.instance_id, requested.interval_ms, prefixes.join(","));
-        message!(GetTelemetrySubscriptionsResponse {
+        Ok(message!(GetTelemetrySubscriptionsResponse {
             client_instance_id,
             subscription_id: crc32c::crc32c(summary.as_bytes()).cast_signed(),
             accepted_compression_types: COMPRESSION_TYPES.to_vec(),
@@ -87,7 +108,33 @@ async fn subscription(request: &Request<'_>, client_instance_id: Uuid) -> GetTel
             telemetry_max_bytes: PUSH_BYTES_MAX as i32,
             delta_temporality: true,
             requested_metrics: prefixes.into_iter().map(StrBytes::from).collect(),
-        })
+        }))
     };
-    on_another_thread(evaluate).await
+    on_pattern_thread(evaluate).await
+}
+
+fn matches(pattern: &str, value: &str) -> bool {
+    value.len() <= MATCHED_BYTES_MAX && Pattern::compile(pattern).is_ok_and(|pattern| pattern.matches(value))
+}
+
+/// Runs work on the patterns of subscriptions on at most one thread of the pool, which also checks large batches.
+pub(super) async fn on_pattern_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    static THREAD: Semaphore = Semaphore::const_new(1);
+    let permit = THREAD.acquire().await;
+    on_another_thread(move || {
+        let _held = permit;
+        work()
+    })
+    .await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overlong_value_matches_no_pattern() {
+        assert!(matches(".*", &"a".repeat(MATCHED_BYTES_MAX)));
+        assert!(!matches(".*", &"a".repeat(MATCHED_BYTES_MAX + 1)));
+    }
 }
