@@ -45,7 +45,13 @@ fn client_metrics_configs() {
                 .ask_silently(&change_configs(CLIENT_METRICS, "list", &[("metrics", operation, Some(items))]), 1)
                 .await;
         }
-        asker.ask("appended and subtracted", &describe_configs(CLIENT_METRICS, "list", Some(&["metrics"])), [4]).await;
+        asker
+            .ask(
+                "appending and subtracting have no effect",
+                &describe_configs(CLIENT_METRICS, "list", Some(&["metrics"])),
+                [4],
+            )
+            .await;
         asker.ask("listed in version 0", &ListConfigResourcesRequest::default(), [0]).await;
     });
 }

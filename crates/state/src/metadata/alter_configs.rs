@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
 use crate::metadata::configs::{
-    ConfigType, SyncPolicy, client_metrics_type, items_of, topic_config, validate_client_metrics,
+    ConfigType, SyncPolicy, items_of, topic_config, validate_client_metrics,
     validate_dynamic_broker_configs, validate_group_configs, validate_topic_configs,
 };
 use crate::metadata::elect::Edit;
@@ -302,17 +302,14 @@ fn changed_list(
     resource: &ConfigResource,
     change: &ConfigChange,
 ) -> Result<String, MetadataError> {
-    let key = match resource.kind {
-        ConfigResourceKind::Topic => topic_config(&change.name).map(|key| (key.config_type, key.default)),
-        ConfigResourceKind::ClientMetrics => client_metrics_type(&change.name).map(|config_type| (config_type, None)),
-        ConfigResourceKind::Broker | ConfigResourceKind::Group => None,
-    };
-    let Some((ConfigType::List, default)) = key else {
+    let key = topic_config(&change.name)
+        .filter(|key| resource.kind == ConfigResourceKind::Topic && key.config_type == ConfigType::List);
+    let Some(key) = key else {
         let (operation, name) = (change.operation.name(), &change.name);
         let text = format!("Can't {operation} to key {name} because its type is not LIST.");
         return Err(MetadataError::InvalidConfig(text));
     };
-    let mut items: Vec<&str> = items_of(current.or(default).unwrap_or_default()).collect();
+    let mut items: Vec<&str> = items_of(current.or(key.default).unwrap_or_default()).collect();
     for item in items_of(change.value.as_deref().unwrap_or_default()) {
         match change.operation {
             ConfigOperation::Append if !items.contains(&item) => items.push(item),

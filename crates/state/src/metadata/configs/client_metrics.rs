@@ -139,7 +139,7 @@ pub fn validate_client_match(conditions: &str, is_pattern: fn(&str) -> bool) -> 
     Ok(())
 }
 
-pub(crate) fn client_metrics_type(name: &str) -> Option<ConfigType> {
+fn client_metrics_type(name: &str) -> Option<ConfigType> {
     KEYS.iter().find(|(known, ..)| *known == name).map(|(_, config_type, ..)| *config_type)
 }
 

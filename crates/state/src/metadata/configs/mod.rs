@@ -21,8 +21,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use broker::{BROKER_CONFIGS, BrokerConfig, broker_config, known_broker_config};
+pub(crate) use client_metrics::validate_client_metrics;
 pub use client_metrics::{RequestedMetrics, TelemetryClient, describe_client_metrics, validate_client_match};
-pub(crate) use client_metrics::{client_metrics_type, validate_client_metrics};
 pub use describe::{ConfigDescription, ConfigSource, ConfigSynonym, describe_broker, describe_topic};
 pub(crate) use group::validate_group_configs;
 pub use group::{GROUP_CONFIGS, GroupConfigKey, HEARTBEATS_AND_SESSIONS, describe_group};
