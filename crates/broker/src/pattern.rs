@@ -21,9 +21,14 @@ pub(crate) struct Pattern(Regex);
 impl Pattern {
     /// Fails with the reason if the pattern is invalid or too large.
     pub(crate) fn compile(pattern: &str) -> Result<Self, String> {
-        let build = |text: &str| {
-            RegexBuilder::new(text).size_limit(COMPILED_BYTES_MAX).build().map_err(|error| error.to_string())
-        };
+        Self::compile_for(pattern, 0)
+    }
+
+    /// The same for names that can be longer than a topic's. The time of a match is the product of both sizes, so the limit shrinks.
+    pub(crate) fn compile_for(pattern: &str, name_bytes_max: usize) -> Result<Self, String> {
+        let bytes_max = COMPILED_BYTES_MAX / name_bytes_max.div_ceil(256).max(1);
+        let build =
+            |text: &str| RegexBuilder::new(text).size_limit(bytes_max).build().map_err(|error| error.to_string());
         let pattern = translate(pattern)?;
         // First alone, since the added parentheses would balance `a)(b`.
         if build(&pattern)?.captures_len() > 1 {

@@ -8,7 +8,7 @@ use chronik_state::metadata::{Image, MetadataError, topic_name};
 use chronik_wire::{ErrorCode, StrBytes};
 use tracing::warn;
 
-use super::telemetry::on_pattern_thread;
+use super::matching::on_pattern_thread;
 use crate::dispatch::errors::Failure;
 use crate::metadata::SubmitError;
 use crate::node::Node;
@@ -77,7 +77,7 @@ pub(crate) fn merge(
 }
 
 async fn check_patterns(conditions: StrBytes) -> Result<(), Failure> {
-    let check = move || validate_client_match(&conditions, |pattern| Pattern::compile(pattern).is_ok());
+    let check = move |_| validate_client_match(&conditions, |pattern| Pattern::compile(pattern).is_ok());
     Ok(on_pattern_thread(check).await?)
 }
 

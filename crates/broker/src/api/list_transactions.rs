@@ -3,15 +3,16 @@
 //! KIP-664, KIP-994 (filter by duration, v1), KIP-1152 (filter by an RE2 pattern, v2).
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 use chronik_state::transaction::{Transaction, TransactionState as State};
 use chronik_wire::messages::list_transactions_response::TransactionState;
 use chronik_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::matching::on_pattern_thread;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
-use crate::net::examiner::on_another_thread;
 use crate::pattern::Pattern;
 use crate::transaction::TransactionMachine;
 
@@ -52,9 +53,13 @@ async fn list(request: &Request<'_>, body: &ListTransactionsRequest) -> Result<V
     let Some(pattern) = body.transactional_id_pattern.clone().filter(|pattern| !pattern.is_empty()) else {
         return Ok(listed.collect());
     };
-    on_another_thread(move || {
-        let pattern = Pattern::compile(&pattern).map_err(|_| ErrorCode::InvalidRegularExpression)?;
-        Ok(listed.filter(|state| pattern.matches(&state.transactional_id)).collect())
+    let listed: Vec<_> = listed.collect();
+    on_pattern_thread(move |deadline| {
+        let id_bytes_max = listed.iter().map(|state| state.transactional_id.len()).max().unwrap_or(0);
+        let pattern = Pattern::compile_for(&pattern, id_bytes_max).map_err(|_| ErrorCode::InvalidRegularExpression)?;
+        let in_time = listed.into_iter().take_while(|_| Instant::now() < deadline);
+        let matching = in_time.filter(|state| pattern.matches(&state.transactional_id)).collect();
+        if Instant::now() < deadline { Ok(matching) } else { Err(ErrorCode::RequestTimedOut) }
     })
     .await
 }

@@ -6,7 +6,7 @@
 //! Other errors of a push: INVALID_REQUEST (no client instance id), UNSUPPORTED_COMPRESSION_TYPE, TELEMETRY_TOO_LARGE. Both requests
 //! get THROTTLING_QUOTA_EXCEEDED if the patterns of the subscriptions take too long.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::TelemetryClient;
@@ -14,12 +14,11 @@ use chronik_wire::messages::{
     GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse, PushTelemetryRequest, PushTelemetryResponse,
 };
 use chronik_wire::{ApiKey, ErrorCode, StrBytes, Uuid, message};
-use tokio::sync::Semaphore;
 use tracing::debug;
 
+use super::matching::on_pattern_thread;
 use crate::dispatch::table::Api;
 use crate::dispatch::{BadRequest, Reply, Request};
-use crate::net::examiner::on_another_thread;
 use crate::node::{format_id, random_id};
 use crate::pattern::Pattern;
 
@@ -31,10 +30,6 @@ pub(crate) const PUSH: Api = Api { key: ApiKey::PushTelemetry, serve: |request| 
 const PUSH_BYTES_MAX: usize = 1 << 20;
 /// zstd, lz4, gzip and snappy, in the order of preference.
 const COMPRESSION_TYPES: [i8; 4] = [4, 3, 1, 2];
-/// A longer client id matches no pattern, which bounds the time of one match.
-const MATCHED_BYTES_MAX: usize = 256;
-/// For all patterns of one request, including the wait for the thread.
-const MATCHING_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Without a subscription the two APIs are not advertised, as on Kafka without a metrics plugin. Otherwise every client would
 /// poll for subscriptions, and librdkafka would log a line about it.
@@ -79,11 +74,10 @@ async fn subscription(
     request: &Request<'_>,
     client_instance_id: Uuid,
 ) -> Result<GetTelemetrySubscriptionsResponse, ErrorCode> {
-    let deadline = Instant::now() + MATCHING_TIME_MAX;
     let image = Image::clone(&request.node().metadata.image());
     let (id, software, peer) =
         (request.client_id().to_owned(), request.connection.software.clone(), request.connection.peer);
-    let evaluate = move || {
+    let evaluate = move |deadline: Instant| {
         let (software_name, software_version) = software.split_once(' ').unwrap_or(("unknown", "unknown"));
         let client = TelemetryClient {
             instance_id: &format_id(*client_instance_id.as_bytes()),
@@ -114,27 +108,5 @@ async fn subscription(
 }
 
 fn matches(pattern: &str, value: &str) -> bool {
-    value.len() <= MATCHED_BYTES_MAX && Pattern::compile(pattern).is_ok_and(|pattern| pattern.matches(value))
-}
-
-/// Runs work on the patterns of subscriptions on at most one thread of the pool, which also checks large batches.
-pub(super) async fn on_pattern_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    static THREAD: Semaphore = Semaphore::const_new(1);
-    let permit = THREAD.acquire().await;
-    on_another_thread(move || {
-        let _held = permit;
-        work()
-    })
-    .await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_overlong_value_matches_no_pattern() {
-        assert!(matches(".*", &"a".repeat(MATCHED_BYTES_MAX)));
-        assert!(!matches(".*", &"a".repeat(MATCHED_BYTES_MAX + 1)));
-    }
+    Pattern::compile_for(pattern, value.len()).is_ok_and(|pattern| pattern.matches(value))
 }
