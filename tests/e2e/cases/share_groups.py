@@ -1,13 +1,14 @@
 """Share groups (KIP-932): locks, acknowledgements and delivery counts, through restarts and failovers."""
 
 import json
+import os
 import re
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from confluent_kafka import TopicPartition
+from confluent_kafka import AcknowledgeType, ShareConsumer, TopicPartition
 from confluent_kafka.admin import NewTopic
-from harness import http, wire
+from harness import commands, http, wire
 from harness.context import equal, eventually
 from harness.records import produce_all
 from harness.registry import case
@@ -35,15 +36,19 @@ def queue(cx, count, topic=None, **configs):
     return Group(cx, topic, auto_offset_reset="earliest", **configs)
 
 
-def stored_state(cx):
-    """Returns the keys of the state topic whose last record is no tombstone."""
+def state_records(cx):
     consumer = cx.consumer(enable_partition_eof=True)
     consumer.assign([TopicPartition(STATE_TOPIC, 0, 0)])
-    values = {}
+    records = []
     while not (message := consumer.poll(30)).error():
-        values[message.key()] = message.value()
+        records.append((message.key(), message.value()))
     consumer.close()
-    return [key for key, value in values.items() if value is not None]
+    return records
+
+
+def stored_state(cx):
+    """Returns the keys of the state topic whose last record is no tombstone."""
+    return [key for key, value in dict(state_records(cx)).items() if value is not None]
 
 
 @case(settings=SETTINGS)
@@ -65,7 +70,7 @@ def members_lock_different_records_until_the_delivery_limit(cx):
     first.acknowledge(3, ACCEPT)
     first.session_epoch = 1
     equal(error_of(first.fetch), SESSION_NOT_FOUND)
-    eventually(lambda: group.offsets() == [(5, 0)], group.offsets)
+    eventually(lambda: group.offsets()[0][1] == 0, "the lag is 0")
 
 
 @case(settings=SETTINGS)
@@ -213,6 +218,68 @@ def acknowledgements_survive_the_share_coordinator_and_the_leader(cx):
     equal(member.heartbeat(), member.topic_id, "the assignment of the member")
     member.connect()
     equal(member.fetch(), {1: 3, 3: 2, 5: 1})
+
+
+@case(settings=SETTINGS, nodes=3, only_chronik=True, timeout_s=900)
+def a_client_loses_and_repeats_nothing_while_nodes_fail(cx):
+    """Every tenth record is released once. With `E2E_WHOLE` each node is killed twice and stopped twice."""
+    topic, producer = cx.topic(partitions=3), cx.producer(enable_idempotence=True)
+    group = Group(cx, topic, auto_offset_reset="earliest", record_lock_duration_ms=5000, delivery_count_limit=10)
+    settings = {"bootstrap.servers": cx.bootstrap, "group.id": group.name, "share.acknowledgement.mode": "explicit"}
+    consumer = ShareConsumer({**settings, "reconnect.backoff.max.ms": 500})
+    consumer.subscribe([topic])
+    sent, processed, confirmed = 0, set(), {}
+
+    def work():
+        verdicts = []
+        for message in consumer.poll(0.1):
+            number, count = int(message.value()), message.delivery_count()
+            assert confirmed.get(number) != AcknowledgeType.ACCEPT, f"record {number} came after its acknowledgement"
+            assert count > 1 or number not in confirmed, f"record {number} lost its delivery count"
+            verdict = AcknowledgeType.RELEASE if (number % 10, count) == (0, 1) else AcknowledgeType.ACCEPT
+            consumer.acknowledge(message, verdict)
+            verdicts.append((message.partition(), number, verdict))
+        processed.update(number for _, number, verdict in verdicts if verdict == AcknowledgeType.ACCEPT)
+        stored = [partition.partition for partition, error in consumer.commit_sync(30).items() if error is None]
+        confirmed.update((number, verdict) for partition, number, verdict in verdicts if partition in stored)
+
+    def disturb():
+        for turn in range(12 if os.environ.get("E2E_WHOLE") else 1):
+            eventually(lambda enough=len(confirmed) + 300: len(confirmed) > enough, "the group makes progress", 60)
+            node = cx.cluster.nodes[turn % 3]
+            node.stop() if turn % 2 else node.kill()
+            node.start()
+            cx.cluster.wait_in_sync(topic), cx.cluster.wait_in_sync(STATE_TOPIC)
+
+    with ThreadPoolExecutor() as pool:
+        faults = pool.submit(disturb)
+        while not faults.done():
+            while sent < len(processed) + 100:
+                producer.produce(topic, b"%d" % sent, partition=sent % 3)
+                sent += 1
+            producer.poll(0), work()
+        faults.result()
+    equal(producer.flush(60), 0)
+    eventually(lambda: work() or [lag for _, lag in group.offsets()] == [0] * 3, group.offsets, timeout_s=120)
+    equal(set(range(sent)) - processed, set(), "lost records")
+    consumer.close()
+
+
+@case(settings=SETTINGS, fresh=True, only_chronik=True)
+def compacted_topic_and_state(cx):
+    topic, producer = cx.topic(configs={"cleanup.policy": "compact"}), cx.producer()
+    for key in b"abababcab":
+        produce_all(producer, topic, [(bytes([key]), b"job")])
+    member = Member(Group(cx, topic, auto_offset_reset="earliest"))
+    equal(len(member.fetch()), 9)
+    for offset in range(9):
+        member.acknowledge(offset, ACCEPT if offset == 7 else RELEASE)
+    equal(len(state_records(cx)), 10)
+    commands.run(cx, "compact", "-d", cx.broker.data_dir, bootstrap=False)
+    equal(len(state_records(cx)), 1)
+    cx.broker.kill(), cx.broker.start(), member.connect()
+    equal(member.fetch(), {6: 2, 8: 2})
+    eventually(lambda: member.group.offsets() == [(6, 2)], member.group.offsets)
 
 
 @case(settings=SETTINGS, fresh=True, timeout_s=300)

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use chronik_log::records::{self, BatchBuilder};
 use chronik_log::{AppendError, batch};
+use chronik_state::group::share::ShareRecord;
 use chronik_state::group::streams::StreamsRecord;
 use chronik_state::group::{Append, Effects, GroupConfig, GroupError, GroupRecord, Groups, Reply, Ticket};
 use chronik_state::ids::{Offset, TimestampMs, TopicId};
@@ -158,6 +159,10 @@ fn tell_log(record: &GroupRecord) {
                 tracing::info!(group = %group_id, epoch = target.epoch, "streams group has a new assignment")
             }
             None => tracing::info!(group = %group_id, "streams group deleted"),
+        },
+        GroupRecord::Share { group_id, record: ShareRecord::TargetEpoch(target) } => match target {
+            Some(target) => tracing::info!(group = %group_id, epoch = target.epoch, "share group has a new assignment"),
+            None => tracing::info!(group = %group_id, "share group deleted"),
         },
         GroupRecord::Consumer { group_id, record } => super::consumer::log(group_id, record),
         GroupRecord::Group { group_id, value: Some(value) } => {

@@ -9,7 +9,7 @@ use chronik_wire::messages::{ShareGroupDescribeRequest, ShareGroupDescribeRespon
 use chronik_wire::{StrBytes, Uuid, message};
 
 use super::{check_enabled, error_fields};
-use crate::dispatch::authorize::GROUP_OPERATIONS;
+use crate::api::describe_groups::ALL_OPERATIONS;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -27,7 +27,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let mut group = found.unwrap_or_default();
         (group.group_id, (group.error_code, group.error_message)) = (group_id.clone(), error);
         if with_operations {
-            group.authorized_operations = GROUP_OPERATIONS;
+            group.authorized_operations = ALL_OPERATIONS;
         }
         groups.push(group);
         turns.step().await;
