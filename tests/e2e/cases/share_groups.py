@@ -130,7 +130,7 @@ def read_committed_skips_aborted_records_and_waits_for_open_transactions(cx):
         end(30)
 
     def records(member):
-        # The odd offsets are markers, which Apache Kafka locks too.
+        # The odd offsets are transaction markers.
         return [offset for offset in member.fetch() if offset % 2 == 0]
 
     equal(records(Member(Group(cx, topic, auto_offset_reset="earliest"))), [0, 2, 4])
@@ -245,7 +245,8 @@ def a_client_loses_and_repeats_nothing_while_nodes_fail(cx):
 
     def disturb():
         for turn in range(12 if os.environ.get("E2E_WHOLE") else 1):
-            eventually(lambda enough=len(confirmed) + 300: len(confirmed) > enough, "the group makes progress", 60)
+            enough = len(confirmed) + 300
+            eventually(lambda enough=enough: len(confirmed) > enough, "the group makes progress", 60)
             node = cx.cluster.nodes[turn % 3]
             node.stop() if turn % 2 else node.kill()
             node.start()

@@ -34,6 +34,9 @@ pub(crate) struct Fetch<'a> {
     /// The share partitions that wake `waiter`, each with the bytes that were last available in it.
     watched: BTreeMap<usize, (Arc<LedShare>, usize)>,
     deliveries: Deliveries,
+    /// A fetch that had to load partitions returns records of only one, as it usually does in Kafka. The first member of
+    /// a starting group then leaves work for the others.
+    has_loaded: bool,
     turns: Turns,
 }
 
@@ -47,6 +50,7 @@ impl<'a> Fetch<'a> {
             waiter,
             watched: BTreeMap::new(),
             deliveries: Deliveries::new(),
+            has_loaded: false,
             turns: Turns::default(),
         }
     }
@@ -94,6 +98,7 @@ impl<'a> Fetch<'a> {
     async fn prepare(&mut self, numbers: &[usize]) -> Vec<usize> {
         let unloaded = self.watch_all(numbers).await;
         if !unloaded.is_empty() {
+            self.has_loaded = true;
             let Session { group, reactor, .. } = self.session;
             let ids: Vec<LogId> = unloaded.iter().map(|number| self.ids[*number]).collect();
             if timeout(LOAD_TIMEOUT, group.load(reactor, &ids)).await.ok().flatten().is_none() {
@@ -147,7 +152,7 @@ impl<'a> Fetch<'a> {
 
     async fn acquire(&mut self, numbers: Vec<usize>) {
         for (led, _) in numbers.iter().filter_map(|number| self.watched.get(number)) {
-            if self.budget.records == 0 || self.budget.bytes == 0 {
+            if self.budget.records == 0 || self.budget.bytes == 0 || (self.has_loaded && !self.budget.is_unused) {
                 break;
             }
             match (Reader { session: self.session, led }).acquire(&mut self.budget, &mut self.turns).await {

@@ -24,6 +24,8 @@ use crate::partition::Partition;
 struct Claim {
     partition: Arc<Partition>,
     leader_epoch: LeaderEpoch,
+    /// The high watermark before the coordinators were asked, so that `latest` skips no record that arrives meanwhile.
+    end_offset: Option<Offset>,
     initial: Option<Progress>,
 }
 
@@ -40,7 +42,8 @@ impl LocalGroup {
         let claims = ids.iter().filter(|id| self.ready(**id).is_none()).filter_map(|id| {
             let partition = find_led(node, *id).ok()?;
             let leader_epoch = self.led(*id).map(|led| led.epochs.leader).or(partition.leads_in())?;
-            Some(Claim { partition, leader_epoch, initial: None })
+            let end_offset = partition.high_watermark_is_known().then(|| partition.high_watermark());
+            Some(Claim { partition, leader_epoch, end_offset, initial: None })
         });
         let mut missing = self.claim(reactor, claims.collect()).await?;
         if missing.is_empty() {
@@ -51,7 +54,7 @@ impl LocalGroup {
         missing.retain(|claim| subscribed.contains(&claim.partition.id.topic));
         let settings = node.share_group_settings(&self.id);
         for claim in &mut missing {
-            let offset = initial_offset(node, &claim.partition, settings.auto_offset_reset).await;
+            let offset = initial_offset(node, claim, settings.auto_offset_reset).await;
             claim.initial = offset.and_then(|offset| Progress::new(offset, Vec::new()));
         }
         self.claim(reactor, missing).await.map(drop)
@@ -62,7 +65,7 @@ impl LocalGroup {
         if claims.is_empty() {
             return Some(claims);
         }
-        let commands = claims.iter().map(|Claim { partition, leader_epoch, initial }| {
+        let commands = claims.iter().map(|Claim { partition, leader_epoch, initial, .. }| {
             (partition.id, Command::Claim { leader_epoch: *leader_epoch, initial: initial.clone() })
         });
         let entries = coordinator::ask(reactor, &self.id, &Query::Run(commands.collect())).await.ok()?;
@@ -91,8 +94,8 @@ impl LocalGroup {
 }
 
 /// Applies `share.auto.offset.reset`. Returns `None` if the offset cannot be found now.
-async fn initial_offset(node: &Node, partition: &Arc<Partition>, reset: OffsetReset) -> Option<Offset> {
-    let end_offset = partition.high_watermark_is_known().then(|| partition.high_watermark());
+async fn initial_offset(node: &Node, claim: &Claim, reset: OffsetReset) -> Option<Offset> {
+    let (partition, end_offset) = (&claim.partition, claim.end_offset);
     match reset {
         OffsetReset::Earliest => Some(partition.log.log_start_offset()),
         OffsetReset::Latest => end_offset,

@@ -168,7 +168,10 @@ impl Decision<'_> {
         let wait_ms = self.assignment_wait_ms().filter(|_| is_outdated && subscriptions.len() > 1);
         let (target_epoch, target) = match is_outdated && wait_ms.is_none() {
             true => (epoch, self.update_targets(&subscriptions, epoch).remove(member_id)),
-            false => (group.target_epoch.epoch, group.targets.get(member_id).cloned()),
+            false => (
+                group.target_epoch.epoch,
+                group.targets.get(member_id).cloned().or_else(|| self.add_target(&subscriptions)),
+            ),
         };
         // An outdated target may have topics that the member has given up.
         let mut partitions = target.unwrap_or_default();
@@ -227,6 +230,14 @@ impl Decision<'_> {
         self.records.extend(changed.map(|(id, target)| ShareRecord::Target(id.clone(), Some(target.clone()))));
         self.records.push(ShareRecord::TargetEpoch(Some(TargetEpoch { epoch, timestamp_ms: self.now })));
         targets
+    }
+
+    /// Gives a new member partitions at once. It shares them with their readers until the next assignment.
+    fn add_target(&mut self, subscriptions: &assignor::Subscriptions<'_>) -> Option<Assignment> {
+        let member_id = &self.request.member_id;
+        let target = assignor::assign(subscriptions, &self.group.targets, self.image).remove(member_id);
+        self.records.push(ShareRecord::Target(member_id.clone(), target.clone()));
+        target
     }
 
     /// Returns whether the epoch or the partitions of the member change.

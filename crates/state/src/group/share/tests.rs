@@ -130,9 +130,11 @@ fn the_size_of_a_share_group_and_the_rate_of_assignments_are_limited() {
     assert_eq!(shard.beat("a", 0, ""), Err(GroupError::InvalidRequest));
     assert_eq!(shard.beat("a", 1, "t"), Err(GroupError::GroupIdNotFound));
     assert_eq!(shard.beat("a", 0, "t"), Ok((1, Some(4))));
-    assert_eq!(shard.beat("b", 0, "t"), Ok((1, Some(0))));
+    assert_eq!(shard.beat("b", 0, "t"), Ok((1, Some(2))));
+    assert_eq!(shard.beat("a", 1, ""), Ok((1, None)));
     assert_eq!(shard.beat("c", 0, "t"), Err(GroupError::GroupMaxSizeReached));
     shard.wait_until(1_000);
+    assert_eq!(shard.beat("a", 1, ""), Ok((2, Some(2))));
     assert_eq!(shard.beat("b", 0, "t"), Ok((2, Some(2))));
 }
 

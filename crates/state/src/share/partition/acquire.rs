@@ -16,7 +16,7 @@ use crate::share::{DeliveryState, Holder, WINDOW_OFFSETS_MAX};
 pub struct LogBatch {
     pub base_offset: Offset,
     pub last_offset: Offset,
-    /// False for a control batch, an empty batch, and an aborted batch if the group reads only committed records.
+    /// False for an empty batch, and for an aborted batch if the group reads only committed records.
     pub is_deliverable: bool,
 }
 

@@ -135,7 +135,7 @@ fn the_oldest_open_record_limits_first_deliveries() {
 }
 
 #[test]
-fn gaps_and_markers_are_skipped_and_the_window_is_bounded() {
+fn gaps_and_aborted_batches_are_skipped_and_the_window_is_bounded() {
     const FAR: Offset = 1 << 40;
     let mut queue = Queue::of(&[(5, 6), (7, 7), (9, 9), (FAR, FAR + 2_000_000_000)]);
     queue.log[1].is_deliverable = false;
