@@ -51,13 +51,14 @@ def exactly_once_source(cx):
     path, lines = cx.directory / "lines.in", []
     path.touch()
     cx.topic(name="lines")
-    source = {"connector.class": "FileStreamSource", "file": str(path), "topic": "lines", "batch.size": "10", "exactly.once.support": "required"}
+    source = {"connector.class": "FileStreamSource", "file": str(path), "topic": "lines", "batch.size": "30", "exactly.once.support": "required"}
     worker.until(lambda: rest(port, "PUT", "/connectors/source/config", source), "the connector is created")
 
     def append_lines(worker):
         """Returns when the first of the new lines are committed, so that the next fault meets a running copy."""
         before = len(lines)
-        lines.extend(b"line %d" % number for number in range(before, before + RECORDS))
+        # After a full batch the connector keeps further lines in its buffer of 1 KiB until the file grows again.
+        lines.extend(b"%0600d" % number for number in range(before, before + RECORDS))
         with open(path, "ab") as file:
             file.write(b"".join(line + b"\n" for line in lines[before:]))
         worker.until(lambda: len(read_committed(cx, "lines", 1)) > before, "the task copies lines")

@@ -5,7 +5,7 @@ import struct
 
 from harness import wire
 from harness.applications import SETTINGS, SOURCES, Application, kill_coordinator, long_case, read_committed
-from harness.context import equal, eventually
+from harness.context import dotted, equal, eventually
 from harness.groups import FIND_COORDINATOR, OFFSETS_TOPIC, committed_offset
 from harness.records import produce_all
 from harness.registry import case
@@ -36,13 +36,21 @@ def an_application_counts_exactly_once_through_a_restart_and_shuts_down(cx):
 
 @long_case(nodes=3)
 def the_tool_lists_describes_resets_and_deletes(cx):
+    """The application begins with the classic protocol, and keeps its offsets and state through the change."""
+    classic = word_count(cx, group_protocol="classic", num_standby_replicas=1, session_timeout_ms=10_000)
+    count_to(cx, classic, 1)
+    classic.stop()
+    eventually(lambda: not cx.admin().describe_consumer_groups(["app"])["app"].result(60).members, "no members", 90)
     application = word_count(cx)
-    count_to(cx, application, 1)
-    kill_coordinator(cx, "app")
     count_to(cx, application, 2)
+    kill_coordinator(cx, "app")
+    count_to(cx, application, 3)
     expect(r"app\s+Stable", tool(cx, "--list", "--state", group=()))
     expect(r"Stable\s+2", tool(cx, "--describe", "--state"))
     expect(r"app\s+words\s+0\s+0", tool(cx, "--describe", "--offsets"))
+    change = ["--entity-type", "groups", "--entity-name", "app", "--add-config", "streams.num.standby.replicas=0"]
+    cx.java_tool("kafka.admin.ConfigCommand", "--bootstrap-server", cx.bootstrap, "--alter", *change)
+    eventually(lambda: re.findall("ACTIVE|STANDBY", tool(cx, "--describe", "--members")) == ["ACTIVE"] * 2, "no standbys")
     expect("not EMPTY", tool(cx, "--delete"))
     shut_down(cx, application)
     eventually(lambda: "Empty" in tool(cx, "--list", "--state", group=()), "the group is empty", 90)
@@ -68,9 +76,10 @@ def a_heartbeat_names_the_fault_of_its_topology(cx):
     equal(join(cx, "c"), GROUP_MAX_SIZE_REACHED)
 
 
-def word_count(cx):
-    cx.topic(name="words", partitions=4)
-    cx.topic(name="counts")
+def word_count(cx, **settings):
+    if "words" not in topics(cx):
+        cx.topic(name="words", partitions=4)
+        cx.topic(name="counts")
     properties = {
         "bootstrap.servers": cx.bootstrap,
         "application.id": "app",
@@ -78,6 +87,7 @@ def word_count(cx):
         "processing.guarantee": "exactly_once_v2",
         "transaction.timeout.ms": 60_000,
         "state.dir": cx.directory / "data",
+        **dotted(settings),
     }
     return Application(cx, "word-count", SOURCES / "WordCount.java", properties, *WORDS)
 

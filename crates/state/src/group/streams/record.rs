@@ -125,9 +125,12 @@ impl StreamsRecord {
                 let names = topology.subtopologies.iter().flat_map(Subtopology::topics).map(str::len);
                 names.chain(configs.map(|(key, value)| key.len() + value.len())).map(|bytes| bytes + 3).sum()
             }
-            StreamsRecord::Member(id, member) => {
-                let tags = member.iter().flat_map(|member| &member.client_tags);
-                id.len() + tags.map(|(key, value)| key.len() + value.len() + 3).sum::<usize>()
+            StreamsRecord::Member(id, None) => id.len(),
+            StreamsRecord::Member(id, Some(member)) => {
+                let tags = member.client_tags.iter().flat_map(|(key, value)| [key, value]);
+                let host = member.endpoint.as_ref().map(|endpoint| &endpoint.host);
+                let names = [id, &member.client_id, &member.client_host, &member.process_id];
+                tags.chain(names).chain(host).chain(&member.rack_id).map(|text| text.len() + 2).sum()
             }
             StreamsRecord::Target(id, tasks) => id.len() + 4 * tasks.as_ref().map_or(0, Tasks::len),
             StreamsRecord::Current(id, current) => {

@@ -66,6 +66,7 @@ fn malformed_heartbeats_are_refused() {
         Heartbeat { owned: None, ..joining("c") },
         Heartbeat { rebalance_timeout_ms: None, ..joining("c") },
         Heartbeat { client_tags: Some([("tag".into(), "x".repeat(1 << 20))].into()), ..joining("c") },
+        Heartbeat { process_id: Some("x".repeat(1 << 20)), ..joining("c") },
         Heartbeat { member_epoch: 2, ..joining("a") },
     ] {
         assert_eq!(shard.send(request), Err(GroupError::InvalidRequest));
