@@ -1,7 +1,7 @@
 """The system test drivers of Kafka Streams, with exactly-once processing. Each run kills an instance and a node."""
 
 from confluent_kafka import TopicPartition
-from harness.applications import Application, kill_coordinator, long_case, read_committed
+from harness.applications import SOURCES, Application, kill_coordinator, long_case, read_committed
 from harness.context import equal
 
 PARTITIONS = 3
@@ -45,9 +45,10 @@ def smoke(cx, protocol):
     victim, survivor = start("victim", "process"), start("survivor", "process")
     for instance in (victim, survivor):
         instance.wait_for("REBALANCING -> RUNNING")
-    driver = start("driver", "run")
+    properties = {"bootstrap.servers": cx.bootstrap}
+    driver = Application(cx, "driver", SOURCES / "SmokeDriver.java", properties, drivers=["smoke", "clients"])
     inject_faults(cx, "SmokeTest", victim, survivor)
-    survivor.until(lambda: "20000 records produced" in driver.output, "the driver has sent its records")
+    survivor.until(lambda: "5000 records produced" in driver.output, "the driver has sent its records")
     lines = driver.finish().splitlines()
     assert {"ALL-RECORDS-DELIVERED", "SUCCESS"} <= set(lines), "\n".join(lines[-30:])[-3000:]
     assert "PROCESSED-MORE-THAN-GENERATED" not in lines

@@ -13,7 +13,8 @@ use super::record::{self, CurrentAssignment, GroupMetadata, MemberMetadata, Stre
 use super::task::{Role, Task, Tasks};
 use super::topology::Topology;
 use crate::group::kind::Kind;
-use crate::group::{CommitRequest, GroupError, GroupRecord, GroupState, GroupType};
+use crate::group::{CommitRequest, GroupError, GroupRecord, GroupState, GroupType, OffsetValue};
+use crate::ids::TimestampMs;
 use crate::metadata::Image;
 
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -73,10 +74,15 @@ impl StreamsGroup {
     }
 
     /// Returns the records that remove a member and free its tasks.
-    pub(super) fn removal(&self, group_id: &str, member_id: &str) -> Vec<GroupRecord> {
-        let metadata = GroupMetadata { epoch: self.metadata.epoch.saturating_add(1), ..self.metadata };
-        let tombstones = record::member_tombstones(member_id);
-        record::of_group(group_id, tombstones.into_iter().chain([StreamsRecord::Group(Some(metadata))]))
+    pub(super) fn removal(&self, group_id: &str, member_id: &str, now: TimestampMs) -> Vec<GroupRecord> {
+        let epoch = self.metadata.epoch.saturating_add(1);
+        let mut records = Vec::from(record::member_tombstones(member_id));
+        records.push(StreamsRecord::Group(Some(GroupMetadata { epoch, ..self.metadata })));
+        if self.members.len() == 1 {
+            // The empty assignment records when the group became empty.
+            records.push(StreamsRecord::TargetEpoch(Some(TargetEpoch { epoch, timestamp_ms: now })));
+        }
+        record::of_group(group_id, records)
     }
 
     pub(super) fn describe(&self, image: &Image) -> Description {
@@ -162,6 +168,12 @@ impl Kind for StreamsGroup {
             Some(current) if current.epoch == member_epoch => Ok(()),
             Some(_) => Err(GroupError::StaleMemberEpoch),
         }
+    }
+
+    /// An application that stops for a short time keeps the old offsets of its quiet partitions (KIP-211).
+    fn retention_start(&self, offset: &OffsetValue) -> Option<TimestampMs> {
+        let emptied_ms = if self.members.is_empty() { self.target_epoch.timestamp_ms } else { 0 };
+        Some(offset.commit_timestamp_ms.max(emptied_ms))
     }
 
     fn tombstones(&self, group_id: &str) -> Vec<GroupRecord> {

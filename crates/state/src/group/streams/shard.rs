@@ -46,7 +46,7 @@ impl Groups {
         now: TimestampMs,
     ) -> Effects {
         let outcome = match request.member_epoch {
-            LEAVE_EPOCH => self.leave_streams_group(request),
+            LEAVE_EPOCH => self.leave_streams_group(request, now),
             _ => self.stay_in_streams_group(request, image, settings, now),
         };
         if request.shutdown_application
@@ -120,7 +120,7 @@ impl Groups {
             StreamsTimer::Revocation(id) if group.is_revoking(id) => id,
             _ => return,
         };
-        effects.apply(group.removal(group_id, member_id));
+        effects.apply(group.removal(group_id, member_id, now));
         self.timers.schedule(timer.of(group_id), after(now, RETRY_MS));
     }
 
@@ -131,13 +131,13 @@ impl Groups {
         }
     }
 
-    fn leave_streams_group(&self, request: &Heartbeat) -> Outcome {
+    fn leave_streams_group(&self, request: &Heartbeat, now: TimestampMs) -> Outcome {
         let group = self.streams_group(&request.group_id)?;
         if !group.members.contains_key(&request.member_id) {
             return Err(GroupError::UnknownMemberId.into());
         }
         let reply = HeartbeatReply { member_epoch: LEAVE_EPOCH, ..HeartbeatReply::default() };
-        Ok((group.removal(&request.group_id, &request.member_id), reply))
+        Ok((group.removal(&request.group_id, &request.member_id, now), reply))
     }
 
     fn stay_in_streams_group(

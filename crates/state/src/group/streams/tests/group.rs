@@ -173,6 +173,9 @@ fn an_empty_classic_group_is_replaced_and_its_offsets_expire_with_the_streams_gr
     assert_eq!(shard.groups.group_type(GROUP), Some(GroupType::Streams));
     assert!(shard.groups.offsets.of_group(GROUP).is_some());
     step(&mut shard, heartbeat("a", LEAVE_EPOCH, None));
+    shard.fail_over();
+    shard.wait(week_ms - 1);
+    assert!(shard.groups.offsets.of_group(GROUP).is_some(), "retention begins when the group becomes empty");
     shard.wait(600_000);
     assert_eq!((shard.groups.group_type(GROUP), shard.groups.next_deadline()), (None, None));
 }
