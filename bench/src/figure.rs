@@ -209,6 +209,26 @@ impl<const QUANTITIES: usize> Measured<QUANTITIES> {
         self.of(peer, quantity).over(&self.of(other, quantity))
     }
 
+    /// Returns the claim that Chronik needs no more of a quantity than Kafka, with half as the aim.
+    pub(crate) fn half_of_kafka(&self, quantity: usize, name: &str, what: &str) -> Claim {
+        // A difference of two noisy samples can be negative. Such a round counts against Chronik.
+        let (ours, kafka) = (self.of(Peer::Ours, quantity).values, self.of(Peer::Kafka, quantity).values);
+        let ratios = ours.iter().zip(kafka).map(|(ours, kafka)| ours / kafka.max(ours / 100.0)).collect();
+        Claim::at_most(name, &format!("{what} relative to Kafka"), "×", ratios, 1.0, 0.5)
+    }
+
+    /// Subtracts the medians of `base` from the samples.
+    pub(crate) fn minus(&self, base: &Self) -> Self {
+        let mut differences = self.0.clone();
+        for (peer, quantities) in &mut differences {
+            for (quantity, samples) in quantities.iter_mut().enumerate() {
+                let median = base.of(*peer, quantity).middle().median;
+                samples.values.iter_mut().for_each(|value| *value -= median);
+            }
+        }
+        Measured(differences)
+    }
+
     /// Returns the columns for [`Outcome::row`].
     pub(crate) fn row(&self, quantity: usize) -> Vec<(&'static str, Samples)> {
         self.0.iter().map(|(peer, quantities)| (peer.name(), quantities[quantity].clone())).collect()

@@ -3,7 +3,9 @@
 mod baseline;
 mod cluster;
 mod cluster_moves;
+mod compaction;
 mod compressed;
+mod coordinator_load;
 mod fetch;
 mod idle;
 mod latency;
@@ -12,10 +14,12 @@ mod many_producers;
 mod one_record;
 mod partitions;
 mod produce;
+mod rebalance;
 mod restart;
 mod shapes;
 mod start;
 mod streams;
+mod transactions;
 
 use crate::figure::Figure;
 
@@ -37,6 +41,10 @@ pub(crate) const ALL: &[Figure] = &[
     latency::PRODUCE,
     latency::END_TO_END,
     shapes::FIGURE,
+    transactions::FIGURE,
+    compaction::FIGURE,
+    rebalance::FIGURE,
+    coordinator_load::FIGURE,
     baseline::FIGURE,
 ];
 

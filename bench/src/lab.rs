@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 
 use crate::machine;
 use crate::peer::Peer;
-use crate::process::{Broker, Programs};
+use crate::process::{Broker, Programs, Settings};
 use crate::topic::{Topic, batches};
 
 /// Requests that Kafka gets before anything is measured, so that its virtual machine has compiled what is measured.
@@ -26,6 +26,7 @@ pub(crate) struct Lab {
     /// Where a figure leaves more than its record, if anything is kept.
     pub(crate) results: Option<PathBuf>,
     brokers: BTreeMap<Peer, Broker>,
+    settings: Settings,
     count: usize,
 }
 
@@ -34,7 +35,16 @@ impl Lab {
         // What an interrupted run left behind.
         let _ = fs::remove_dir_all(&directory);
         fs::create_dir_all(&directory).with_context(|| directory.display().to_string())?;
-        Ok(Lab { programs, directory, small, minutes: 30.0, results: None, brokers: BTreeMap::new(), count: 0 })
+        Ok(Lab {
+            programs,
+            directory,
+            small,
+            minutes: 30.0,
+            results: None,
+            brokers: BTreeMap::new(),
+            settings: &[],
+            count: 0,
+        })
     }
 
     /// The broker that plays a peer, up and warm; started when it is asked for the first time.
@@ -54,7 +64,21 @@ impl Lab {
     /// A broker of its own on an empty directory, not waited for: for figures that start and kill.
     pub(crate) fn fresh(&mut self, peer: Peer) -> Result<Broker> {
         let directory = self.scratch("broker");
-        Broker::launch(&self.programs, peer, directory)
+        Broker::launch(&self.programs, peer, directory, self.settings)
+    }
+
+    /// Calls `run` with new brokers that have these settings, and stops them afterwards.
+    pub(crate) fn with_settings<T>(
+        &mut self,
+        settings: Settings,
+        run: impl FnOnce(&mut Lab) -> Result<T>,
+    ) -> Result<T> {
+        self.stop_all();
+        self.settings = settings;
+        let outcome = run(self);
+        self.stop_all();
+        self.settings = &[];
+        outcome
     }
 
     /// Ends brokers that others would have to share the machine with.

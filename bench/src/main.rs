@@ -13,6 +13,7 @@ mod process;
 mod raw;
 mod report;
 mod sample;
+mod session;
 mod topic;
 mod trio;
 

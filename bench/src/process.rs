@@ -19,6 +19,9 @@ const START: Duration = Duration::from_secs(120);
 /// Longer than one load, so that the floor's file holds a whole run to be fetched.
 const FLOOR_FILE_MIB: usize = 1_300;
 
+/// Broker settings by Kafka's names, for Chronik and Kafka alike.
+pub(crate) type Settings = &'static [(&'static str, &'static str)];
+
 /// What brokers are started from.
 #[derive(Clone, Debug)]
 pub(crate) struct Programs {
@@ -43,22 +46,26 @@ pub(crate) struct Broker {
 
 impl Broker {
     /// Starts a broker in a new directory without waiting for it.
-    pub(crate) fn launch(programs: &Programs, peer: Peer, directory: PathBuf) -> Result<Broker> {
+    pub(crate) fn launch(programs: &Programs, peer: Peer, directory: PathBuf, settings: Settings) -> Result<Broker> {
         fs::create_dir_all(&directory)?;
         let port = free_port()?;
         let command = match peer {
-            Peer::Ours => server(&programs.server, &directory, port, "commit")?,
-            Peer::OursUnsynced => server(&programs.server, &directory, port, "interval")?,
+            Peer::Ours => server(&programs.server, &directory, port, "commit", settings)?,
+            Peer::OursUnsynced => server(&programs.server, &directory, port, "interval", settings)?,
             Peer::Baseline => {
                 let program = programs.baseline.as_deref().context("no earlier program was given")?;
-                server(program, &directory, port, "commit")?
+                server(program, &directory, port, "commit", settings)?
             }
             Peer::RawDisk => bail!("the raw disk is not a broker"),
             Peer::Floor => floor(&programs.floor, &directory, port, true),
             Peer::FloorUnsynced => floor(&programs.floor, &directory, port, false),
             Peer::Kafka | Peer::KafkaFlushed => {
                 let jars = programs.kafka_jars.as_deref().context("Apache Kafka's jars were not given")?;
-                kafka::prepare(jars, &directory, &kafka::Node::alone(port, free_port()?))?
+                let mut command = kafka::prepare(jars, &directory, &kafka::Node::alone(port, free_port()?))?;
+                for (name, value) in settings {
+                    command.arg("--override").arg(format!("{name}={value}"));
+                }
+                command
             }
         };
         Broker::start(command, port, directory)
@@ -85,6 +92,13 @@ impl Broker {
     /// `kill -9`. Its files stay.
     pub(crate) fn kill(&mut self) -> Result<()> {
         self.process.kill()?;
+        self.process.wait()?;
+        Ok(())
+    }
+
+    /// Sends SIGTERM and waits until the process has ended. Its files stay.
+    pub(crate) fn terminate(&mut self) -> Result<()> {
+        rustix::process::kill_process(rustix::process::Pid::from_child(&self.process), rustix::process::Signal::TERM)?;
         self.process.wait()?;
         Ok(())
     }
@@ -132,6 +146,14 @@ impl Broker {
         Ok(total_ns as f64 / 1e9)
     }
 
+    /// Returns the processor time so far including that of ended threads, in seconds, to a hundredth.
+    pub(crate) fn lifetime_cpu_seconds(&self) -> Result<f64> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.id()))?;
+        let (_, after_name) = stat.rsplit_once(')').context("malformed stat")?;
+        let user_and_system = after_name.split_whitespace().skip(11).take(2);
+        Ok(user_and_system.map(str::parse::<f64>).sum::<Result<f64, _>>()? / 100.0)
+    }
+
     /// How often its threads went to sleep by themselves so far: each is followed by a wake-up.
     pub(crate) fn sleeps(&self) -> Result<u64> {
         let mut total = 0;
@@ -171,9 +193,11 @@ fn end_with_the_bench() -> std::io::Result<()> {
     Ok(rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?)
 }
 
-fn server(program: &Path, directory: &Path, port: u16, sync: &str) -> Result<Command> {
+fn server(program: &Path, directory: &Path, port: u16, sync: &str, settings: Settings) -> Result<Command> {
     let config = directory.join("chronik.toml");
-    fs::write(&config, format!("[node.addresses]\nkafka = \"127.0.0.1:{port}\"\n[storage]\nsync = \"{sync}\"\n"))?;
+    let mut text = format!("[node.addresses]\nkafka = \"127.0.0.1:{port}\"\n[storage]\nsync = \"{sync}\"\n[kafka]\n");
+    text.extend(settings.iter().map(|(name, value)| format!("\"{name}\" = {value}\n")));
+    fs::write(&config, text)?;
     let mut command = Command::new(program);
     command.args(["start", "--config"]).arg(config).arg("--data-dir").arg(directory.join("data"));
     Ok(command)

@@ -1,6 +1,6 @@
 //! Builds batches to be sent.
 
-use super::{CHECKED_FROM, Compression, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, Record, varint};
+use super::{CHECKED_FROM, Compression, HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, Record, TRANSACTIONAL, varint};
 
 /// Collects records for one partition.
 #[derive(Debug, Default)]
@@ -96,6 +96,13 @@ impl SealedBatch {
     /// A batch has a header at least.
     pub fn is_empty(&self) -> bool {
         false
+    }
+
+    /// Marks the batch as part of a transaction.
+    pub fn transactional(mut self) -> SealedBatch {
+        let attributes = i16::from_be_bytes([self.bytes[21], self.bytes[22]]);
+        put(&mut self.bytes, 21, (attributes | TRANSACTIONAL).to_be_bytes());
+        self
     }
 
     /// Names the producer (-1 for none) and the sequence number of the first record, and writes the checksum.

@@ -26,6 +26,8 @@ const LENGTH_PREFIX_BYTES: usize = 12;
 /// The checksum covers everything from here on.
 const CHECKED_FROM: usize = 21;
 const MAGIC: u8 = 2;
+/// The attribute of a batch that belongs to a transaction.
+const TRANSACTIONAL: i16 = 1 << 4;
 
 /// One record. Null and empty are different: a null value is a tombstone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 
 use std::borrow::Cow;
 
-use super::{CHECKED_FROM, Compression, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, Record, varint};
+use super::{
+    CHECKED_FROM, Compression, HEADER_BYTES, Header, LENGTH_PREFIX_BYTES, MAGIC, Record, TRANSACTIONAL, varint,
+};
 
-const TRANSACTIONAL: i16 = 1 << 4;
 const CONTROL: i16 = 1 << 5;
 const LOG_APPEND_TIME: i16 = 1 << 3;
 

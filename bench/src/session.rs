@@ -1,0 +1,128 @@
+//! A blocking connection to a single broker, for figures that send the requests of transactions and groups.
+
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context, Result, bail, ensure};
+use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
+use chronik_client::records::Record;
+use chronik_client::{Cluster, Connection, Settings, code_text};
+use chronik_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use chronik_wire::messages::{
+    FindCoordinatorRequest, KafkaDecode, KafkaRequest, KafkaResponse, ProduceRequest, ProduceResponse,
+    RequestResponsePair,
+};
+use chronik_wire::{ErrorCode, decode_response, message};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::process::Broker;
+
+/// The longest wait for a response or a condition.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
+/// The first version of Produce that adds its partitions to the transaction (KIP-890).
+pub(crate) const PRODUCE: i16 = 12;
+const RETRY_BACKOFF: Duration = Duration::from_millis(1);
+
+/// The key types of FindCoordinator.
+#[derive(Clone, Copy)]
+pub(crate) enum Coordinator {
+    Group = 0,
+    Transaction = 1,
+}
+
+pub(crate) struct Session {
+    connection: Connection,
+    runtime: Runtime,
+}
+
+impl Session {
+    pub(crate) fn open(broker: &Broker) -> Result<Session> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let connection = runtime.block_on(Connection::connect(("127.0.0.1", broker.port), TIMEOUT))?;
+        Ok(Session { connection, runtime })
+    }
+
+    /// Connects, and waits until the broker has created the internal topic and coordinates `key`.
+    pub(crate) fn to_coordinator(broker: &Broker, kind: Coordinator, key: &str) -> Result<Session> {
+        let mut session = Session::open(broker)?;
+        let request = message!(FindCoordinatorRequest { key: key.into(), key_type: kind as i8 });
+        session.ask(&request, 3, |response| response.error_code)?;
+        Ok(session)
+    }
+
+    pub(crate) fn send<R: KafkaRequest>(&mut self, request: &R, version: i16) -> Result<()> {
+        self.runtime.block_on(self.connection.send_only(request, version))?;
+        Ok(())
+    }
+
+    /// Returns the response to the oldest unanswered request.
+    pub(crate) fn receive<R: KafkaResponse + KafkaDecode>(&mut self, version: i16) -> Result<R> {
+        Ok(decode_response(self.runtime.block_on(self.connection.receive_frame())?, version)?.1)
+    }
+
+    /// Repeats a request while `code` finds a retriable error in the response. Fails on any other error.
+    pub(crate) fn ask<R: RequestResponsePair>(
+        &mut self,
+        request: &R,
+        version: i16,
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<R::Response> {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let response = self.runtime.block_on(self.connection.send(request, version))?;
+            let code = code(&response);
+            if !ErrorCode::from_code(code).is_some_and(ErrorCode::is_retriable) || Instant::now() > deadline {
+                return succeeded(code).context(R::NAME).map(|()| response);
+            }
+            std::thread::sleep(RETRY_BACKOFF);
+        }
+    }
+}
+
+/// Fails unless `code` is NONE.
+pub(crate) fn succeeded(code: i16) -> Result<()> {
+    ensure!(code == 0, "the broker answered {}", code_text(code, None));
+    Ok(())
+}
+
+/// Returns a request with `acks=all` for one batch to partition 0.
+pub(crate) fn produce_request(topic: &str, batch: Vec<u8>) -> ProduceRequest {
+    let partition = message!(PartitionProduceData { records: Some(batch.into()) });
+    let topic = message!(TopicProduceData { name: topic.into(), partition_data: vec![partition] });
+    message!(ProduceRequest { acks: -1, timeout_ms: TIMEOUT.as_millis() as i32, topic_data: vec![topic] })
+}
+
+/// Returns the error code of the only partition.
+pub(crate) fn produce_code(response: &ProduceResponse) -> i16 {
+    let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
+    partition.map_or(ErrorCode::UnknownServerError.code(), |partition| partition.error_code)
+}
+
+/// Returns a record with the current time.
+pub(crate) fn record<'a>(key: Option<&'a [u8]>, value: &'a [u8]) -> Record<'a> {
+    let timestamp_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
+    Record { timestamp_ms, key, value: Some(value), ..Record::default() }
+}
+
+/// Reads partition 0 from its start with `read_committed`, until `each` breaks.
+pub(crate) fn read_committed(
+    broker: &Broker,
+    topic: &str,
+    mut each: impl FnMut(&Record<'_>) -> ControlFlow<()>,
+) -> Result<()> {
+    Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let cluster = Cluster::connect(Settings::new([format!("127.0.0.1:{}", broker.port)])).await?;
+        let mut consumer = Consumer::new(&cluster, Isolation::Committed, vec![Cursor::new(topic.into(), 0, 0, None)]);
+        let mut flow = ControlFlow::Continue(());
+        while flow.is_continue() {
+            match tokio::time::timeout(TIMEOUT, consumer.next()).await.context("the last record is not readable")?? {
+                Some(Event::Records(fetched)) => fetched.visit(|record| {
+                    flow = each(record);
+                    flow
+                })?,
+                other => bail!("reading `{topic}` ended with {other:?}"),
+            }
+        }
+        Ok(())
+    })
+}
