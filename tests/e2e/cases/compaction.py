@@ -15,7 +15,7 @@ from harness.registry import case
 
 from cases.cluster_moves import arrives
 from cases.librdkafka_admin import AlterConfigOpType, alter
-from cases.one_leader import three
+from cases.one_leader import in_sync, three
 from cases.released_version import FEATURE, features, wait_for_level
 
 OFTEN = {"log.cleaner.backoff.ms": "50"}
@@ -147,9 +147,7 @@ def replicas_end_with_equal_content(cx):
     cluster.wait_in_sync(topic)
     compact(cx, cluster[1], cluster[2])
 
-    admin, wanted = kafka.KafkaAdminClient(bootstrap_servers=cx.bootstrap), {kafka.TopicPartition(topic, 0): [3, 2, 1]}
-    equal(admin.alter_partition_reassignments(wanted), dict.fromkeys(wanted))
-    admin.close()
+    move(cluster[1], topic, [3, 2, 1])
     arrives(cluster, topic, [3, 2, 1])
     for node in cluster.nodes:
         eventually(lambda node=node: compact(cx, node)["dirty_bytes"] == 0, "the replica is clean")
@@ -158,6 +156,18 @@ def replicas_end_with_equal_content(cx):
         equal(stored_records(cx, node, topic), 5, f"node {node.node_id}")
     cluster[1].stop()
     equal(values(cx, topic), ["newest"] * 5)
+
+    # Node 1 keeps its files while it is no replica, and the others remove a tombstone.
+    move(cluster[3], topic, [3])
+    arrives(cluster, topic, [3])
+    produce_all(producer, topic, [("0", None)])
+    compact(cx, cluster[3], cluster[3])
+    equal(values(cx, topic), ["newest"] * 4)
+    move(cluster[3], topic, [3, 1])
+    cluster.come_back([cluster[1]])
+    arrives(cluster, topic, [3, 1])
+    cluster[3].stop()
+    equal(values(cx, topic), ["newest"] * 4)
 
 
 @case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
@@ -193,6 +203,18 @@ def fixed_followers_remove_tombstones(cx):
 
     eventually(is_compacted, "each node has one record")
 
+    # A follower takes over and removes a tombstone. Then the old leader returns with its files.
+    for node in nodes:
+        node.stop()
+    old, new = nodes[0], cx.use(nodes[1].alone().start())
+    produce_all(cx.producer(), topic, [("b", None), ("c", "new")], partition=0)
+    compact(cx, new, new)
+    new.stop()
+    new.leads(old).start()
+    cx.use(old.follows().start())
+    in_sync(new, topic, 2)
+    eventually(lambda: values(cx, topic) == ["new"], "the old leader has dropped the deleted key")
+
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def the_released_program_reads_the_log(cx):
@@ -226,6 +248,12 @@ def on_two_nodes(cx, configs):
     cx.admin().create_topics([NewTopic(topic, 1, replica_assignment=[[1, 2]], config=configs)])[topic].result(30)
     cx.cluster.wait_in_sync(topic)
     return topic
+
+
+def move(node, topic, replicas):
+    admin, wanted = kafka.KafkaAdminClient(bootstrap_servers=node.bootstrap), {kafka.TopicPartition(topic, 0): replicas}
+    equal(admin.alter_partition_reassignments(wanted), dict.fromkeys(wanted))
+    admin.close()
 
 
 def configure(cx, topic, configs):

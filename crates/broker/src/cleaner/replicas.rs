@@ -51,14 +51,7 @@ impl<'a> Replicas<'a> {
             vec![message!(ListOffsetsTopic { name: StrBytes::from(topic.name.to_string()), partitions: vec![asked] })];
         let request = message!(ListOffsetsRequest { replica_id: ANY_REPLICA, topics });
         let others = partition.replicas.iter().filter(|replica| **replica != node.config.node_id);
-        let lowest = others.map(|replica| self.clean_offset(*replica, &request).unwrap_or(0)).min();
-        // A replica that was added meanwhile may have copied records that the others have just removed.
-        let is_current = node
-            .metadata
-            .image()
-            .partition(id.topic, id.partition)
-            .is_some_and(|now| now.replicas == partition.replicas);
-        if is_current { lowest.unwrap_or(Offset::MAX) } else { 0 }
+        others.map(|replica| self.clean_offset(*replica, &request).unwrap_or(0)).min().unwrap_or(Offset::MAX)
     }
 
     fn clean_offset(&mut self, replica: BrokerId, request: &ListOffsetsRequest) -> Option<Offset> {

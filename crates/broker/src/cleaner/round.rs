@@ -89,6 +89,9 @@ impl Round<'_> {
 
     /// Returns the new clean offset.
     fn pass(&mut self, partition: &Partition, end_offset: Offset) -> Result<Offset, CompactError> {
+        let (node, id) = (self.node, partition.id);
+        let replicas = || node.metadata.image().partition(id.topic, id.partition).map(|known| known.replicas.clone());
+        let asked = replicas();
         let compact = Compact {
             end_offset,
             shared_offset: self.replicas.shared_offset(partition.id),
@@ -102,8 +105,9 @@ impl Round<'_> {
         }
         let began = Instant::now();
         let mut allowed_at = began;
-        let compacted =
-            partition.log.compact(&compact, &mut |bytes| self.throttle(partition, bytes, &mut allowed_at))?;
+        // A replica that is added meanwhile may copy a value whose tombstone this pass removes.
+        let mut throttle = |bytes| self.throttle(partition, bytes, &mut allowed_at) && replicas() == asked;
+        let compacted = partition.log.compact(&compact, &mut throttle)?;
         let (bytes_before, bytes_after, took) = (compacted.bytes_before, compacted.bytes_after, began.elapsed());
         let partition = name(&self.node.metadata.image(), partition.id);
         let (clean_offset, duration_ms) = (compacted.clean_offset, took.as_millis() as u64);

@@ -9,6 +9,7 @@ pub(crate) mod examine;
 pub(crate) mod find;
 pub(crate) mod follow;
 pub(crate) mod lead;
+mod purged;
 pub(crate) mod read;
 pub(crate) mod registry;
 pub(crate) mod role;

@@ -266,6 +266,10 @@ impl Channel {
                 let followed = partition.on_answer(self.peer, answer);
                 self.on_followed(hub, &partition, followed)
             }
+            (Message::Purged(id, session, offset), Direction::Follows) => {
+                let Some(partition) = hub.partition(id) else { return Ok(()) };
+                self.on_followed(hub, &partition, partition.on_purged_offset(self.peer, session, offset))
+            }
             (Message::Records(id, frame, bytes), Direction::Follows) => self.on_records(hub, id, &frame, bytes),
             (Message::Over(id, session), Direction::Follows) => {
                 hub.partition(id).into_iter().for_each(|partition| partition.on_session_over(self.peer, session));
@@ -409,6 +413,12 @@ impl Channel {
         let Some(lane) = lanes.get_mut(&id) else { return false };
         if let Some(answer) = lane.answer.take() {
             frame::encode(&Message::Answer(id, answer), out);
+            if let Verdict::Stream(session) = answer.verdict
+                && hub.node.metadata.image().allows_compaction()
+                && let Some(offset) = hub.partition(id).and_then(|partition| partition.purged_offset_for(session))
+            {
+                frame::encode(&Message::Purged(id, session, offset), out);
+            }
         } else if let Some(session) = lane.over.take() {
             frame::encode(&Message::Over(id, session), out);
         } else if !self.ship(hub, id, lane, out) && lane.over.is_none() {

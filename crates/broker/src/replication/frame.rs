@@ -57,6 +57,8 @@ pub(crate) enum Message<'a> {
     Over(LogId, SessionId),
     /// Between a leader of everything and its follower, beside the records (`guide.rs`).
     Guide(&'a [u8]),
+    /// Before the first records of a session: the leader's log may lack tombstones and markers before this offset.
+    Purged(LogId, SessionId, i64),
     /// Of a later version, and of a kind that may be skipped.
     Later(u8),
 }
@@ -98,6 +100,7 @@ mod kind {
     pub(super) const ACK: u8 = 5;
     pub(super) const OVER: u8 = 6;
     pub(super) const GUIDE: u8 = 7;
+    pub(super) const PURGED: u8 = 128;
     /// From here on whoever does not know a kind skips the frame.
     pub(super) const OPTIONAL: u8 = 128;
 }
@@ -128,6 +131,11 @@ pub(crate) fn encode(message: &Message<'_>, out: &mut BytesMut) {
         Message::Heartbeat => {}
         Message::Hello(hello) => put_hello(hello, out),
         Message::Replicate(log, asked) => put_replicate(*log, asked, out),
+        Message::Purged(log, session, offset) => {
+            put_log(*log, out);
+            put_session(*session, out);
+            out.put_i64(*offset);
+        }
         Message::Answer(log, answer) => put_answer(*log, answer, out),
         Message::Records(log, frame, bytes) => {
             put_log(*log, out);
@@ -211,6 +219,7 @@ fn kind_of(message: &Message<'_>) -> u8 {
         Message::Heartbeat => kind::HEARTBEAT,
         Message::Hello(_) => kind::HELLO,
         Message::Replicate(..) => kind::REPLICATE,
+        Message::Purged(..) => kind::PURGED,
         Message::Answer(..) => kind::ANSWER,
         Message::Records(..) => kind::RECORDS,
         Message::Ack(..) => kind::ACK,
@@ -309,7 +318,8 @@ fn take_message<'a>(kind: u8, body: &mut &'a [u8], speaker: Speaker) -> Result<M
         kind::ACK => Message::Ack(take_log(body)?, take_ack(body)?),
         kind::OVER => Message::Over(take_log(body)?, take_session(body)?),
         kind::GUIDE => Message::Guide(std::mem::take(body)),
-        kind::OPTIONAL.. => Message::Later(kind),
+        kind::PURGED => Message::Purged(take_log(body)?, take_session(body)?, offset(body)?),
+        _ if kind >= kind::OPTIONAL => Message::Later(kind),
         _ => return Err(Wrong),
     })
 }

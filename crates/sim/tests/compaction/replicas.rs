@@ -52,6 +52,40 @@ fn a_copy_of_a_compacted_log_has_its_epochs_producers_and_content() {
 }
 
 #[test]
+fn the_purged_offset_of_a_copy_lasts_until_its_log_is_dropped() {
+    let (leader, copy) = (filled(1), Node::new(2));
+    let clean_offset = leader.compact(0).clean_offset;
+    assert_eq!(leader.log.purged_offset().unwrap(), 0);
+    leader.compact(RETENTION_MS);
+    copy.log.raise_purged_offset(leader.log.purged_offset().unwrap(), 1).unwrap();
+    copy.follow(&leader);
+    let copy = copy.restart(Stop::PowerCut);
+    assert_eq!(copy.log.purged_offset().unwrap(), clean_offset);
+    copy.log.reset_to(0).unwrap();
+    assert_eq!(copy.restart(Stop::PowerCut).log.purged_offset().unwrap(), 0);
+}
+
+#[test]
+fn a_repair_that_loses_an_abort_marker_hides_no_later_commit() {
+    let [damaged, source] = [1, 3].map(|passes| {
+        let node = Node::new(1);
+        for commit in [false, true] {
+            node.put(node.next_of(9).transactional(), &[(1, 5)]);
+            node.end_transaction(9, commit);
+            node.put(plain(), &[(2 + u8::from(commit), 2_000)]);
+            node.log.roll_before(i64::MAX, 1).unwrap();
+        }
+        (0..passes).for_each(|pass| _ = node.compact(pass * RETENTION_MS));
+        node
+    });
+    let mut copy = damaged.log.copy_segment(Place::start_of(0), 1).unwrap();
+    copy.extend(&source.bytes(0)).unwrap();
+    copy.finish().unwrap();
+    damaged.log.rebuild_transactions(1).unwrap();
+    assert_eq!(damaged.offsets(), [2, 3, 5]);
+}
+
+#[test]
 fn offsets_beyond_32_bits_take_several_passes_and_segments() {
     let node = Node::new(1);
     for _ in 0..4 {

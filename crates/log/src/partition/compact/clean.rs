@@ -5,7 +5,6 @@ use std::sync::Arc;
 use chronik_state::partition::compaction::{Filter, Pass, SPAN_MAX};
 
 use super::output::Output;
-use super::progress::Progress;
 use super::scan::Scan;
 use super::select::{Outcome, Selector, Transactions};
 use super::swap::Rewrite;
@@ -38,7 +37,10 @@ pub(super) fn run(
         return Err(CompactError::Interrupted);
     }
     rewrite.release_positions(compact.end_offset)?;
-    let (before, clean_offset) = (log.progress()?, log.clean_offset()?);
+    let clean_offset = log.clean_offset()?;
+    let (compacted_end_offset, purged_offset) =
+        (log.compacted_end_offset()?.max(clean_offset), clean_offset.min(shared_offset));
+    rewrite.update_progress(|progress| progress.purged_offset = progress.purged_offset.max(purged_offset))?;
     let Segments { mut sealed, context, .. } = log.segment_views(now_ms)?;
     sealed.retain(|view| view.bounds.end > log.log_start_offset());
     // Only these are known to be checkpointed.
@@ -50,12 +52,18 @@ pub(super) fn run(
     let end_offset = selector.end_offset;
     sealed.retain(|view| view.segment.base < end_offset);
 
-    let compacted_end_offset = before.compacted_end_offset.max(end_offset);
-    rewrite.store_progress(Progress { compacted_end_offset, ..before })?;
+    rewrite.update_progress(|progress| progress.compacted_end_offset = compacted_end_offset.max(end_offset))?;
     // This pass may remove markers before this offset. No replica has their aborted records any more, so no repair brings them back.
-    log.forget_aborted_before(clean_offset.min(shared_offset), now_ms)?;
+    log.forget_aborted_before(purged_offset, now_ms)?;
 
-    let filter = Filter::new(Pass { shared_offset, clean_offset, end_offset, delete_retention_ms, now_ms });
+    let filter = Filter::new(Pass {
+        shared_offset,
+        clean_offset,
+        compacted_end_offset,
+        end_offset,
+        delete_retention_ms,
+        now_ms,
+    });
     let mut cleaner = Cleaner { rewrite, config: log.config(), context: &context, selector, filter, throttle };
     let bytes_before = sealed.iter().map(|view| view.bounds.length).sum();
     let mut bytes_after = 0;
@@ -66,7 +74,7 @@ pub(super) fn run(
         bytes_after += bytes;
     }
     let tombstones = cleaner.filter.tombstones();
-    rewrite.store_progress(Progress { clean_offset: end_offset, compacted_end_offset, tombstones })?;
+    rewrite.update_progress(|progress| (progress.clean_offset, progress.tombstones) = (end_offset, tombstones))?;
     let unreadable_batches = cleaner.selector.unreadable_batches;
     Ok(Compacted { clean_offset: end_offset, bytes_before, bytes_after, unreadable_batches })
 }

@@ -10,7 +10,6 @@ use parking_lot::MutexGuard;
 
 use super::CompactError;
 use super::output::Output;
-use super::progress::Progress;
 use super::scan::Scan;
 use super::swap::Rewrite;
 use crate::batch::batches;
@@ -87,10 +86,13 @@ impl SegmentCopy<'_> {
     pub fn finish(self) -> Result<(), CompactError> {
         assert_eq!(self.next_offset(), None, "the copy is complete");
         let (rewrite, log) = (self.rewrite, self.rewrite.log);
-        // The copy may bring back replaced records, and aborted ones that the index of this replica never had.
-        let before = log.progress()?;
-        rewrite.store_progress(Progress { clean_offset: before.clean_offset.min(self.damaged_offset), ..before })?;
-        if self.has_transactions {
+        // The copy may bring back replaced records, and may lack tombstones that this replica had compacted past.
+        rewrite.update_progress(|progress| {
+            progress.purged_offset = progress.purged_offset.max(progress.clean_offset.min(self.extent.end));
+            progress.clean_offset = progress.clean_offset.min(self.damaged_offset);
+        })?;
+        // It may have aborted records that the index of this replica never had, or lack markers that the index lists.
+        if self.has_transactions || log.has_transactions.load(Ordering::Acquire) {
             log.state.lock().producers.request_rebuild();
             log.has_transactions.store(true, Ordering::Release);
             rewrite.release_positions(self.extent.end)?;

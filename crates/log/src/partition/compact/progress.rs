@@ -7,14 +7,14 @@ use chronik_state::partition::compaction::Tombstones;
 
 use super::swap::Rewrite;
 use super::{CompactError, Compaction};
-use crate::disk::OpenMode;
+use crate::disk::{OpenMode, create_durably};
 use crate::errors::ReadError;
 use crate::partition::mend::is_damage;
 use crate::partition::{PartitionLog, State};
 
 const NAME: &str = "compaction";
 const MAGIC: i64 = i64::from_be_bytes(*b"CHKCMPCT");
-const FIELDS: usize = 6;
+const FIELDS: usize = 7;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Progress {
@@ -22,6 +22,8 @@ pub(super) struct Progress {
     pub(super) clean_offset: Offset,
     /// The highest end of any pass, complete or not.
     pub(super) compacted_end_offset: Offset,
+    /// Tombstones and markers before this offset may be gone. It only grows.
+    pub(super) purged_offset: Offset,
     pub(super) tombstones: Option<Tombstones>,
 }
 
@@ -34,6 +36,16 @@ impl PartitionLog {
     /// Returns the offset before which records may have replaced older ones on this replica; 0 if it never compacted the log.
     pub fn compacted_end_offset(&self) -> Result<Offset, ReadError> {
         Ok(self.progress()?.compacted_end_offset)
+    }
+
+    /// Returns the offset before which this log may lack tombstones and markers.
+    pub fn purged_offset(&self) -> Result<Offset, ReadError> {
+        Ok(self.progress()?.purged_offset)
+    }
+
+    /// Durably raises that offset, before this replica copies records from a log that has it.
+    pub fn raise_purged_offset(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CompactError> {
+        self.rewrite(now_ms).update_progress(|progress| progress.purged_offset = progress.purged_offset.max(offset))
     }
 
     /// Counts the bytes of a compacted log again: after a crash its row may have the size from before a pass.
@@ -77,35 +89,41 @@ impl PartitionLog {
             return if is_missing || is_damage(&error) { Ok(None) } else { Err(error) };
         }
         let (fields, checksum) = bytes.as_chunks();
-        let [magic, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms] =
+        let [magic, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms, purged_offset] =
             std::array::from_fn(|index| i64::from_be_bytes(fields[index]));
         let tombstones = (first_offset >= 0).then_some(Tombstones { first_offset, horizon_ms });
+        let is_intact = magic == MAGIC && checksum == crc32c::crc32c(fields.as_flattened()).to_be_bytes();
         // A version without compaction truncates a log and leaves this file.
-        let is_valid = magic == MAGIC
-            && checksum == crc32c::crc32c(fields.as_flattened()).to_be_bytes()
-            && (0..=compacted_end_offset).contains(&clean_offset)
+        let matches_log = (0..=compacted_end_offset).contains(&clean_offset)
             && compacted_end_offset <= self.log_end_offset()
             && epoch == epoch_before(state, compacted_end_offset);
-        Ok(is_valid.then_some(Progress { clean_offset, compacted_end_offset, tombstones }))
+        Ok(is_intact.then(|| match matches_log {
+            true => Progress { clean_offset, compacted_end_offset, purged_offset, tombstones },
+            false => Progress { purged_offset, ..Progress::default() },
+        }))
     }
 }
 
 impl Rewrite<'_> {
-    /// Makes `progress` durable, and then visible to other replicas.
-    pub(super) fn store_progress(&self, progress: Progress) -> Result<(), CompactError> {
+    /// Makes a change durable, and then visible to other replicas.
+    pub(super) fn update_progress(&self, change: impl FnOnce(&mut Progress)) -> Result<(), CompactError> {
         let (log, _locks) = (self.log, self.lock()?);
+        let mut progress = log.progress()?;
+        change(&mut progress);
         if log.progress()? == progress {
             return Ok(());
         }
-        let Progress { clean_offset, compacted_end_offset, tombstones } = progress;
+        let Progress { clean_offset, compacted_end_offset, purged_offset, tombstones } = progress;
         let epoch = epoch_before(&log.state.lock(), compacted_end_offset);
         let (first_offset, horizon_ms) = tombstones.map_or((-1, -1), |left| (left.first_offset, left.horizon_ms));
-        let fields = [MAGIC, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms].map(i64::to_be_bytes);
+        let fields = [MAGIC, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms, purged_offset]
+            .map(i64::to_be_bytes);
         let checksum = crc32c::crc32c(fields.as_flattened()).to_be_bytes();
 
         let (disk, path) = (&log.shared.disk, log.directory().join(NAME));
         let temporary = path.with_extension("tmp");
-        let written = disk.open(&temporary, OpenMode::Write).and_then(|file| {
+        let written = create_durably(disk.as_ref(), &log.directory()).and_then(|()| {
+            let file = disk.open(&temporary, OpenMode::Write)?;
             file.write_at(&[IoSlice::new(fields.as_flattened()), IoSlice::new(&checksum)], 0)?;
             file.sync()?;
             disk.rename(&temporary, &path)

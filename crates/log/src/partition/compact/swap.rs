@@ -34,7 +34,7 @@ pub(super) struct Rewrite<'a> {
 }
 
 impl PartitionLog {
-    /// The caller holds the `rebuilder` lock.
+    /// To replace segments, the caller holds the `rebuilder` lock.
     pub(super) fn rewrite(&self, now_ms: TimestampMs) -> Rewrite<'_> {
         Rewrite { log: self, truncations: self.state.lock().truncations, now_ms }
     }

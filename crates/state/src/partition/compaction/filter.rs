@@ -19,6 +19,8 @@ pub struct Pass {
     pub shared_offset: Offset,
     /// The clean offset of this replica before the pass.
     pub clean_offset: Offset,
+    /// The highest end of any earlier pass, complete or not. At least the clean offset.
+    pub compacted_end_offset: Offset,
     /// Keys were indexed up to here: the clean offset after the pass.
     pub end_offset: Offset,
     /// `delete.retention.ms`
@@ -150,8 +152,8 @@ impl Filter {
         if self.with_records.remove(&batch.producer_id) && upheld(Rule::MarkersOutliveTheirRecords) {
             return Verdict::Keep(batch.horizon_ms);
         }
-        // Any record before the clean offset may be the one that replaced the last record of the transaction.
-        if !is_last && self.has_expired(batch, self.pass.clean_offset) {
+        // Any record before the compacted end may be the one that replaced the last record of the transaction.
+        if !is_last && self.has_expired(batch, self.pass.compacted_end_offset) {
             return Verdict::Remove;
         }
         Verdict::Keep(Some(self.horizon_of(batch)))

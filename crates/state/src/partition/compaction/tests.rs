@@ -1,7 +1,13 @@
 use super::*;
 
-const PASS: Pass =
-    Pass { shared_offset: Offset::MAX, clean_offset: 10, end_offset: 20, delete_retention_ms: 50, now_ms: 1_000 };
+const PASS: Pass = Pass {
+    shared_offset: Offset::MAX,
+    clean_offset: 10,
+    compacted_end_offset: 10,
+    end_offset: 20,
+    delete_retention_ms: 50,
+    now_ms: 1_000,
+};
 
 fn batch(offset: Offset, kind: BatchKind, horizon_ms: Option<TimestampMs>) -> Batch {
     Batch { base_offset: offset, last_offset: offset, kind, producer_id: 7, is_last_of_producer: false, horizon_ms }
@@ -75,7 +81,7 @@ fn a_marker_goes_after_its_records_and_its_horizon() {
     assert_eq!(filter.judge(&marker(None), Remains::Values), Verdict::Keep(None));
     assert_eq!(filter.judge(&marker(None), Remains::Values), Verdict::Keep(Some(1_050)));
     assert_eq!(filter.judge(&marker(Some(9)), Remains::Values), Verdict::Remove);
-    let mut ahead = Filter::new(Pass { shared_offset: 9, ..PASS });
+    let mut ahead = Filter::new(Pass { shared_offset: 10, compacted_end_offset: 11, ..PASS });
     assert_eq!(ahead.judge(&marker(Some(9)), Remains::Values), Verdict::Keep(Some(9)));
 }
 
@@ -84,6 +90,14 @@ fn the_last_batch_and_marker_of_a_producer_stay() {
     let last = |kind| Batch { is_last_of_producer: true, ..batch(1, kind, Some(9)) };
     assert_eq!(Filter::new(PASS).judge(&last(BatchKind::Plain), Remains::Nothing), Verdict::Header);
     assert_eq!(Filter::new(PASS).judge(&last(BatchKind::Marker), Remains::Values), Verdict::Keep(Some(9)));
+}
+
+#[test]
+fn only_a_log_from_before_the_purge_is_dropped() {
+    assert!(has_missed_tombstones(0..5, 3, 6));
+    assert!(!has_missed_tombstones(0..6, 0, 6), "it has the tombstones itself");
+    assert!(!has_missed_tombstones(0..5, 6, 6), "an interrupted copy goes on");
+    assert!(!has_missed_tombstones(2..2, 0, 6));
 }
 
 #[test]
