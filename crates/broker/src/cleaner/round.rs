@@ -131,8 +131,6 @@ impl Round<'_> {
     fn throttle(&self, partition: &Partition, bytes: u64, allowed_at: &mut Instant) -> bool {
         // Upkeep frees the space of replaced segments.
         self.node.upkeep.ring_if_needed(&self.node.storage);
-        // A reactor that waits for this core goes first.
-        std::thread::yield_now();
         if let Some(rate) = self.node.settings.cleaner_bytes_per_second_max {
             *allowed_at = Instant::now().max(*allowed_at + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64));
         }
