@@ -171,18 +171,26 @@ fn what_kafka_calls_by_name_is_told_to_clients_as_it_was_set() {
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.max.size", "5"),
     ];
-    let lines: String = set.iter().map(|(name, value)| format!("\"{name}\" = {value}\n")).collect();
-    let (workplace, server) = node(&format!("[kafka]\n{lines}\"log.message.timestamp.type\" = \"LogAppendTime\"\n"));
+    // The keys of compaction, transactions and the new groups are set to their defaults: the source shows that they arrive.
+    let families = ["group.consumer.", "group.share.", "group.streams.", "log.clean", "offsets.topic.segment", "share.", "transaction"];
+    let others = BROKER_CONFIGS.iter().filter(|key| families.iter().any(|family| key.name.starts_with(family)));
+    let mut set = Vec::from(set);
+    set.extend(others.map(|key| (key.name, key.default.expect("each has a default"))));
+    set.push(("log.message.timestamp.type", "LogAppendTime"));
+    let line = |(name, value): &(&str, &str)| match value.parse::<i64>().is_ok() || value.parse::<bool>().is_ok() {
+        true => format!("\"{name}\" = {value}\n"),
+        false => format!("\"{name}\" = \"{value}\"\n"),
+    };
+    let (workplace, server) = node(&format!("[kafka]\n{}", set.iter().map(line).collect::<String>()));
     let told = configs(&server, BROKER, "1");
-    let last = ("log.message.timestamp.type", "LogAppendTime");
-    for (name, value) in set.into_iter().chain([last]) {
+    for &(name, value) in &set {
         assert_eq!(told.get(name), Some(&(value.to_owned(), STATIC_BROKER_CONFIG)), "{name}");
     }
     // None is forgotten here, but for one that Kafka does not tell either.
     let untold = ["producer.id.expiration.check.interval.ms"];
     let shown = workplace.run(&["config", "show", "-o", "json"], &[]).stdout;
     let shown: serde_json::Value = serde_json::from_str(&shown).expect("JSON");
-    assert_eq!(shown["kafka"].as_object().expect("a table").len(), set.len() + 1 + untold.len());
+    assert_eq!(shown["kafka"].as_object().expect("a table").len(), set.len() + untold.len());
 }
 
 #[test]

@@ -4,6 +4,7 @@ A suite module has
   TITLE, VERSION, ABOUT   what it is, which version is pinned, one sentence for the page
   SETTINGS                broker settings, Kafka's names, over the ones that all brokers here start with
   SUBSET                  patterns of the tests that the short run takes; None for all, an empty list for a suite that is left out
+  SUBSET_EXCEPT           patterns of those among them that take too long (optional)
   PINS                    further files that `prepare` depends on (optional)
   NEEDS                   suites whose caches `prepare` and `run` use (optional)
   prepare(cache)          fetches and builds below `cache`, which is empty then; done anew when the version, the
@@ -78,4 +79,5 @@ def stamp(suite):
 def subset(suite, names, on_ours):
     """What the short run takes of these names: of its patterns, what passes."""
     chosen = names if suite.SUBSET is None else [name for name in names if any(matches(part, name) for part in suite.SUBSET)]
-    return [name for name in chosen if on_ours.get(name) == PASS]
+    slow = getattr(suite, "SUBSET_EXCEPT", [])
+    return [name for name in chosen if on_ours.get(name) == PASS and not any(matches(part, name) for part in slow)]

@@ -17,7 +17,9 @@ ABOUT = (
     "A client library in Go. The suite consists of the tests of its package `kgo` that need a broker, from the Go module proxy. Subtests are listed separately."
 )
 SETTINGS = {}
-SUBSET = ["TestGroupETL*", "TestGroupSimple*", "TestIssue*", "TestClient_*", "TestPause*", "TestAdd*", "TestPing"]
+SUBSET = ["TestGroupETL*", "TestGroupSimple*", "TestIssue*", "TestClient_*", "TestPause*", "TestAdd*", "TestPing", "TestShareGroup"]
+# Each of its rebalances waits for heartbeats of five seconds.
+SUBSET_EXCEPT = ["TestGroupETL/*848*"]
 
 RECORDS = 10_000
 TIMEOUT_S = 600
@@ -50,6 +52,8 @@ def run(cx, names):
     directory = cx.directory / "tests"
     directory.mkdir()
     command = [cx.cache / "kgo-tests", "-test.v", f"-test.run=^({'|'.join(group)})$", f"-test.timeout={TIMEOUT_S * cx.patience - 10}s"]
+    if unwanted := [name for name in tests(cx) if whole(name) in group and name not in wanted]:
+        command.append("-test.skip=" + "|".join("/".join(f"^{re.escape(part)}$" for part in name.split("/")) for name in unwanted))
     environment = {"KGO_SEEDS": cx.bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": str(RECORDS)}
     code, said = cx.execute(command, TIMEOUT_S * cx.patience, log="kgo", environment=environment, cwd=directory)
     ended = {name: (OUTCOMES[outcome], float(seconds)) for outcome, name, seconds in ENDED.findall(said)}

@@ -23,7 +23,6 @@ ABOUT = (
 SETTINGS = {}
 PINS = [HERE / "pom.xml", *SOURCES]
 # Two minutes of it: the classes whose tests do not wait for time-outs.
-# Of the consumer's tests those with the group protocol that is served: the others wait for what is not there.
 SUBSET = [
     f"{name}Test.*"
     for name in (
@@ -31,7 +30,23 @@ SUBSET = [
         "ListOffsetsIntegration MetadataVersionIntegration PlaintextConsumerAssign PlaintextConsumerClose "
         "PlaintextConsumerCommit PlaintextConsumerFetch PlaintextConsumerSubscription ProducerSendWhileDeletion"
     ).split()
-] + ["PlaintextConsumerTest.testClassic*"]
+] + [
+    "PlaintextConsumerTest.testClassic*",
+    "DynamicGroupConfigIntegrationTest.*",
+    "ProducerIntegrationTest.testTransactionWithAndWithoutSend*",
+    "ShareConsumerTest.testExplicitAcknowledgeReleasePollAccept",
+    "ShareConsumerTest.testReadCommittedIsolationLevel",
+]
+# Most of these wait for several heartbeats of a KIP-848 group, five seconds each.
+SUBSET_EXCEPT = [
+    "PlaintextConsumerSubscriptionTest.testAsync*",
+    "*.testRe2JPatternSubscriptionAndTopicSubscription*",
+    "*.testAsyncConsumerAutoCommitIntercept",
+    "*.testAsyncConsumerAutoCommitOnRebalance",
+    "*.testAsyncConsumerCloseWithDefault*",
+    "*.testAsyncConsumerLowMaxFetchSize*",
+    "*AlwaysFailedListenerWithGroupProtocolConsumer*",
+]
 
 # Below the range that the system takes outgoing ports from, and beside the one of the other suites' brokers. CONFORMANCE_PORTS
 # (`FIRST-LAST`) moves it, for two runs on one machine that shall not meet.

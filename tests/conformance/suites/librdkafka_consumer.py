@@ -8,7 +8,7 @@ TITLE = "librdkafka with KIP-848 groups"
 VERSION = librdkafka.VERSION
 ABOUT = "The tests of the suite above that subscribe to topics or depend on the group protocol, with `TEST_CONSUMER_GROUP_PROTOCOL=consumer`."
 SETTINGS = {}
-SUBSET = ["0029_*", "0056_*"]
+SUBSET = ["0029_*"]
 NEEDS = ["librdkafka"]
 
 USES_GROUPS = re.compile(r"subscribe|test_consumer_group_protocol|test_consume_msgs_easy")

@@ -116,6 +116,7 @@ fn every_effective_config_reaches_the_settings() {
                 words.iter().copied().find(|word| Some(*word) != key.default).unwrap()
             }
             Rule::ThrottledReplicas => "*",
+            Rule::Fraction => "0.25",
             // No other value has an effect.
             _ if key.name == "flush.messages" => "1",
             Rule::GzipLevel | Rule::Between(_, 22) => "5",
