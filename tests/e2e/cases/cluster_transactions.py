@@ -2,16 +2,16 @@
 
 import os
 
-from kafka import KafkaAdminClient, TopicPartition
-
-from cases.cluster_moves import arrives, two_copies
-from cases.released_version import FINALIZE, LEVEL, features, wait_for_level
 from harness import released, wire
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
 from harness.records import produce_all
 from harness.registry import case
 from harness.transactions import TRANSACTIONAL, begin, producer, replica_view, shows
+from kafka import KafkaAdminClient, TopicPartition
+
+from cases.cluster_moves import arrives, two_copies
+from cases.released_version import FINALIZE, LEVEL, features, wait_for_level
 
 
 @case(nodes=3, only_chronik=True, timeout_s=240)

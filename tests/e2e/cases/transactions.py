@@ -3,7 +3,6 @@
 import time
 
 from confluent_kafka import KafkaError, KafkaException, TopicPartition
-
 from harness import commands, http
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
@@ -142,6 +141,24 @@ def an_operator_finds_and_aborts_a_hanging_transaction(cx):
     if cx.against == "chronik":
         assert topic not in status(cx)
         equal(http.scrape(cx.broker)("chronik_open_transaction_age_seconds"), 0)
+
+
+@case(fresh=True, only_chronik=True)
+def a_lost_index_of_aborted_transactions_is_rebuilt(cx):
+    topic = cx.topic()
+    raw = RawProducer(cx, topic)
+    equal(raw.add_partition(), 0)
+    # One more than a file of the index holds. The coordinator sees a single transaction.
+    for sequence in range(2049):
+        equal((raw.produce(sequence), raw.abort_marker(raw.epoch, 0, 0)), ([0], 0))
+    produce_all(cx.producer(), topic, [(None, b"plain")])
+    equal(cx.broker.stop(), 0)
+    (path,) = cx.broker.data_dir.rglob("*.aborted")
+    path.unlink()
+    cx.broker.start()
+    equal(read(cx, topic), [b"plain"])
+    equal(cx.broker.stop(), 0)
+    assert path.exists()
 
 
 def status(cx):

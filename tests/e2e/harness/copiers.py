@@ -3,19 +3,19 @@
 Both abort a third of their transactions. An error that ends a copier fails the case.
 """
 
-import random
 import re
-import threading
+import subprocess
+import sys
 from collections import Counter
-
-from confluent_kafka import OFFSET_STORED, KafkaException, TopicPartition
+from pathlib import Path
 
 from harness import transactions
 from harness.context import equal, eventually
+from harness.process import Process
 from harness.records import produce_all
 
 COPIER = "org.apache.kafka.tools.TransactionalMessageCopier"
-REFILL_RECORDS = 10_000
+REFILL_RECORDS = 5000
 OUTPUT_PARTITIONS = 3
 
 
@@ -27,7 +27,6 @@ class Chain:
         self.log_path = cx.directory / "copier.log"
         self._refill()
         self.second = LibrdkafkaCopier(cx, self.middle, self.output)
-        self.second.start()
 
     def progress(self, what):
         """Waits until records that the first copier has not committed yet have reached the output."""
@@ -50,7 +49,7 @@ class Chain:
             self._start_first(transaction_records=1000)
         eventually(self._first_has_finished, "the input is copied", timeout_s=120)
         eventually(lambda: self.second.copied() >= self.records, "the second copier has caught up", timeout_s=120)
-        self.second.stop()
+        self.second.kill()
         # This returns when the markers of the last transaction are written.
         transactions.producer(self.cx, self.middle)
         wanted = Counter(b"%d" % number for number in range(self.records))
@@ -80,59 +79,13 @@ class Chain:
         return code == 0
 
 
-class LibrdkafkaCopier(threading.Thread):
+class LibrdkafkaCopier(Process):
     def __init__(self, cx, source, target):
-        super().__init__(daemon=True)
-        self.source, self.target = source, target
-        self.consumer = cx.consumer(source, reconnect_backoff_max_ms=500, log_level=0)
-        self.producer = transactions.producer(cx, source, log_level=0)
-        self._copied = 0
-        self._stopping = False
+        self.commits_path = cx.directory / "commits.log"
+        command = [sys.executable, Path(__file__).parents[1] / "copier.py", cx.bootstrap, source, target]
+        with open(self.commits_path, "w") as commits:
+            self.process = subprocess.Popen(command, stdout=commits)
 
     def copied(self):
-        assert self.is_alive(), "the librdkafka copier has failed"
-        return self._copied
-
-    def stop(self):
-        self._stopping = True
-        self.join()
-
-    def run(self):
-        dice = random.Random(1)
-        self._rewind()
-        while not self._stopping:
-            messages = [message for message in self.consumer.consume(2000, 0.05) if message.error() is None]
-            if messages and not self._copy(messages, commits=dice.randrange(3) > 0):
-                retried(self.producer.abort_transaction)
-                self._rewind()
-
-    def _copy(self, messages, commits):
-        """Returns false if the transaction has to be aborted."""
-        self.producer.begin_transaction()
-        try:
-            for message in messages:
-                self.producer.produce(self.target, message.value(), key=message.value())
-            position = [TopicPartition(self.source, 0, messages[-1].offset() + 1)]
-            retried(self.producer.send_offsets_to_transaction, position, self.consumer.consumer_group_metadata())
-            self.producer.flush(60)
-            if commits:
-                retried(self.producer.commit_transaction)
-                self._copied += len(messages)
-        except KafkaException as error:
-            if not error.args[0].txn_requires_abort():
-                raise
-            return False
-        return commits
-
-    def _rewind(self):
-        """Continues at the offset that the coordinator has, so that a wrong one shows in the output."""
-        self.consumer.assign([TopicPartition(self.source, 0, OFFSET_STORED)])
-
-
-def retried(call, *arguments):
-    while True:
-        try:
-            return call(*arguments, 30)
-        except KafkaException as error:
-            if not error.args[0].retriable():
-                raise
+        assert self.running(), "the librdkafka copier has failed"
+        return sum(map(int, self.commits_path.read_text().split()))

@@ -83,7 +83,7 @@ class RawProducer:
         self.port, self.topic, self.name = cx.port, topic, cx.name("raw")
         # Waits until the coordinator is ready.
         producer(cx, self.name)
-        answer = flexible(self.port, INIT_PRODUCER_ID, 2, compact_string(self.name) + struct.pack(">ib", 60_000, 0))
+        answer = flexible(self.port, INIT_PRODUCER_ID, 2, compact_string(self.name) + struct.pack(">ib", 300_000, 0))
         _, error, self.id, self.epoch = struct.unpack(">ihqh", answer.bytes(16))
         assert error == 0, error
 

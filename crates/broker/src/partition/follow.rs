@@ -374,7 +374,7 @@ impl Partition {
         if self.settings().compact && truncation_drops_log(offset, high_watermark) {
             return self.log.reset_to(self.log.log_start_offset());
         }
-        self.log.truncate_to(offset, now_ms())
+        self.log.truncate_to(offset, now_ms()).inspect(|()| _ = self.rebuilds_transactions())
     }
 
     fn follow(self: &Arc<Self>, peer: BrokerId, work: impl FnOnce(&Self, &mut Following) -> Aftermath) {

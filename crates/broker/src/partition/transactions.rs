@@ -34,7 +34,7 @@ impl Partition {
         first_sequence: i32,
         bumps_epoch: bool,
     ) -> Result<Option<Guard>, Refused> {
-        self.leads_in().ok_or(Refused::NotLeader)?;
+        self.leads_in().filter(|_| !self.rebuilds_transactions()).ok_or(Refused::NotLeader)?;
         let batch = ProducerBatch {
             producer_id,
             producer_epoch,
@@ -76,15 +76,17 @@ impl Partition {
     pub(crate) fn rebuilds_transactions(&self) -> bool {
         let is_needed = self.log.transactions_need_rebuild();
         // Damaged records have to be repaired first.
-        if is_needed && !self.log.has_damage() {
+        if is_needed && !self.log.has_damage() && !self.log.is_rebuilding_transactions() {
             let log = Arc::clone(&self.log);
-            tokio::task::spawn_blocking(move || match log.rebuild_transactions(now_ms()) {
+            let rebuild = move || match log.rebuild_transactions(now_ms()) {
                 Ok(true) => tracing::info!(partition = %log.id(), "rebuilt the index of aborted transactions"),
                 Ok(false) => {}
                 Err(error) => {
                     tracing::error!(partition = %log.id(), "the index of aborted transactions cannot be rebuilt: {error}")
                 }
-            });
+            };
+            // If the thread cannot start, the next call tries again.
+            let _ = std::thread::Builder::new().name("transactions".to_owned()).spawn(rebuild);
         }
         is_needed
     }

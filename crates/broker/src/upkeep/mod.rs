@@ -192,6 +192,9 @@ impl Schedule {
         }
         if now >= self.retention {
             self.retention = now + node.settings.retention_check_interval;
+            // Compaction waits for a rebuild too, also where no consumer starts one.
+            let partitions = node.partitions.ids().into_iter().filter_map(|id| node.partitions.partition(id));
+            partitions.for_each(|partition| _ = partition.rebuilds_transactions());
             let deleted = node.retain_records(now_ms());
             if let Err(error) = deleted {
                 warn!("retention: {error}");

@@ -42,8 +42,7 @@ impl PartitionLog {
     /// A cut into records that this replica has compacted leaves the log empty at its start offset.
     pub fn truncate_to(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CutError> {
         self.truncate_durably(offset, now_ms)?;
-        // If this fails, no record is stable, and the next `read_committed` consumer starts another attempt.
-        let _ = self.rebuild_transactions(now_ms);
+        self.rebuild_transactions_if_small(now_ms);
         Ok(())
     }
 

@@ -14,6 +14,8 @@ use crate::records::{marker_batch, marker_of};
 
 /// A rebuild reads this much at a time.
 const REBUILD_STEP_BYTES: usize = 1 << 20;
+/// A truncation and a start wait for the rebuild of a log up to this size.
+const SMALL_LOG_BYTES: u64 = 16 << 20;
 
 /// The check of a batch against the transaction of its producer.
 #[derive(Debug, Clone, Copy)]
@@ -61,6 +63,18 @@ impl PartitionLog {
     /// See [`Producers::needs_rebuild`].
     pub fn transactions_need_rebuild(&self) -> bool {
         self.with_transactions(Producers::needs_rebuild).unwrap_or(false)
+    }
+
+    /// True while a thread is in [`rebuild_transactions`](Self::rebuild_transactions).
+    pub fn is_rebuilding_transactions(&self) -> bool {
+        self.rebuilder.is_locked()
+    }
+
+    /// Leaves large logs, and failures, to a thread that other partitions do not wait for.
+    pub(crate) fn rebuild_transactions_if_small(&self, now_ms: TimestampMs) {
+        if self.transactions_need_rebuild() && self.size_bytes() <= SMALL_LOG_BYTES {
+            let _ = self.rebuild_transactions(now_ms);
+        }
     }
 
     /// Reads the whole log to find its open and aborted transactions, while appends go on. Returns false at once if that is not

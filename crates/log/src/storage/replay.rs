@@ -75,8 +75,7 @@ pub(super) fn replay(
     record_torn(shared, logs, &torn)?;
     // Not before: a block must not vouch for a torn reference while the entry that discards it may still be lost.
     shared.wal.segment_marks.start_at(references_end, segments_lsn);
-    // A log that cannot be read now has no stable records until a later attempt succeeds.
-    logs.values().for_each(|log| _ = log.rebuild_transactions(0));
+    logs.values().for_each(|log| log.rebuild_transactions_if_small(0));
     Ok(torn.len())
 }
 
