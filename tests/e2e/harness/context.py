@@ -83,6 +83,11 @@ class Context:
         self._own.append(process)
         return process
 
+    def own(self, process):
+        """Kills this process when the case ends."""
+        self._own.append(process)
+        return process
+
     def close(self):
         for broker in self._own:
             broker.kill()

@@ -26,7 +26,7 @@ class Chain:
         self.records = 0
         self.log_path = cx.directory / "copier.log"
         self._refill()
-        self.second = LibrdkafkaCopier(cx, self.middle, self.output)
+        self.second = cx.own(LibrdkafkaCopier(cx, self.middle, self.output))
 
     def progress(self, what):
         """Waits until records that the first copier has not committed yet have reached the output."""
