@@ -173,7 +173,13 @@ impl Producers {
         let start_offset = self.aborted_index().map_or(0, AbortedIndex::start_offset);
         for (producer_id, mut state) in rebuilt.states {
             match self.states.get(&producer_id) {
-                Some(known) => state.last_seen_ms = known.last_seen_ms,
+                Some(known) => {
+                    state.last_seen_ms = known.last_seen_ms;
+                    // Retention or compaction has removed its last batch, and the next one continues that sequence.
+                    if state.producer_epoch == known.producer_epoch && state.last_offset() < known.last_offset() {
+                        state.batches = known.batches.clone();
+                    }
+                }
                 // It has expired.
                 None if state.transaction_first_offset.is_none() => continue,
                 None => {}

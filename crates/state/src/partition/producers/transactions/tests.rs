@@ -110,6 +110,14 @@ fn a_truncated_marker_leaves_no_trace_unless_it_was_settled() {
     assert_eq!(settled, open());
 }
 
+#[test]
+fn a_rebuild_keeps_the_sequence_of_deleted_batches() {
+    let (mut producers, mut rebuilt) = (ended_by(abort(0, 0)), Producers::default());
+    rebuilt.apply_marker(&abort(0, 0), at(1), 0);
+    producers.finish_rebuild(rebuilt);
+    assert_eq!(producers.check(&batch(1, 0, 1)), Ok(Verdict::Append));
+}
+
 /// Each offset has a producer, and a record (`None`) or a marker (whether it commits).
 type Entry = (ProducerId, Option<bool>);
 
