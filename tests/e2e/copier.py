@@ -6,17 +6,21 @@ Prints the number of records of each commit. Runs until it is killed.
 import os
 import random
 import sys
+import threading
+from contextlib import contextmanager
 
 from confluent_kafka import OFFSET_STORED, Consumer, KafkaException, Producer, TopicPartition
 
 OFFSETS_TIMEOUT_S = 3
+RECORDS_TIMEOUT_S = 10
 
 
 def main(bootstrap, source, target):
     common = {"bootstrap.servers": bootstrap, "reconnect.backoff.max.ms": 500, "log_level": 2}
     producer = Producer({**common, "transactional.id": source})
     retried(producer.init_transactions)
-    consumer = Consumer({**common, "group.id": source, "auto.offset.reset": "earliest", "enable.auto.commit": False})
+    offsets = {"group.id": source, "auto.offset.reset": "earliest", "enable.auto.commit": False}
+    consumer = Consumer({**common, **offsets, "fetch.wait.max.ms": 50, "coordinator.query.interval.ms": 500})
     dice = random.Random(1)
     while True:
         # Continues at the offset that the coordinator has, so that a wrong one shows in the output.
@@ -29,33 +33,48 @@ def main(bootstrap, source, target):
 def copy(consumer, producer, target, commits):
     """Returns false if the transaction has to be aborted."""
     messages = []
-    while not messages:
-        messages = [message for message in consumer.consume(5000, 0.05) if message.error() is None]
+    with watchdog(RECORDS_TIMEOUT_S, "records"):
+        while not messages:
+            messages = [message for message in consumer.consume(5000, 0.05) if message.error() is None]
     producer.begin_transaction()
     try:
         for message in messages:
             producer.produce(target, message.value(), key=message.value())
         position = [TopicPartition(messages[-1].topic(), 0, messages[-1].offset() + 1)]
-        producer.send_offsets_to_transaction(position, consumer.consumer_group_metadata(), OFFSETS_TIMEOUT_S)
+        with watchdog(OFFSETS_TIMEOUT_S, "the commit of offsets"):
+            retried(producer.send_offsets_to_transaction, position, consumer.consumer_group_metadata())
         producer.flush(60)
         if commits:
             retried(producer.commit_transaction)
             print(len(messages), flush=True)
     except KafkaException as error:
-        if error.args[0].retriable():
-            # librdkafka 2.16 can wait for a connection that it has discarded (docs/operate/transactions.md).
-            print("the librdkafka copier restarts", file=sys.stderr, flush=True)
-            os.execv(sys.executable, [sys.executable, *sys.argv])
         if not error.args[0].txn_requires_abort():
             raise
         return False
     return commits
 
 
-def retried(call):
+@contextmanager
+def watchdog(timeout_s, awaited):
+    """Restarts this program. librdkafka 2.16 can stall, beyond its timeouts, after a group coordinator was down."""
+
+    def restart():
+        print(f"the librdkafka copier restarts while it waits for {awaited}", file=sys.stderr, flush=True)
+        os.execv(sys.executable, [sys.executable, *sys.argv])
+
+    timer = threading.Timer(timeout_s, restart)
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        timer.join()
+
+
+def retried(call, *arguments):
     while True:
         try:
-            return call(30)
+            return call(*arguments, 30)
         except KafkaException as error:
             if not error.args[0].retriable():
                 raise
