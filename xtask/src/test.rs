@@ -28,7 +28,7 @@ const CONFORMANCE: &str = "conformance";
 /// The cases that have more to do when they are asked for the whole of it.
 const CONNECTIONS: &str = "connections::";
 /// Those of them that have clusters.
-const FAULTS: [&str; 8] = ["share_groups::a_client_", "exactly_once::", "cluster_catch_up::", "cluster_disks::", "cluster_network::", "cluster_million::", "cluster_rounds::", "members_rounds::"];
+const FAULTS: [&str; 11] = ["applications_", "streams_groups::", "commands_groups::", "share_groups::a_client_", "exactly_once::", "cluster_catch_up::", "cluster_disks::", "cluster_network::", "cluster_million::", "cluster_rounds::", "members_rounds::"];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let options = parse(arguments)?;

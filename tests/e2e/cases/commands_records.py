@@ -8,7 +8,8 @@ import time
 from harness.commands import DONE, FAILED, NOT_FOUND, PARTLY, USAGE
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import Skipped, case
+from harness.registry import case
+from harness.transactions import stable_offset
 
 INTERRUPTED = 130
 
@@ -194,8 +195,6 @@ def described(cx, group):
 
 @case()
 def aborted_transactions_are_left_out(cx):
-    if cx.against == "chronik":
-        raise Skipped("this server has no transactions; run it with --against kafka")
     topic = cx.topic()
     producer = cx.producer(transactional_id=cx.name("transaction"))
     producer.init_transactions(30)
@@ -204,6 +203,8 @@ def aborted_transactions_are_left_out(cx):
         producer.produce(topic, value)
         producer.flush(30)
         ending(30)
+    # The last marker is written after the response to the commit.
+    eventually(lambda: stable_offset(cx, topic) == 6, "three records and three markers are stable")
     equal(consume(cx, topic, "-e"), b"kept\nkept too\n")
     equal(consume(cx, topic, "-e", "--uncommitted"), b"kept\ndropped\nkept too\n")
     equal(consume(cx, topic, "--last", 2), b"kept\nkept too\n")
