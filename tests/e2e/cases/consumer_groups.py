@@ -15,9 +15,10 @@ from harness.records import produce_all
 from harness.registry import case
 
 SETTINGS = {
-    "group.consumer.min.heartbeat.interval.ms": "100",
-    "group.consumer.heartbeat.interval.ms": "100",
-    "group.consumer.min.session.timeout.ms": "500",
+    # librdkafka also uses the interval as the timeout of a heartbeat.
+    "group.consumer.min.heartbeat.interval.ms": "1000",
+    "group.consumer.heartbeat.interval.ms": "1000",
+    "group.consumer.min.session.timeout.ms": "1500",
     "group.consumer.assignment.interval.ms": "0",
     "group.initial.rebalance.delay.ms": "0",
 }
@@ -27,7 +28,7 @@ RESTRICTED = {
     "group.consumer.migration.policy": "disabled",
 }
 CLASSIC = {"group_protocol": "classic", "heartbeat_interval_ms": 100}
-HEARTBEAT = 68
+UPDATE_FEATURES, HEARTBEAT = 57, 68
 INVALID_REGULAR_EXPRESSION = 128
 
 
@@ -112,10 +113,10 @@ def settings_and_group_configs_limit_a_group(cx):
     equal(join(cx, name, pattern="("), INVALID_REGULAR_EXPRESSION)
     equal([join(cx, name) for _ in range(3)], [0, 0, KafkaError.GROUP_MAX_SIZE_REACHED])
     group = Group(cx)
-    entry = ConfigEntry("consumer.session.timeout.ms", "500", incremental_operation=AlterConfigOpType.SET)
+    entry = ConfigEntry("consumer.session.timeout.ms", "1500", incremental_operation=AlterConfigOpType.SET)
     resource = ConfigResource(ResourceType.GROUP, group.name, incremental_configs=[entry])
     cx.admin().incremental_alter_configs([resource])[resource].result(30)
-    eventually(lambda: cx.admin().describe_configs([resource])[resource].result(30)[entry.name].value == "500", "the config is set")
+    eventually(lambda: cx.admin().describe_configs([resource])[resource].result(30)[entry.name].value == "1500", "the config is set")
     equal(join(cx, group.name), 0)
     group.wait_for(state="Empty", assignor="range")
     equal(join(cx, name), KafkaError.GROUP_MAX_SIZE_REACHED, "the older members of the other group have longer sessions")
@@ -145,6 +146,24 @@ def commands_and_metrics_show_reset_and_delete_a_group(cx):
     longest = "x" * 32767
     equal(join(cx, longest, instance=longest, pattern=longest[1:] + "("), INVALID_REGULAR_EXPRESSION)
     equal([join(cx, longest, instance=longest) for _ in range(2)], [0, KafkaError.UNRELEASED_INSTANCE_ID])
+
+
+@case(settings=SETTINGS, nodes=3, only_chronik=True)
+def the_level_is_not_lowered_while_a_consumer_group_exists(cx):
+    def lower():
+        update = wire.compact_string("chronik.version") + struct.pack(">hbx", 3, 2)
+        with wire.Connection(cx.cluster.running()[0].port) as connection:
+            return connection.request(UPDATE_FEATURES, 1, struct.pack(">xib", 30_000, 2) + update + bytes(2))[5:]
+
+    group = Group(cx)
+    new = group.add()
+    group.settle(6)
+    new.close()
+    eventually(lambda: f"{group.name} needs level 4".encode() in lower(), "the downgrade is refused")
+    group.add(**CLASSIC)
+    group.settle(6)
+    eventually(lambda: lower()[:2] == bytes(2), "the level is lowered")
+    group.close()
 
 
 class Group:

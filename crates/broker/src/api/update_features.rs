@@ -1,19 +1,21 @@
 //! UpdateFeatures (key 57): an operator raises or lowers what the cluster has agreed upon. Versions 0 to 2.
 //!
 //! All features of a request move, or none. `metadata.version` moves in both directions without a loss; `chronik.version` goes up once every
-//! registered broker understands the level, and down as long as nothing in the metadata needs the higher one. Error, for the whole request:
+//! registered broker understands the level, and down as long as neither metadata nor groups need the higher one. Error, for the whole request:
 //! INVALID_UPDATE_VERSION (a level or a feature that is not supported, here or by a broker; a direction that does not fit).
 //!
 //! KIP-584, KIP-778 (directions; version 0 has a flag for the second).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_state::metadata::{Controller, FeatureDirection, FeatureUpdate, UpdateFeatures};
+use chronik_state::metadata::{CHRONIK_VERSION, Controller, FeatureDirection, FeatureUpdate, UpdateFeatures};
 use chronik_wire::messages::update_features_request::FeatureUpdateKey;
 use chronik_wire::messages::update_features_response::UpdatableFeatureResult;
-use chronik_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
-use chronik_wire::{StrBytes, message};
+use chronik_wire::messages::{ListGroupsRequest, UpdateFeaturesRequest, UpdateFeaturesResponse};
+use chronik_wire::{ErrorCode, StrBytes, message};
 
+use crate::cluster::peer_request;
+use crate::coordinator::OFFSETS;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -22,6 +24,8 @@ serves!(UpdateFeatures);
 
 /// From this version on, the whole request has one error and no feature one of its own.
 const ONE_RESULT: i16 = 2;
+/// The version of ListGroups that filters by type.
+const LIST_BY_TYPE: i16 = 5;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: UpdateFeaturesRequest = request.decode()?;
@@ -38,10 +42,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         command.understood = node.versions.understood(controller.image(), controller_id);
         controller.update_features(&command)
     };
-    let result = match node.metadata.submit(request.reactor, decide).await {
-        Ok(result) => result.map_err(Failure::from),
-        Err(error) => Err(Failure::from(error)),
-    };
+    let result: Result<(), Failure> = async {
+        if body.feature_updates.iter().any(|update| update.feature.as_str() == CHRONIK_VERSION && update.max_version_level < 4) {
+            check_only_classic_groups(&request).await?;
+        }
+        Ok(node.metadata.submit(request.reactor, decide).await??)
+    }
+    .await;
     let mut response = message!(UpdateFeaturesResponse { error_message: None });
     match result {
         Ok(()) if request.version() < ONE_RESULT => {
@@ -60,6 +67,30 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     }
     request.reply(&response)
+}
+
+/// A program below level 4 skips the records of consumer and streams groups. It would expire their offsets early, and
+/// their former members would return with the next upgrade.
+async fn check_only_classic_groups(request: &Request<'_>) -> Result<(), Failure> {
+    let image = request.node().metadata.image();
+    let Some(topic) = image.topic(OFFSETS.name).filter(|_| image.is_level_4()) else { return Ok(()) };
+    let coordinators: BTreeSet<_> = topic.partitions.values().map(|partition| partition.leader).collect();
+    let list = message!(ListGroupsRequest { types_filter: vec!["consumer".into(), "streams".into()] });
+    for coordinator in coordinators {
+        let listed = peer_request::ask(request.reactor, coordinator, &list, LIST_BY_TYPE).await;
+        let why = match listed.ok().filter(|listed| listed.error_code == 0).map(|mut listed| listed.groups.pop()) {
+            Some(None) => continue,
+            Some(Some(group)) => format!(
+                "The {} group {:.255} needs level 4. Run each such group with group.protocol=classic, or delete it.",
+                group.group_type.as_str(),
+                group.group_id.as_str()
+            ),
+            None => "A group coordinator is unavailable, and its groups may need level 4. Try again.".to_owned(),
+        };
+        let message = Some(format!("Refusing to perform the requested downgrade. {why}"));
+        return Err(Failure { code: ErrorCode::InvalidUpdateVersion, message });
+    }
+    Ok(())
 }
 
 fn direction(update: &FeatureUpdateKey, version: i16) -> Option<FeatureDirection> {

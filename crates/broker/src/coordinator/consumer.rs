@@ -19,6 +19,9 @@ use crate::pattern::Pattern;
 /// The time that one pattern may take for all topic names.
 const EVALUATION_MAX: Duration = Duration::from_secs(10);
 
+/// The time that a heartbeat waits for the patterns of other members.
+const QUEUED_MAX: Duration = Duration::from_secs(1);
+
 /// Expensive patterns occupy at most this many threads.
 static EVALUATIONS: Semaphore = Semaphore::const_new(2);
 
@@ -43,7 +46,9 @@ pub(crate) fn mixed_context(node: &Node, groups: &Groups, group_id: &str) -> Opt
 
 /// Finds the topics that match a subscription pattern, on a thread that serves no connections.
 pub(crate) async fn evaluate(node: &Node, pattern: String) -> Result<Matched, Refusal> {
-    let permit = EVALUATIONS.acquire().await;
+    let Ok(permit) = tokio::time::timeout(QUEUED_MAX, EVALUATIONS.acquire()).await else {
+        return Ok(Matched::postponed(pattern));
+    };
     let image = node.metadata.image();
     on_another_thread(move || {
         let _permit = permit;

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::classic::{ClassicGroup, GroupState};
+use super::classic::{CONSUMER_PROTOCOL_TYPE, ClassicGroup, GroupState};
 use super::event::{Append, Effects, Then};
 use super::member::Member;
 use super::message::{GroupError, GroupType, JoinReply, JoinRequest, Reply, Ticket};
@@ -40,8 +40,10 @@ impl Groups {
         match self.make_room(&group_id, GroupType::Classic) {
             Ok(tombstones) if tombstones.is_empty() => {}
             Ok(mut tombstones) => {
-                // The offsets keep a group even if the join is refused.
-                tombstones.push(GroupRecord::Group { group_id, value: Some(ClassicGroup::new().record()) });
+                // The offsets keep a group, and their retention, even if the join is refused.
+                let protocol_type = Some(CONSUMER_PROTOCOL_TYPE.into());
+                let empty = ClassicGroup { protocol_type, state_timestamp_ms: Some(now), ..ClassicGroup::new() };
+                tombstones.push(GroupRecord::Group { group_id, value: Some(empty.record()) });
                 effects.append(tombstones, Then::Join(ticket, Box::new(request)));
                 return effects;
             }

@@ -4,7 +4,7 @@
 //! of a partition can precede the record in which the old owner gave it up.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -36,6 +36,8 @@ pub(in crate::group) struct ConsumerGroup {
     pub(super) holders: BTreeMap<LogId, usize>,
     /// The topic set hash at which each pattern last matched its stored topics. A cache that is not in the log.
     pub(super) patterns_checked: BTreeMap<String, i64>,
+    /// The members that have reported their current assignment to this coordinator. Not in the log either.
+    pub(super) confirmed: BTreeSet<String>,
 }
 
 impl Groups {
@@ -119,6 +121,9 @@ impl ConsumerGroup {
     }
 
     fn exchange_member(&mut self, member_id: &str, value: &mut Option<Arc<Member>>) {
+        if value.is_none() {
+            self.confirmed.remove(member_id);
+        }
         let instance_id = value.as_ref().and_then(|member| member.instance_id.clone());
         count_up(&mut self.subscribed, value.iter().flat_map(|member| member.topics.iter()));
         exchange(&mut self.members, member_id, value);

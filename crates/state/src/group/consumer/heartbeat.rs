@@ -7,17 +7,12 @@ use alloc::vec::Vec;
 
 use super::draft::Draft;
 use super::message::{Context, Heartbeat, JOIN_EPOCH, LEAVE_EPOCH, Matched, Outcome, STATIC_LEAVE_EPOCH};
-use super::record::{ConsumerRecord, Current, Member, MemberState, PatternTopics};
+use super::record::{ConsumerRecord, Current, Member, MemberState, PatternTopics, partitions};
 use super::timeouts::Timeout;
 use crate::group::event::Then;
-use crate::group::kind::Kind;
 use crate::group::{Effects, GroupError, GroupRecord, GroupType, Groups, Refusal, Reply, Ticket};
 use crate::ids::TimestampMs;
 use crate::rule::{Rule, upheld};
-
-/// The heartbeat interval of a member that waits for partitions. No member reads a revoked partition until the next
-/// heartbeat of its new owner.
-const WAITING_INTERVAL_MS: i32 = 500;
 
 impl Groups {
     /// ConsumerGroupHeartbeat. A member that joins creates the group, or converts a classic group.
@@ -75,6 +70,9 @@ impl Draft<'_> {
         let member =
             updated(self.group.members.get(member_id).map(|known| Member::clone(known)).unwrap_or_default(), request);
         if !self.update_pattern(&member.pattern, request.matched.as_ref(), context) {
+            if self.group.members.contains_key(member_id) {
+                self.restart(Timeout::Session, member_id, settings.session_timeout_ms);
+            }
             return Ok(Outcome::Evaluate(member.pattern));
         }
         let rebalance_timeout_ms = member.rebalance_timeout_ms;
@@ -89,11 +87,24 @@ impl Draft<'_> {
             MemberState::Revoking => self.start(Timeout::Rebalance, member_id, rebalance_timeout_ms),
             _ => self.cancel(Timeout::Rebalance, member_id),
         }
-        let waits = state == MemberState::Waiting || self.group.epoch() > self.group.assignment_epoch();
-        let heartbeat_interval_ms =
-            settings.heartbeat_interval_ms.min(if waits { WAITING_INTERVAL_MS } else { i32::MAX });
-        let assignment = (has_changed || request.is_full()).then(|| self.group.current(member_id).assignment());
-        Ok(Outcome::Accepted { member_epoch, heartbeat_interval_ms, assignment })
+        let is_confirmed = self.track_confirmation(request, has_changed);
+        let is_news = has_changed || !is_confirmed || request.is_full();
+        let assignment = is_news.then(|| self.group.current(member_id).assignment());
+        Ok(Outcome::Accepted { member_epoch, heartbeat_interval_ms: settings.heartbeat_interval_ms, assignment })
+    }
+
+    /// Returns whether the member has reported its current assignment. Until then each response repeats it, because
+    /// librdkafka does not ask for it again after a heartbeat has timed out.
+    fn track_confirmation(&mut self, request: &Heartbeat, has_changed: bool) -> bool {
+        let member_id = &request.member_id;
+        let assigned = self.group.current(member_id).assigned.keys().copied();
+        match request.owned.as_ref().map(|owned| partitions(owned).eq(assigned)) {
+            // The log may yet refuse a join, and nothing would remove its entry.
+            Some(true) if request.member_epoch != JOIN_EPOCH => _ = self.group.confirmed.insert(member_id.clone()),
+            None if !has_changed => {}
+            _ => _ = self.group.confirmed.remove(member_id),
+        }
+        self.group.confirmed.contains(member_id)
     }
 
     /// Checks the identity and epoch of a member. A static member that joins replaces its previous incarnation.

@@ -54,6 +54,13 @@ pub struct Matched {
     pub topic_set_hash: i64,
 }
 
+impl Matched {
+    /// Returns the result of searching no topics. The group keeps the topics that it knows, and asks again next time.
+    pub fn postponed(pattern: String) -> Self {
+        Matched { pattern, topics: BTreeSet::new(), topic_set_hash: Image::default().topic_set_hash() }
+    }
+}
+
 /// The result of a valid heartbeat.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Outcome {

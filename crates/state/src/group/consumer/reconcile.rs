@@ -42,12 +42,12 @@ impl ConsumerGroup {
     }
 
     /// Returns whether a member with the epoch of its request is still the one that the group knows. The previous
-    /// epoch is valid after a lost response, unless the member reads a partition that is no longer its own.
+    /// epoch is valid after a lost response, unless the member reports a partition that is no longer its own.
     pub(super) fn accepts_epoch(&self, member_id: &str, epoch: i32, owned: Option<&Assignment>) -> bool {
         let current = self.current(member_id);
         let is_within = |owned| partitions(owned).all(|id| current.assigned.contains_key(&id));
         epoch == current.epoch
-            || (epoch < current.epoch && epoch == current.previous_epoch && owned.is_some_and(is_within))
+            || (epoch < current.epoch && epoch == current.previous_epoch && owned.is_none_or(is_within))
             || !upheld(Rule::OldMemberEpochIsFenced)
     }
 }

@@ -51,7 +51,10 @@ fn run(steps: &[Step]) {
 fn check_replay(group: &Coordinator, choice: usize) {
     let stored = |groups: &Groups| {
         let mut consumer = groups.consumer_group(GROUP).cloned();
-        consumer.iter_mut().for_each(|group| group.patterns_checked.clear());
+        if let Some(group) = &mut consumer {
+            group.patterns_checked.clear();
+            group.confirmed.clear();
+        }
         (groups.group_type(GROUP), consumer)
     };
     let replayed = group.replayed(choice / 2 % (group.log.len() + 1), choice.is_multiple_of(2));

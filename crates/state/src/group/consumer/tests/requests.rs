@@ -2,8 +2,11 @@
 
 use GroupError::*;
 
+use super::clients::{Client, Style};
 use super::*;
 use crate::rule::Rule;
+
+const WEEK_MS: i32 = 7 * 24 * 3_600_000;
 
 /// Returns a group in which `a` (epoch 2) has to give partition 1 to `b` (epoch 3).
 fn handing_over() -> Coordinator {
@@ -41,12 +44,15 @@ fn commit_request(member_id: &str, generation_id: i32, partition: i32) -> Commit
 fn a_partition_is_granted_after_its_owner_has_revoked_it() {
     guards(&[Rule::GrantedOnlyWhenFree, Rule::RevocationIsConfirmed], || {
         let mut group = handing_over();
-        assert_eq!(group.heartbeat(report("a", 2, &[0, 1])), Ok((2, None)));
+        assert_eq!(group.heartbeat(report("a", 2, &[0, 1])), Ok((2, of_t(&[0]))));
         let written = group.log.len();
-        assert_eq!(group.heartbeat(beat("b", 3)), Ok((3, None)));
+        assert_eq!(group.heartbeat(report("b", 3, &[])), Ok((3, None)));
         assert_eq!((group.described().state, group.log.len()), (GroupState::Reconciling, written));
         assert_eq!(group.heartbeat(report("a", 2, &[0])), Ok((3, None)));
         assert_eq!(group.heartbeat(beat("b", 3)), Ok((3, of_t(&[1]))));
+        assert_eq!(group.heartbeat(beat("b", 3)), Ok((3, of_t(&[1]))), "the last response was lost");
+        assert_eq!(group.heartbeat(report("b", 3, &[1])), Ok((3, None)));
+        assert_eq!(group.heartbeat(beat("b", 3)), Ok((3, None)));
         assert_eq!(group.described().state, GroupState::Stable);
     });
 }
@@ -58,7 +64,8 @@ fn only_a_lost_response_excuses_an_old_epoch() {
         for _ in 0..3 {
             assert_eq!(group.heartbeat(report("a", 2, &[0])), Ok((3, None)));
         }
-        for request in [report("a", 2, &[0, 1]), beat("a", 2), report("a", 1, &[0]), beat("a", 4)] {
+        assert_eq!(group.heartbeat(beat("a", 2)), Ok((3, None)), "librdkafka retries without its partitions");
+        for request in [report("a", 2, &[0, 1]), report("a", 1, &[0]), beat("a", 4)] {
             assert_eq!(group.heartbeat(request), Err(FencedMemberEpoch));
         }
         assert_eq!(group.heartbeat(join("a")), Ok((3, of_t(&[0]))));
@@ -112,7 +119,7 @@ fn timeouts_restart_on_failover_and_survive_a_refused_append() {
     group.pass(REBALANCE_MS - 1);
     group.fail_over();
     group.pass(REBALANCE_MS - 1);
-    assert_eq!(group.heartbeat(beat("a", 2)), Ok((2, None)));
+    assert_eq!(group.heartbeat(beat("a", 2)), Ok((2, of_t(&[0]))));
     group.pass(1);
     assert_eq!(group.member_ids(), ["b"], "a heartbeat does not extend the time to revoke");
     group.refuses_appends = true;
@@ -129,7 +136,7 @@ fn members_that_join_together_share_one_assignment() {
     group.context.settings.assignment_interval_ms = 1_000;
     group.heartbeat(join("a")).unwrap();
     for member_id in ["b", "c"] {
-        let waits = Outcome::Accepted { member_epoch: 2, heartbeat_interval_ms: 500, assignment: of_t(&[]) };
+        let waits = Outcome::Accepted { member_epoch: 2, heartbeat_interval_ms: 5_000, assignment: of_t(&[]) };
         assert_eq!(group.outcome(&join(member_id)), Ok(waits));
     }
     assert_eq!(group.described().state, GroupState::Assigning);
@@ -148,7 +155,7 @@ fn a_pattern_is_evaluated_once_per_change_of_topics() {
     let written = group.log.len();
     group.add_partitions("other", 1);
     assert_eq!(group.outcome(&beat("a", 2)), Ok(Outcome::Evaluate("t".into())));
-    assert_eq!((group.heartbeat(beat("a", 2)), group.log.len()), (Ok((2, None)), written));
+    assert_eq!((group.heartbeat(beat("a", 2)), group.log.len()), (Ok((2, of_t(&[0]))), written));
     assert!(matches!(group.outcome(&beat("a", 2)), Ok(Outcome::Accepted { .. })));
     group.add_partitions("t2", 1);
     assert_eq!(group.heartbeat(beat("a", 2)).unwrap().1.unwrap().len(), 2);
@@ -180,7 +187,6 @@ fn a_refused_heartbeat_leaves_nothing_behind() {
 
 #[test]
 fn offsets_expire_with_the_group_once_it_is_empty() {
-    const WEEK_MS: i32 = 7 * 24 * 3_600_000;
     let group = &mut Coordinator::new(1);
     group.context.settings.session_timeout_ms = i32::MAX;
     assert_eq!(commit(group, "", -1, 0), Ok(()));
@@ -197,4 +203,33 @@ fn offsets_expire_with_the_group_once_it_is_empty() {
     group.pass(600_000);
     assert_eq!((group.groups.group_type(GROUP), group.groups.next_deadline()), (None, None));
     assert_eq!(group.replayed(group.log.len(), false).group_type(GROUP), None, "every key has a tombstone");
+}
+
+#[test]
+fn an_unfinished_classic_join_does_not_expire_old_offsets() {
+    let group = &mut Coordinator::new(1);
+    group.context.settings.session_timeout_ms = i32::MAX;
+    group.heartbeat(join("a")).unwrap();
+    assert_eq!(commit(group, "a", 2, 0), Ok(()));
+    group.pass(WEEK_MS);
+    group.heartbeat(beat("a", LEAVE_EPOCH)).unwrap();
+    Client::new(Style::Eager, 0).step(group, false);
+    group.fail_over();
+    group.pass(600_000);
+    assert_eq!(group.groups.fetch_all_offsets(GROUP).len(), 1);
+}
+
+#[test]
+fn a_member_keeps_its_session_and_topics_while_its_pattern_waits() {
+    let mut group = Coordinator::new(1);
+    group.heartbeat(Heartbeat { topics: None, pattern: Some("t".into()), ..join("a") }).unwrap();
+    group.add_partitions("t2", 1);
+    group.pass(44_000);
+    assert_eq!(group.outcome(&beat("a", 2)), Ok(Outcome::Evaluate("t".into())));
+    group.pass(2_000);
+    assert_eq!(
+        group.heartbeat(Heartbeat { matched: Some(Matched::postponed("t".into())), ..beat("a", 2) }),
+        Ok((2, of_t(&[0])))
+    );
+    assert_eq!(group.heartbeat(beat("a", 2)).unwrap().1.unwrap().len(), 2);
 }
