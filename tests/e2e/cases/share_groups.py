@@ -135,7 +135,7 @@ def read_committed_skips_aborted_records_and_waits_for_open_transactions(cx):
 
     equal(records(Member(Group(cx, topic, auto_offset_reset="earliest"))), [0, 2, 4])
     member = Member(Group(cx, topic, auto_offset_reset="earliest", isolation_level="read_committed"))
-    equal(records(member), [2])
+    equal(list(member.fetch()), [1, 2, 3], "the committed record and both markers")
     producer.commit_transaction(30)
     equal(records(member), [4])
 

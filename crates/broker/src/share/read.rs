@@ -172,6 +172,6 @@ fn classify(view: &BatchView<'_>, aborted: &[AbortedTransaction]) -> LogBatch {
     let (base_offset, last_offset) = (view.base_offset(), view.last_offset());
     let mut own = aborted.iter().filter(|aborted| aborted.producer_id == view.producer_id());
     let is_aborted =
-        view.is_transactional() && own.any(|own| (own.first_offset..=own.last_offset).contains(&last_offset));
+        view.is_transactional() && own.any(|own| (own.first_offset..own.last_offset).contains(&last_offset));
     LogBatch { base_offset, last_offset, is_deliverable: view.record_count() > 0 && !is_aborted }
 }

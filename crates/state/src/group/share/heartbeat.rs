@@ -165,8 +165,7 @@ impl Decision<'_> {
         let epoch = self.update_epoch(&subscriptions, has_resubscribed);
 
         let is_outdated = epoch != group.target_epoch.epoch;
-        let wait_ms = self.assignment_wait_ms().filter(|_| is_outdated && subscriptions.len() > 1);
-        let (target_epoch, target) = match is_outdated && wait_ms.is_none() {
+        let (target_epoch, target) = match is_outdated && (subscriptions.len() == 1 || self.may_assign()) {
             true => (epoch, self.update_targets(&subscriptions, epoch).remove(member_id)),
             false => (
                 group.target_epoch.epoch,
@@ -181,7 +180,7 @@ impl Decision<'_> {
         let is_needed = has_changed || self.request.topics.is_some() || self.request.member_epoch != target_epoch;
         ShareHeartbeatReply {
             member_epoch: target_epoch,
-            heartbeat_interval_ms: self.settings.heartbeat_interval_ms.min(wait_ms.unwrap_or(i32::MAX)),
+            heartbeat_interval_ms: self.settings.heartbeat_interval_ms,
             assignment: is_needed.then_some(partitions),
         }
     }
@@ -213,11 +212,10 @@ impl Decision<'_> {
         next.epoch
     }
 
-    /// Returns the rest of the minimum interval between two assignments (KIP-1263).
-    fn assignment_wait_ms(&self) -> Option<i32> {
-        let elapsed_ms = i32::try_from(self.now.saturating_sub(self.group.target_epoch.timestamp_ms)).ok()?;
-        let interval_ms = self.settings.assignment_interval_ms;
-        (0..interval_ms).contains(&elapsed_ms).then(|| interval_ms - elapsed_ms)
+    /// False during the minimum interval between two assignments (KIP-1263).
+    fn may_assign(&self) -> bool {
+        let elapsed_ms = self.now.saturating_sub(self.group.target_epoch.timestamp_ms);
+        !(0..i64::from(self.settings.assignment_interval_ms)).contains(&elapsed_ms)
     }
 
     fn update_targets(
