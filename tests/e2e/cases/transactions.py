@@ -145,7 +145,7 @@ def an_operator_finds_and_aborts_a_hanging_transaction(cx):
 
 @case(fresh=True, only_chronik=True)
 def a_lost_index_of_aborted_transactions_is_rebuilt(cx):
-    topic = cx.topic()
+    topic = cx.topic(configs={"chronik.sync": "interval"})
     raw = RawProducer(cx, topic)
     equal(raw.add_partition(), 0)
     # One more than a file of the index holds. The coordinator sees a single transaction.
