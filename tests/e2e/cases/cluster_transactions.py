@@ -5,13 +5,15 @@ import os
 from harness import released, wire
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
-from harness.records import produce_all
+from harness.records import consume, produce_all
 from harness.registry import case
+from harness.share import ACCEPT, RELEASE, Member
 from harness.transactions import TRANSACTIONAL, begin, producer, replica_view, shows
 from kafka import KafkaAdminClient, TopicPartition
 
 from cases.cluster_moves import arrives, two_copies
 from cases.released_version import FINALIZE, LEVEL, features, wait_for_level
+from cases.share_groups import queue
 
 
 @case(nodes=3, only_chronik=True, timeout_s=240)
@@ -68,10 +70,18 @@ def transactions_begin_after_an_upgrade_and_survive_rolling_restarts(cx):
         wait_for_level(node, LEVEL)
     writer = producer(cx, transaction_timeout_ms=200_000)
     abort_one_and_open_another(writer, topic)
+    jobs = queue(cx, 2, record_lock_duration_ms=60_000)
+    worker = Member(jobs)
+    equal(worker.fetch(), {0: 1, 1: 1})
+    worker.acknowledge(0, ACCEPT, RELEASE)
     restart_each()
     agree(cluster.nodes, topic, (2, [0]))
     writer.commit_transaction(60)
     shows(cx, topic, [b"open"])
+    equal(Member(jobs).fetch(), {1: 2}, "the deliveries of a share group")
+    reader = cx.consumer(group_protocol="consumer")
+    equal([message.value() for message in consume(reader, topic, 1)], [b"open"])
+    reader.close()
 
 
 def abort_one_and_open_another(writer, topic):
