@@ -52,15 +52,18 @@ def run(cx, names):
     directory = cx.directory / "tests"
     directory.mkdir()
     command = [cx.cache / "kgo-tests", "-test.v", f"-test.run=^({'|'.join(group)})$", f"-test.timeout={TIMEOUT_S * cx.patience - 10}s"]
-    if unwanted := [name for name in tests(cx) if whole(name) in group and name not in wanted]:
+    known = tests(cx)
+    # Skipping `range` would also skip `range/848`.
+    unwanted = [name for name in known if whole(name) in group and not any(f"{own}/".startswith(f"{name}/") for own in wanted)]
+    if unwanted:
         command.append("-test.skip=" + "|".join("/".join(f"^{re.escape(part)}$" for part in name.split("/")) for name in unwanted))
     environment = {"KGO_SEEDS": cx.bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": str(RECORDS)}
     code, said = cx.execute(command, TIMEOUT_S * cx.patience, log="kgo", environment=environment, cwd=directory)
     ended = {name: (OUTCOMES[outcome], float(seconds)) for outcome, name, seconds in ENDED.findall(said)}
-    leaves = [name for name in ended if not any(other.startswith(name + "/") for other in ended)]
+    # The name of a subtest can contain a slash: `range` and `range/848` are two subtests.
+    leaves = [name for name in ended if "/" in name or not any(other.startswith(name + "/") for other in ended)]
     for name in leaves:
-        # A part that nobody knew of is told too, unless only some of them are asked for.
-        if name in wanted or whole(name) in wanted:
+        if name in wanted or name not in known:
             yield Outcome(name, *ended[name])
     for name in sorted(wanted - set(ended)):
         outcome, seconds = ended.get(whole(name), (FAIL, 0.0))
