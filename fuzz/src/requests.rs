@@ -16,6 +16,7 @@ use crate::random::Random;
 use crate::{Plain, batches, seeds as vectors};
 
 mod answers;
+mod applications;
 mod dialogue;
 
 /// A node with its disk, twice over: memory of the log, groups, sessions; what an answer repeats of what was asked.
@@ -57,7 +58,14 @@ fn same(before: &[u8], after: &[u8]) {
 
 /// A node that is small and never waits.
 fn config() -> Config {
-    let settings = [("offsets.topic.num.partitions", "2"), ("group.initial.rebalance.delay.ms", "0"), ("num.partitions", "2")];
+    let settings = [
+        ("offsets.topic.num.partitions", "2"),
+        ("transaction.state.log.num.partitions", "2"),
+        ("share.coordinator.state.topic.num.partitions", "2"),
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("group.streams.initial.rebalance.delay.ms", "0"),
+        ("num.partitions", "2"),
+    ];
     Config {
         data_dir: PathBuf::from("/data"),
         advertise: Advertise::Fixed { host: "localhost".to_owned(), port: 9092 },
@@ -148,7 +156,10 @@ fn change(requests: &mut Vec<Vec<u8>>, random: &mut Random, plain: Plain) {
 
 fn any_seed(random: &mut Random) -> Vec<u8> {
     static SEEDS: OnceLock<Vec<Vec<u8>>> = OnceLock::new();
-    let seeds = SEEDS.get_or_init(|| frames(&dialogue::everything()).into_iter().map(<[u8]>::to_vec).collect());
+    let seeds = SEEDS.get_or_init(|| {
+        let requests = [dialogue::everything(), applications::all().map(|(_, requests)| requests).concat()].concat();
+        frames(&requests).into_iter().map(<[u8]>::to_vec).collect()
+    });
     random.pick(seeds).expect("there are requests").clone()
 }
 
@@ -222,6 +233,7 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ("a_group".to_owned(), dialogue::a_group()),
         ("everything".to_owned(), dialogue::everything()),
     ];
+    seeds.extend(applications::all().map(|(name, requests)| (name.to_owned(), requests)));
     for vector in vectors::read("kafka-messages.jsonl") {
         let Some(name) = vector.message.strip_suffix("Request") else { continue };
         let Some(api) = ApiKey::ALL.iter().find(|api| api.name() == name) else { continue };

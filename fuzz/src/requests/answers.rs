@@ -91,14 +91,20 @@ macro_rules! apis {
 }
 
 apis! {
+    AddOffsetsToTxn AddOffsetsToTxnRequest AddOffsetsToTxnResponse;
+    AddPartitionsToTxn AddPartitionsToTxnRequest AddPartitionsToTxnResponse;
     AlterConfigs AlterConfigsRequest AlterConfigsResponse;
     AlterPartitionReassignments AlterPartitionReassignmentsRequest AlterPartitionReassignmentsResponse;
     AlterReplicaLogDirs AlterReplicaLogDirsRequest AlterReplicaLogDirsResponse;
+    AlterShareGroupOffsets AlterShareGroupOffsetsRequest AlterShareGroupOffsetsResponse;
     ApiVersions ApiVersionsRequest ApiVersionsResponse;
+    ConsumerGroupDescribe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse;
+    ConsumerGroupHeartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
     CreatePartitions CreatePartitionsRequest CreatePartitionsResponse;
     CreateTopics CreateTopicsRequest CreateTopicsResponse;
     DeleteGroups DeleteGroupsRequest DeleteGroupsResponse;
     DeleteRecords DeleteRecordsRequest DeleteRecordsResponse;
+    DeleteShareGroupOffsets DeleteShareGroupOffsetsRequest DeleteShareGroupOffsetsResponse;
     DeleteTopics DeleteTopicsRequest DeleteTopicsResponse;
     DescribeCluster DescribeClusterRequest DescribeClusterResponse;
     DescribeConfigs DescribeConfigsRequest DescribeConfigsResponse;
@@ -106,10 +112,14 @@ apis! {
     DescribeLogDirs DescribeLogDirsRequest DescribeLogDirsResponse;
     DescribeProducers DescribeProducersRequest DescribeProducersResponse;
     DescribeQuorum DescribeQuorumRequest DescribeQuorumResponse;
+    DescribeShareGroupOffsets DescribeShareGroupOffsetsRequest DescribeShareGroupOffsetsResponse;
     DescribeTopicPartitions DescribeTopicPartitionsRequest DescribeTopicPartitionsResponse;
+    DescribeTransactions DescribeTransactionsRequest DescribeTransactionsResponse;
     ElectLeaders ElectLeadersRequest ElectLeadersResponse;
+    EndTxn EndTxnRequest EndTxnResponse;
     Fetch FetchRequest FetchResponse;
     FindCoordinator FindCoordinatorRequest FindCoordinatorResponse;
+    GetTelemetrySubscriptions GetTelemetrySubscriptionsRequest GetTelemetrySubscriptionsResponse;
     Heartbeat HeartbeatRequest HeartbeatResponse;
     IncrementalAlterConfigs IncrementalAlterConfigsRequest IncrementalAlterConfigsResponse;
     InitProducerId InitProducerIdRequest InitProducerIdResponse;
@@ -119,14 +129,24 @@ apis! {
     ListGroups ListGroupsRequest ListGroupsResponse;
     ListOffsets ListOffsetsRequest ListOffsetsResponse;
     ListPartitionReassignments ListPartitionReassignmentsRequest ListPartitionReassignmentsResponse;
+    ListTransactions ListTransactionsRequest ListTransactionsResponse;
     Metadata MetadataRequest MetadataResponse;
     OffsetCommit OffsetCommitRequest OffsetCommitResponse;
     OffsetDelete OffsetDeleteRequest OffsetDeleteResponse;
     OffsetFetch OffsetFetchRequest OffsetFetchResponse;
     OffsetForLeaderEpoch OffsetForLeaderEpochRequest OffsetForLeaderEpochResponse;
+    PushTelemetry PushTelemetryRequest PushTelemetryResponse;
     SaslAuthenticate SaslAuthenticateRequest SaslAuthenticateResponse;
     SaslHandshake SaslHandshakeRequest SaslHandshakeResponse;
+    ShareAcknowledge ShareAcknowledgeRequest ShareAcknowledgeResponse;
+    ShareFetch ShareFetchRequest ShareFetchResponse;
+    ShareGroupDescribe ShareGroupDescribeRequest ShareGroupDescribeResponse;
+    ShareGroupHeartbeat ShareGroupHeartbeatRequest ShareGroupHeartbeatResponse;
+    StreamsGroupDescribe StreamsGroupDescribeRequest StreamsGroupDescribeResponse;
+    StreamsGroupHeartbeat StreamsGroupHeartbeatRequest StreamsGroupHeartbeatResponse;
     SyncGroup SyncGroupRequest SyncGroupResponse;
+    TxnOffsetCommit TxnOffsetCommitRequest TxnOffsetCommitResponse;
     UnregisterBroker UnregisterBrokerRequest UnregisterBrokerResponse;
     UpdateFeatures UpdateFeaturesRequest UpdateFeaturesResponse;
+    WriteTxnMarkers WriteTxnMarkersRequest WriteTxnMarkersResponse;
 }

@@ -156,7 +156,7 @@ fn batch(key: Option<&[u8]>, sequence: Option<i32>) -> Vec<u8> {
     builder.build().bytes().to_vec()
 }
 
-fn produce(topic: &str, index: i32, acks: i16, records: &[u8]) -> ProduceRequest {
+pub(super) fn produce(topic: &str, index: i32, acks: i16, records: &[u8]) -> ProduceRequest {
     let partition = message!(produce_request::PartitionProduceData { index, records: Some(Bytes::copy_from_slice(records)) });
     let topic = message!(produce_request::TopicProduceData { name: topic.into(), partition_data: vec![partition] });
     message!(ProduceRequest { acks, timeout_ms: 1000, topic_data: vec![topic] })
@@ -169,7 +169,7 @@ fn produce_to(by_id: bool) -> ProduceRequest {
 }
 
 /// The id of the first topic, from the node itself; none where names are used.
-fn topic_id(by_id: bool) -> Uuid {
+pub(super) fn topic_id(by_id: bool) -> Uuid {
     if !by_id {
         return Uuid::ZERO;
     }
