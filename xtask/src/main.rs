@@ -59,7 +59,7 @@ cargo xtask <command>
         Three nodes as processes, and all that can happen to them, at length: 50 rounds of faults under load, disks that hang, a network at fault,
         followers that were away for a million records, a million records through a kill and a stop, as many rounds of nodes that
         are added, removed and replaced. `test` has short forms of all.
-        --only applications_   Kafka Streams, Connect and MirrorMaker 2 instead (docs/operate/applications.md)
+        --only applications_   only Kafka Streams, Connect and MirrorMaker 2 (docs/operate/applications.md)
         --shipped     with the server as users get it, in place of the one that unit tests are built with
 
   layout
