@@ -7,12 +7,21 @@ import os
 import random
 import sys
 import threading
+import time
 from contextlib import contextmanager
 
-from confluent_kafka import OFFSET_STORED, Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 OFFSETS_TIMEOUT_S = 3
-RECORDS_TIMEOUT_S = 10
+COORDINATOR_MOVES = {
+    KafkaError.NOT_COORDINATOR,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
+    KafkaError._WAIT_COORD,
+    KafkaError._TRANSPORT,
+    KafkaError._TIMED_OUT,
+    KafkaError._TIMED_OUT_QUEUE,
+}
 
 
 def main(bootstrap, source, target):
@@ -24,24 +33,36 @@ def main(bootstrap, source, target):
     dice = random.Random(1)
     while True:
         # Continues at the offset that the coordinator has, so that a wrong one shows in the output.
-        consumer.assign([TopicPartition(source, 0, OFFSET_STORED)])
+        consumer.assign([TopicPartition(source, 0, committed_offset(consumer, source))])
         while copy(consumer, producer, target, commits=dice.randrange(3) > 0):
             pass
         retried(producer.abort_transaction)
 
 
+def committed_offset(consumer, topic):
+    """With OFFSET_STORED, librdkafka 2.16 does not repeat an OffsetFetch that got NOT_COORDINATOR, and never fetches."""
+    while True:
+        try:
+            (found,) = consumer.committed([TopicPartition(topic, 0)], 10)
+            if found.error is None:
+                return max(found.offset, 0)
+        except KafkaException as error:
+            if error.args[0].code() not in COORDINATOR_MOVES:
+                raise
+        time.sleep(0.1)
+
+
 def copy(consumer, producer, target, commits):
     """Returns false if the transaction has to be aborted."""
     messages = []
-    with watchdog(RECORDS_TIMEOUT_S, "records"):
-        while not messages:
-            messages = [message for message in consumer.consume(5000, 0.05) if message.error() is None]
+    while not messages:
+        messages = [message for message in consumer.consume(5000, 0.05) if message.error() is None]
     producer.begin_transaction()
     try:
         for message in messages:
             producer.produce(target, message.value(), key=message.value())
         position = [TopicPartition(messages[-1].topic(), 0, messages[-1].offset() + 1)]
-        with watchdog(OFFSETS_TIMEOUT_S, "the commit of offsets"):
+        with watchdog():
             retried(producer.send_offsets_to_transaction, position, consumer.consumer_group_metadata())
         producer.flush(60)
         if commits:
@@ -55,14 +76,14 @@ def copy(consumer, producer, target, commits):
 
 
 @contextmanager
-def watchdog(timeout_s, awaited):
+def watchdog():
     """Restarts this program. librdkafka 2.16 can stall, beyond its timeouts, after a group coordinator was down."""
 
     def restart():
-        print(f"the librdkafka copier restarts while it waits for {awaited}", file=sys.stderr, flush=True)
+        print("the librdkafka copier restarts while it waits for the commit of offsets", file=sys.stderr, flush=True)
         os.execv(sys.executable, [sys.executable, *sys.argv])
 
-    timer = threading.Timer(timeout_s, restart)
+    timer = threading.Timer(OFFSETS_TIMEOUT_S, restart)
     timer.start()
     try:
         yield
