@@ -41,7 +41,8 @@ PINS = [npm.__file__]
 
 # Its own harness doubles the time limits of the tests.
 TIMEOUT_MULTIPLIER = 2
-PROCESS_TIMEOUT_S = 900
+# The limit that 0174 sets for itself.
+PROCESS_TIMEOUT_S = 1500
 # Features are asked for and not guessed, so that the same tests are there on every machine.
 FEATURES = ["--disable-gssapi", "--disable-curl", "--disable-zstd", "--disable-syslog", "--disable-debug-symbols"]
 FLAGS = ["--CFLAGS=-O1 -w", "--CXXFLAGS=-O1 -w"]

@@ -3,6 +3,7 @@
 //! The upkeep thread starts one *round* at a time, on a thread that ends with the round. A node without compacted topics has no
 //! thread, timer or memory for it.
 
+mod pace;
 mod replicas;
 mod reports;
 mod round;

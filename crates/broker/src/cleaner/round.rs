@@ -10,6 +10,7 @@ use chronik_state::metadata::topic_name;
 use chronik_state::partition::compaction::{Demand, Plan, Survey};
 use tracing::{info, warn};
 
+use super::pace::Pace;
 use super::replicas::Replicas;
 use crate::compact::TopicsCompacted;
 use crate::node::{Node, now_ms};
@@ -104,9 +105,10 @@ impl Round<'_> {
             return Err(CompactError::Interrupted);
         }
         let began = Instant::now();
-        let mut allowed_at = began;
+        let bytes_per_second_max = self.node.settings.cleaner_bytes_per_second_max;
+        let mut pace = Pace { bytes_per_second_max, allowed_at: began, lsn: self.node.storage.entries_lsn(false) };
         // A replica that is added meanwhile may copy a value whose tombstone this pass removes.
-        let mut throttle = |bytes| self.throttle(partition, bytes, &mut allowed_at) && replicas() == asked;
+        let mut throttle = |bytes| self.throttle(partition, bytes, &mut pace) && replicas() == asked;
         let compacted = partition.log.compact(&compact, &mut throttle)?;
         let (bytes_before, bytes_after, took) = (compacted.bytes_before, compacted.bytes_after, began.elapsed());
         let partition = name(&self.node.metadata.image(), partition.id);
@@ -127,15 +129,13 @@ impl Round<'_> {
         Ok(clean_offset)
     }
 
-    /// Sleeps as long as `log.cleaner.io.max.bytes.per.second` requires. Returns whether the pass goes on.
-    fn throttle(&self, partition: &Partition, bytes: u64, allowed_at: &mut Instant) -> bool {
+    /// Sleeps until the next step is allowed. Returns whether the pass goes on.
+    fn throttle(&self, partition: &Partition, bytes: u64, pace: &mut Pace) -> bool {
         // Upkeep frees the space of replaced segments.
         self.node.upkeep.ring_if_needed(&self.node.storage);
-        if let Some(rate) = self.node.settings.cleaner_bytes_per_second_max {
-            *allowed_at = Instant::now().max(*allowed_at + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64));
-        }
+        pace.after_step(bytes, self.node.storage.entries_lsn(false), Instant::now());
         while self.may_compact(partition) {
-            let Some(left) = allowed_at.checked_duration_since(Instant::now()) else { return true };
+            let Some(left) = pace.allowed_at.checked_duration_since(Instant::now()) else { return true };
             std::thread::sleep(left.min(SLEEP_MAX));
         }
         false

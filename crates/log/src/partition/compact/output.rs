@@ -20,7 +20,7 @@ use crate::records::filler;
 /// The most that the disk gets at once, one batch apart: a sync of the write-ahead log waits for it.
 const WRITE_BYTES: usize = 1 << 20;
 /// The file is synced each time it has grown by this much, so that no sync takes long.
-const SYNC_BYTES: u64 = 16 << 20;
+const SYNC_BYTES: u64 = 4 << 20;
 
 pub(super) struct Output<'a> {
     rewrite: Rewrite<'a>,
