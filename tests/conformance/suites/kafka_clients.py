@@ -73,9 +73,7 @@ def run(cx, names):
     """Distributes the tests over `cx.parallel` JVMs. All invocations of a method run in the same one."""
     methods = sorted({method_of(name) for name in names})
     lanes = [set(methods[lane :: cx.parallel]) for lane in range(cx.parallel)]
-    return cx.in_parallel(
-        run_lane(cx, lane, {name for name in names if method_of(name) in own}) for lane, own in enumerate(lanes)
-    )
+    return cx.in_parallel(run_lane(cx, lane, {name for name in names if method_of(name) in own}) for lane, own in enumerate(lanes))
 
 
 def method_of(name):

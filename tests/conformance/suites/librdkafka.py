@@ -18,8 +18,8 @@ ABOUT = (
     "`@confluentinc/kafka-javascript`. Not run: tests without a broker, tests that emulate a bad network, and tests marked as "
     "manual. Two tests of groups run with Kafka's default `group.initial.rebalance.delay.ms`. Tests that create topics with three "
     "replicas, such as `0103_transactions`, run on three nodes. `0098_consumer_txn` skips itself without the library RapidJSON, "
-    "and `do_test_all_compression_codecs` fails without zstd. `0174_share_consumer_concurrency` was recorded on an overloaded "
-    "machine, where it failed on Kafka and ran out of time on Chronik."
+    "and `do_test_all_compression_codecs` fails without zstd. "
+    "Kafka's result for `0174_share_consumer_concurrency` is from an overloaded machine."
 )
 PACKAGE = "@confluentinc/kafka-javascript@1.10.1"
 SETTINGS = {"group.share.min.record.lock.duration.ms": "1000"}

@@ -8,9 +8,8 @@ TITLE = "librdkafka with KIP-848 groups"
 VERSION = librdkafka.VERSION
 ABOUT = (
     "The tests of the suite above that subscribe to topics or depend on the group protocol, with "
-    "`TEST_CONSUMER_GROUP_PROTOCOL=consumer`. Its results were recorded on an overloaded machine, so more tests may pass on Kafka. "
-    "`0045_resubscribe_with_regex` expects the topics of a pattern one heartbeat after the named topics, while Chronik assigns "
-    "both at once; two other tests share its process and fail with it."
+    "`TEST_CONSUMER_GROUP_PROTOCOL=consumer`. Kafka's results for 0107 and 0113 are from an overloaded machine. "
+    "The tests of 0045 share two processes, which end at the same assertions on Kafka and on Chronik."
 )
 SETTINGS = {}
 SUBSET = ["0029_*"]
