@@ -25,7 +25,7 @@ INTERNAL_TOPICS = [
 SIZES = {f"{prefix}.num.partitions": 2 + n for n, (_, prefix) in enumerate(INTERNAL_TOPICS)}
 SIZES |= {f"{prefix}.segment.bytes": (2 + n) << 20 for n, (_, prefix) in enumerate(INTERNAL_TOPICS)}
 LIMITS = {
-    "transaction.max.timeout.ms": 60_000,
+    "transaction.max.timeout.ms": 300_000,
     "transactional.id.expiration.ms": 3000,
     "transaction.remove.expired.transaction.cleanup.interval.ms": 100,
 }
@@ -52,7 +52,7 @@ def timeouts_are_limited_and_idle_ids_expire(cx):
     topic = cx.topic()
     idle, busy = RawProducer(cx, topic), RawProducer(cx, topic)
     equal(busy.add_partition(), 0)
-    equal([init_error(cx, "other", timeout_ms) for timeout_ms in (0, 60_001)], [KafkaError.INVALID_TRANSACTION_TIMEOUT] * 2)
+    equal([init_error(cx, "other", timeout_ms) for timeout_ms in (0, 300_001)], [KafkaError.INVALID_TRANSACTION_TIMEOUT] * 2)
     eventually(lambda: listed(cx, ".*") == (0, [busy.name]), "only the id with an open transaction is left")
     equal(idle.add_partition(), KafkaError.INVALID_PRODUCER_ID_MAPPING)
     equal(busy.end(True), 0)
