@@ -7,21 +7,12 @@ import os
 import random
 import sys
 import threading
-import time
 from contextlib import contextmanager
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness.offsets import committed_offsets
 
 OFFSETS_TIMEOUT_S = 3
-COORDINATOR_MOVES = {
-    KafkaError.NOT_COORDINATOR,
-    KafkaError.COORDINATOR_NOT_AVAILABLE,
-    KafkaError.COORDINATOR_LOAD_IN_PROGRESS,
-    KafkaError._WAIT_COORD,
-    KafkaError._TRANSPORT,
-    KafkaError._TIMED_OUT,
-    KafkaError._TIMED_OUT_QUEUE,
-}
 
 
 def main(bootstrap, source, target):
@@ -33,23 +24,11 @@ def main(bootstrap, source, target):
     dice = random.Random(1)
     while True:
         # Continues at the offset that the coordinator has, so that a wrong one shows in the output.
-        consumer.assign([TopicPartition(source, 0, committed_offset(consumer, source))])
+        (stored,) = committed_offsets(consumer, [TopicPartition(source, 0)])
+        consumer.assign([TopicPartition(source, 0, max(stored.offset, 0))])
         while copy(consumer, producer, target, commits=dice.randrange(3) > 0):
             pass
         retried(producer.abort_transaction)
-
-
-def committed_offset(consumer, topic):
-    """With OFFSET_STORED, librdkafka 2.16 does not repeat an OffsetFetch that got NOT_COORDINATOR, and never fetches."""
-    while True:
-        try:
-            (found,) = consumer.committed([TopicPartition(topic, 0)], 10)
-            if found.error is None:
-                return max(found.offset, 0)
-        except KafkaException as error:
-            if error.args[0].code() not in COORDINATOR_MOVES:
-                raise
-        time.sleep(0.1)
 
 
 def copy(consumer, producer, target, commits):

@@ -3,6 +3,7 @@
 from confluent_kafka import TopicPartition
 from harness.applications import SOURCES, Application, kill_coordinator, long_case, read_committed
 from harness.context import equal
+from harness.offsets import committed_offsets
 
 PARTITIONS = 3
 SMOKE_TOPICS = ["data", "echo", "max", "min", "min-suppressed", "min-raw", "dif", "sum", "sws-raw", "sws-suppressed", "cnt", "avg", "tagg", "fk"]
@@ -95,7 +96,7 @@ def inject_faults(cx, group, victim, survivor):
     consumer = cx.consumer(group, isolation_level="read_uncommitted")
 
     def committed():
-        return consumer.committed([TopicPartition("data", partition) for partition in range(PARTITIONS)], timeout=60)
+        return committed_offsets(consumer, [TopicPartition("data", partition) for partition in range(PARTITIONS)])
 
     def wait_for_commit():
         before = [partition.offset for partition in committed()]

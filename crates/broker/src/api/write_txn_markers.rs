@@ -26,7 +26,7 @@ use crate::net::turn::Turns;
 use crate::node::now_ms;
 use crate::partition::append::Taken;
 use crate::partition::find::led_here;
-use crate::partition::{Partition, Waiter};
+use crate::partition::{Partition, Waiting};
 use crate::task;
 
 serves!(WriteTxnMarkers);
@@ -111,29 +111,16 @@ fn begin(reactor: &Rc<Reactor>, image: &Image, marker: Marker, topic: &str, inde
 }
 
 async fn committed(reactor: &Reactor, partition: &Partition, taken: Taken, deadline: Instant) -> Result<(), ErrorCode> {
-    let waiting = Waiting { partition, waiter: Arc::default() };
-    partition.wait(&waiting.waiter, 0);
+    let waiting = Waiting::begin(partition);
     let mut stopping = reactor.node.stopping();
     loop {
         if let Some(result) = partition.committed(taken.end_offset, taken.leader_epoch) {
             return result.map_err(|error| Failure::from(error).code);
         }
         tokio::select! {
-            () = waiting.waiter.notified() => {}
+            () = waiting.changed() => {}
             () = tokio::time::sleep_until(deadline) => return Err(ErrorCode::RequestTimedOut),
             _ = stopping.wait_for(|stopping| *stopping) => return Err(ErrorCode::NotLeaderOrFollower),
         }
-    }
-}
-
-/// Removes the waiter from the partition also if the request is dropped.
-struct Waiting<'a> {
-    partition: &'a Partition,
-    waiter: Arc<Waiter>,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.partition.stop_waiting(&self.waiter, 0);
     }
 }

@@ -21,7 +21,7 @@ use super::{LoadError, Machine};
 use crate::net::reactor::Reactor;
 use crate::node::now_ms;
 use crate::partition::append::{Refused, Taken};
-use crate::partition::{Partition, Waiter};
+use crate::partition::{Partition, Waiting};
 
 /// Bytes of log that are replayed before the thread serves other tasks.
 const LOAD_BYTES: usize = 256 << 10;
@@ -235,7 +235,7 @@ impl<M: Machine> Shard<M> {
             let waiting = Waiting::begin(&self.partition);
             while self.partition.high_watermark() < end_offset {
                 self.check_leads()?;
-                waiting.waiter.notified().await;
+                waiting.changed().await;
             }
         }
         // After the high watermark was read: under another leader it would cover other records.
@@ -318,25 +318,5 @@ impl<M: Machine> Drop for Loading<'_, M> {
         if let State::Not(why @ NotActive::Loading) = &mut *self.shard.state.lock() {
             *why = NotActive::Unloaded;
         }
-    }
-}
-
-/// A waiter that is registered with the partition until this is dropped.
-struct Waiting<'a> {
-    partition: &'a Arc<Partition>,
-    waiter: Arc<Waiter>,
-}
-
-impl<'a> Waiting<'a> {
-    fn begin(partition: &'a Arc<Partition>) -> Self {
-        let waiter = Arc::<Waiter>::default();
-        partition.wait(&waiter, 0);
-        Waiting { partition, waiter }
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.partition.stop_waiting(&self.waiter, 0);
     }
 }

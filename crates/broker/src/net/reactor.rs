@@ -374,7 +374,7 @@ fn said(panic: &(dyn Any + Send)) -> String {
 async fn run_coordinators(reactor: Rc<Reactor>) {
     let task = spawn_local(crate::coordinator::run(Rc::clone(&reactor)));
     if task.await.is_err_and(|error| error.is_panic()) {
-        reactor.node.fail(&"the task for group timeouts panicked; this is a bug, and the lines above show where");
+        reactor.node.fail(&"the task of the coordinators panicked; this is a bug, and the lines above show where");
     }
 }
 

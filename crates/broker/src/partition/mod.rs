@@ -17,6 +17,7 @@ pub(crate) mod role;
 mod tests;
 mod transactions;
 mod waiters;
+mod waiting;
 
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -37,6 +38,7 @@ use crate::replication::Shared;
 pub(crate) use role::Assignment;
 use role::Role;
 pub(crate) use waiters::{Waiter, Waiters};
+pub(crate) use waiting::Waiting;
 
 /// `replica_lag_max_ms` of a node on its own.
 pub(crate) const LAG_MAX_MS: i64 = 10_000;
