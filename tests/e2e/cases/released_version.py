@@ -23,7 +23,7 @@ from harness.registry import case
 from harness.stage import with_flow
 
 FEATURE = "chronik.version"
-LEVEL = 4
+LEVEL = 5
 MEMBERS_LEVEL = 3
 FINALIZE = f"upgrade --feature {FEATURE}={LEVEL}"
 FINALIZE_AFTER_S = 2

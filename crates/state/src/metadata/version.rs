@@ -7,6 +7,7 @@
 //!   level 2            references in the write-ahead log
 //!   level 3            nodes join and leave
 //!   level 4            compaction, transactions, and consumer, share and streams groups
+//!   level 5            users, ACLs, quotas, named listeners, and object storage
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -33,7 +34,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 4 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 5 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -55,6 +56,11 @@ impl Image {
     /// Do all nodes know the records and requests of level 4?
     pub fn is_level_4(&self) -> bool {
         self.chronik_version() >= 4
+    }
+
+    /// Do all nodes know the records and requests of level 5?
+    pub fn is_level_5(&self) -> bool {
+        self.chronik_version() >= 5
     }
 
     /// May logs be compacted?

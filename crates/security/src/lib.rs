@@ -1,0 +1,1 @@
+//! Proves identities: TLS, certificates, SASL mechanisms and tokens.

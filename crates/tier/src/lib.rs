@@ -1,0 +1,1 @@
+//! Reads and writes the object store: tiered segments and backups.
