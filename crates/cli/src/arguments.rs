@@ -7,6 +7,7 @@ use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
 use crate::bench::arguments::BenchCommand;
+use crate::certs::arguments::CertsArguments;
 use crate::cluster::arguments::ClusterArguments;
 use crate::compact::CompactArguments;
 use crate::consume::arguments::ConsumeArguments;
@@ -47,6 +48,8 @@ pub(crate) enum Command {
     Produce(Box<ProduceArguments>),
     /// Read records of topics, from any position, alone or as a member of a group
     Consume(Box<ConsumeArguments>),
+    /// Create, renew and revoke TLS certificates for nodes and clients, with a private authority
+    Certs(CertsArguments),
     /// Check or show the configuration, or list its environment variables
     #[command(subcommand)]
     Config(ConfigCommand),

@@ -15,14 +15,18 @@ pub(crate) async fn confirm(cluster: &Cluster, change: &str, is_confirmed: bool)
     if is_confirmed {
         return Ok(());
     }
-    let place = place(cluster).await?;
+    confirm_in(&place(cluster).await?, change)
+}
+
+/// The same for any place, such as "directory certs".
+pub(crate) fn confirm_in(place: &str, change: &str) -> Result<(), Failure> {
     if !has_terminal() {
         let problem = Problem::error(Code::Unconfirmed, format!("to {change} in {place} needs --yes"))
             .why("it cannot be undone, and there is no terminal on which to ask")
-            .fix("check the cluster, then repeat the command with --yes");
+            .fix("check that this is intended, then repeat the command with --yes");
         return Err(Failure::new(problem, Exit::Refused));
     }
-    ask(&format!("{}\n{change}? It cannot be undone [y/N] ", capitalised(&place)), &is_yes)
+    ask(&format!("{}\n{change}? It cannot be undone [y/N] ", capitalised(place)), &is_yes)
 }
 
 /// Demands that `word` is typed before a change that loses records. The caller has checked [`has_terminal`].

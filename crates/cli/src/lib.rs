@@ -3,6 +3,7 @@
 
 mod arguments;
 mod bench;
+mod certs;
 mod cluster;
 mod compact;
 mod complete;
@@ -11,6 +12,7 @@ mod confirm;
 mod connection;
 mod consume;
 mod exit;
+mod files;
 mod group;
 mod interrupt;
 mod nearest;
@@ -55,6 +57,7 @@ pub fn main() -> ExitCode {
             start::run(&node, &old, Mode::AsConfigured)
         }
         Command::Config(command) => config_command(command, &old),
+        Command::Certs(arguments) => certs::run(&arguments),
         Command::Compact(arguments) => compact::run(&arguments, &old),
         Command::Topic(command) => topic::run(&command, &old),
         Command::Group(command) => group::run(&command, &old),

@@ -25,7 +25,7 @@ pub(crate) fn is_plain(timestamp_ms: i64) -> bool {
 }
 
 /// The time as `2026-12-20T10:00:00.000Z`. Years beyond 9999 get as many digits as they need.
-pub(crate) fn rfc3339(timestamp_ms: i64) -> String {
+pub fn rfc3339(timestamp_ms: i64) -> String {
     let (year, month, day) = date(timestamp_ms.div_euclid(DAY_MS));
     let ms = timestamp_ms.rem_euclid(DAY_MS);
     let (hour, minute, second) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1000 % 60);

@@ -1,1 +1,3 @@
 //! Proves identities: TLS, certificates, SASL mechanisms and tokens.
+
+pub mod authority;

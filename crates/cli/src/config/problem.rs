@@ -83,6 +83,7 @@ pub(crate) enum Code {
     Unconfirmed = 506,
     Data = 507,
     Argument = 508,
+    File = 509,
 }
 
 #[cfg(test)]
@@ -122,6 +123,7 @@ impl Code {
         Code::Unconfirmed,
         Code::Data,
         Code::Argument,
+        Code::File,
     ];
 
     /// What it is about, for the reference page.
@@ -161,6 +163,7 @@ impl Code {
             Code::Unconfirmed => "a change that cannot be undone was not confirmed",
             Code::Data => "`produce` cannot read or use its input, or `consume` cannot write its output",
             Code::Argument => "an argument of `topic` or `group`, or the file that it names, is malformed or missing",
+            Code::File => "`certs` or `user` cannot read or write a file, or would overwrite one",
         }
     }
 }

@@ -85,6 +85,18 @@ impl Properties {
     }
 }
 
+/// Returns the lines of a properties file, in ASCII: Java reads such files as ISO 8859-1.
+pub(crate) fn text(properties: &[(&str, &str)]) -> String {
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(b'\\') => r"\\".to_owned(),
+        Ok(b'\n') => r"\n".to_owned(),
+        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    let escaped = |value: &str| value.encode_utf16().map(escape).collect::<String>();
+    properties.iter().map(|(name, value)| format!("{name}={}\n", escaped(value))).collect()
+}
+
 /// Line, name and value of each property, in the syntax of `java.util.Properties`.
 fn parse(text: &str) -> Vec<(usize, String, String)> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
@@ -129,28 +141,28 @@ fn split(line: &str) -> (&str, &str) {
 }
 
 fn unescape(text: &str) -> String {
-    let mut plain = String::with_capacity(text.len());
+    // Two `\u` escapes may be the halves of one character.
+    let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut rest = text.chars();
-    while let Some(letter) = rest.next() {
-        if letter != '\\' {
-            plain.push(letter);
-            continue;
+    while let Some(mut letter) = rest.next() {
+        if letter == '\\' {
+            letter = match rest.next() {
+                Some('t') => '\t',
+                Some('n') => '\n',
+                Some('r') => '\r',
+                Some('f') => '\u{c}',
+                Some('u') => {
+                    let digits: String = rest.by_ref().take(4).collect();
+                    units.push(u16::from_str_radix(&digits, 16).unwrap_or(char::REPLACEMENT_CHARACTER as u16));
+                    continue;
+                }
+                Some(other) => other,
+                None => break,
+            };
         }
-        match rest.next() {
-            Some('t') => plain.push('\t'),
-            Some('n') => plain.push('\n'),
-            Some('r') => plain.push('\r'),
-            Some('f') => plain.push('\u{c}'),
-            Some('u') => {
-                let digits: String = rest.by_ref().take(4).collect();
-                let letter = u32::from_str_radix(&digits, 16).ok().and_then(char::from_u32);
-                plain.push(letter.unwrap_or(char::REPLACEMENT_CHARACTER));
-            }
-            Some(other) => plain.push(other),
-            None => {}
-        }
+        units.extend_from_slice(letter.encode_utf16(&mut [0; 2]));
     }
-    plain
+    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]
@@ -183,6 +195,13 @@ mod tests {
         assert_eq!(pairs(r"a\=b=c\\"), [pair("a=b", r"c\")]);
         assert_eq!(pairs(r"path=C\:\\x\u0041"), [pair("path", r"C:\xA")]);
         assert_eq!(pairs("last=\\"), [pair("last", "")]);
+    }
+
+    #[test]
+    fn written_values_are_read_back() {
+        let value = "a\\b\n\"ü\" 🔑";
+        assert!(text(&[("name", value)]).is_ascii());
+        assert_eq!(pairs(&text(&[("name", value)])), [pair("name", value)]);
     }
 
     #[test]
