@@ -47,6 +47,8 @@ pub struct Config {
     pub one_leader: Option<OneLeader>,
     /// Whether SIGHUP stops the node like SIGTERM, as where its terminal has closed. Else the signal is left to the caller.
     pub stops_on_hangup: bool,
+    /// The object store and its use.
+    pub tier: TierConfig,
     /// What it tells of itself in numbers.
     pub metrics: MetricsConfig,
     /// Settings by Kafka's own names, checked: what DescribeConfigs answers and topics inherit.
@@ -69,6 +71,13 @@ pub enum Part {
     Leads { followers: Vec<HostPort> },
     /// It copies what its leader has, who comes to it here, and is only read from.
     Follows { listen: SocketAddr },
+}
+
+/// The settings of `[tier]`.
+#[derive(Clone, Debug, Default)]
+pub struct TierConfig {
+    /// None if no store is configured.
+    pub store: Option<chronik_tier::StoreConfig>,
 }
 
 /// How much a node tells of itself in numbers.
@@ -278,6 +287,7 @@ impl Default for Config {
             reactors: 0,
             cluster: None,
             stops_on_hangup: false,
+            tier: TierConfig::default(),
             metrics: MetricsConfig { detail: Detail::Partition, of_exporters: false, series_max: 50_000 },
             one_leader: None,
             kafka: BTreeMap::new(),

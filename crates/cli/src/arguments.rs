@@ -86,7 +86,13 @@ pub(crate) enum Command {
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
     /// Check the configuration as `start` does, without starting the server
-    Check(NodeArguments),
+    Check {
+        /// Also try the object store: put, conditional put, multipart upload, range, list and delete
+        #[arg(long)]
+        online: bool,
+        #[command(flatten)]
+        node: NodeArguments,
+    },
     /// Show the value of every key
     Show {
         /// Also show the source of each value: flag, environment, file or default
@@ -281,7 +287,7 @@ impl Command {
             | Command::Standalone(node)
             | Command::RaftCluster(node)
             | Command::Cluster(ClusterArguments { command: None, node })
-            | Command::Config(ConfigCommand::Check(node) | ConfigCommand::Show { node, .. }) => node.complete(before),
+            | Command::Config(ConfigCommand::Check { node, .. } | ConfigCommand::Show { node, .. }) => node.complete(before),
             Command::Cluster(ClusterArguments { command: Some(command), .. }) => command.complete(before),
             Command::Produce(arguments) => arguments.connection.complete(before),
             Command::Consume(arguments) => arguments.connection.complete(before),

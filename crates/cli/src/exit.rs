@@ -73,7 +73,7 @@ const CODES: &[(&str, &[&[Exit]])] = &[
     ("certs renew", &[LOCAL, &[Failed, NotFound]]),
     ("certs revoke", &[LOCAL, &[Failed, NotFound, Refused]]),
     ("certs show", &[LOCAL, &[Failed, NotFound]]),
-    ("config check", &[LOCAL, &[Configuration]]),
+    ("config check", &[LOCAL, &[Failed, Configuration, Unreachable, Denied]]),
     ("config show", &[LOCAL, &[Configuration]]),
     ("config env", &[LOCAL]),
     ("compact", &[LOCAL, &[Failed, Configuration, Denied, NotFound, Refused, Interrupted]]),

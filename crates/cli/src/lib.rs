@@ -23,6 +23,7 @@ mod print;
 mod produce;
 mod refuse;
 mod start;
+mod store;
 mod text;
 mod topic;
 mod version;
@@ -86,7 +87,7 @@ pub fn main() -> ExitCode {
 
 fn config_command(command: ConfigCommand, old: &OldFlags) -> Exit {
     match command {
-        ConfigCommand::Check(node) => check(&node, old),
+        ConfigCommand::Check { online, node } => check(&node, online, old),
         ConfigCommand::Show { origin, output, node } => match load(&node, old) {
             Ok(loaded) => print::settings(&loaded.settings, origin, output.output),
             Err(exit) => exit,
@@ -95,13 +96,13 @@ fn config_command(command: ConfigCommand, old: &OldFlags) -> Exit {
     }
 }
 
-fn check(node: &NodeArguments, old: &OldFlags) -> Exit {
+fn check(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
     match load(node, old) {
         Ok(loaded) => {
             let notes = [loaded.detected_id().map(|text| format!("note: {text}")), config::members_note(&loaded)];
             notes.iter().flatten().for_each(|note| print::remark(note));
             print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
-            Exit::Done
+            if online { store::check_online(loaded.broker.tier.store.as_ref()) } else { Exit::Done }
         }
         Err(exit) => exit,
     }

@@ -215,6 +215,22 @@ pub(crate) const GROUPS: Metric = Metric {
     help: "Groups that this node coordinates, by type (classic, consumer, share, streams) and state.",
     ..gauge("chronik_groups")
 };
+pub(crate) const STORE_REQUESTS: Metric = Metric {
+    labels: &["type"],
+    help: "Requests to the object store, including retries, parts and pages: `put`, `get`, `head`, `list`, `delete`.",
+    ..counter("chronik_store_requests_total")
+};
+pub(crate) const STORE_BYTES: Metric = Metric {
+    labels: &["type"],
+    unit: "bytes",
+    help: "Contents of objects written to the object store (`put`) and read from it (`get`).",
+    ..counter("chronik_store_bytes_total")
+};
+pub(crate) const STORE_FAILURES: Metric = Metric {
+    labels: &["type"],
+    help: "Operations on the object store that failed in spite of retries.",
+    ..counter("chronik_store_failures_total")
+};
 pub(crate) const SHARE_RECORDS: Metric = Metric {
     labels: &["event"],
     help: "Records of share groups in the partitions that this node leads: delivered, accepted, released, rejected, \
@@ -620,6 +636,9 @@ pub static METRICS: &[&Metric] = &[
     &GROUP_LAG_BYTES,
     &OPEN_TRANSACTION_AGE,
     &STABLE_OFFSET_LAG,
+    &STORE_REQUESTS,
+    &STORE_BYTES,
+    &STORE_FAILURES,
     &SHARE_RECORDS,
     &SHARE_SESSIONS,
     &SHARE_LOCKED_RECORDS,

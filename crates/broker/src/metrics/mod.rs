@@ -14,6 +14,7 @@ mod members;
 mod process;
 mod scrape;
 mod shares;
+mod store;
 mod text;
 pub(crate) mod transactions;
 

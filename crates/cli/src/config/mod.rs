@@ -24,6 +24,7 @@ mod reference;
 pub(crate) mod schema;
 pub(crate) mod settings;
 mod shared;
+mod store;
 pub(crate) mod value;
 
 use std::net::{IpAddr, SocketAddr};

@@ -83,6 +83,7 @@ pub(crate) enum Code {
     Unconfirmed = 506,
     Data = 507,
     Argument = 508,
+    Store = 601,
     File = 509,
 }
 
@@ -123,6 +124,7 @@ impl Code {
         Code::Unconfirmed,
         Code::Data,
         Code::Argument,
+        Code::Store,
         Code::File,
     ];
 
@@ -163,6 +165,7 @@ impl Code {
             Code::Unconfirmed => "a change that cannot be undone was not confirmed",
             Code::Data => "`produce` cannot read or use its input, or `consume` cannot write its output",
             Code::Argument => "an argument of `topic` or `group`, or the file that it names, is malformed or missing",
+            Code::Store => "a request to the object store failed",
             Code::File => "`certs` or `user` cannot read or write a file, or would overwrite one",
         }
     }

@@ -12,6 +12,8 @@ const CLUSTER: &str = "crates/cli/tests/cluster.rs";
 const KEYS_TESTS: &str = "crates/cli/tests/keys.rs";
 const START: &str = "crates/cli/tests/start.rs";
 const RAFT: (&str, &str) = ("crates/consensus/src/tests.rs", "a_leader_says_as_much_and_as_often_as_it_was_set");
+const STORE: (&str, &str) = ("tests/e2e/cases/object_store.py", "the_online_check_names_what_is_missing");
+const CREDENTIALS: (&str, &str) = (STORE.0, "credentials_come_from_a_role_a_profile_variables_or_a_file");
 const SNAPSHOTS: &str = "crates/broker/src/metadata/snapshot.rs";
 const MACHINES: &str = "tests/e2e/cases/cluster_machines.py";
 const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
@@ -64,6 +66,12 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("storage.checkpoint_distance", (KEYS_TESTS, "files_of_the_write_ahead_log_have_the_size_that_was_set")),
     ("storage.disk_reserve", (KEYS_TESTS, "produce_is_refused_below_the_disk_reserve_and_the_rest_goes_on")),
     ("storage.scrub_rate", ("tests/e2e/cases/cluster_damage.py", "damage_that_nobody_reads_is_found_and_mended")),
+    ("tier.url", STORE),
+    ("tier.endpoint", STORE),
+    ("tier.request_timeout", STORE),
+    ("tier.region", CREDENTIALS),
+    ("tier.credentials_file", CREDENTIALS),
+    ("tier.profile", CREDENTIALS),
     ("limits.max_connections", (KEYS_TESTS, "a_connection_above_the_limit_is_closed")),
     ("limits.request_memory", (KEYS_TESTS, "connections_are_served_by_as_many_threads_as_were_asked_for")),
     ("http.enabled", (HTTP, "http_can_be_turned_off")),

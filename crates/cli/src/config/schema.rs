@@ -443,6 +443,12 @@ pub(crate) static KEYS: &[&Key] = &[
     &CHECKPOINT_DISTANCE,
     &DISK_RESERVE,
     &SCRUB_RATE,
+    &super::store::URL,
+    &super::store::ENDPOINT,
+    &super::store::REGION,
+    &super::store::CREDENTIALS_FILE,
+    &super::store::PROFILE,
+    &super::store::REQUEST_TIMEOUT,
     &MAX_CONNECTIONS,
     &REQUEST_MEMORY,
     &THREADS,
@@ -804,7 +810,7 @@ pub(crate) fn is_table(path: &str) -> bool {
     !path.is_empty() && KEYS.iter().any(|key| key.table == path || key.table.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
 }
 
-const fn key(table: &'static str, name: &'static str) -> Key {
+pub(super) const fn key(table: &'static str, name: &'static str) -> Key {
     Key {
         table,
         name,

@@ -4,7 +4,7 @@ use super::schema::{self, KEYS, Key};
 use super::settings::{Origin, Settings};
 
 /// Tables whose keys should be the same on all nodes.
-const TABLES: [&str; 5] = ["raft", "replication", "cluster", "cluster.discovery", schema::KAFKA];
+const TABLES: [&str; 6] = ["raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
 /// Such keys in other tables. The rest of `[storage]` depends on the machine's disk.
 const SINGLE_KEYS: [&Key; 4] =
     [&schema::REPLICATION_FACTOR, &schema::MIN_INSYNC_REPLICAS, &schema::SYNC, &schema::SYNC_INTERVAL];

@@ -1,0 +1,82 @@
+//! The keys of `[tier]` that describe the object store.
+
+use std::path::PathBuf;
+
+use chronik_tier::{Location, StoreConfig, Variables};
+
+use super::problem::{Code, Place, Problem};
+use super::schema::{Key, key};
+use super::settings::Settings;
+use super::value::{Kind, Value};
+
+pub(super) const URL: Key = Key {
+    kind: Kind::Text,
+    unset: "topics cannot be tiered, and `backup` needs `--store`",
+    about: "Object store for tiered segments and backups: `s3://BUCKET/PREFIX`, or `file:///PATH` for an existing \
+            directory that all nodes share. See [object-store.md](object-store.md).",
+    ..key("tier", "url")
+};
+pub(super) const ENDPOINT: Key = Key {
+    kind: Kind::Text,
+    unset: "`AWS_ENDPOINT_URL`, that of the profile, or Amazon S3",
+    about: "URL of an S3-compatible service, such as `https://minio.example.com:9000`.",
+    ..key("tier", "endpoint")
+};
+pub(super) const REGION: Key = Key {
+    kind: Kind::Text,
+    unset: "`AWS_REGION`, that of the profile, or `us-east-1`",
+    about: "Region of the bucket.",
+    ..key("tier", "region")
+};
+pub(super) const CREDENTIALS_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "the `AWS_*` variables, `~/.aws/credentials`, or the role of the container or machine",
+    about: "File with the access key, in the format of `~/.aws/credentials`. A changed key applies at once.",
+    ..key("tier", "credentials_file")
+};
+pub(super) const PROFILE: Key = Key {
+    kind: Kind::Text,
+    unset: "`AWS_PROFILE`, or `default`",
+    about: "Profile in the credentials file.",
+    ..key("tier", "profile")
+};
+pub(super) const REQUEST_TIMEOUT: Key = Key {
+    kind: Kind::Duration { min_ms: 100, max_ms: 3_600_000 },
+    default: Some("30s"),
+    about: "Timeout of one request to the store, including the transfer of several MiB.",
+    ..key("tier", "request_timeout")
+};
+
+/// Returns the store at `location`, or else the one that `tier.url` names.
+pub(super) fn config(
+    settings: &Settings,
+    location: Option<Location>,
+    problems: &mut Vec<Problem>,
+) -> Option<StoreConfig> {
+    let text = |key: &Key| settings.entry(key).value.as_ref().map(Value::to_string);
+    let mut refuse = |key: &Key, why: &str, example: &str| {
+        // Without the value, which may contain a password by mistake.
+        let place = Place::Given(settings.entry(key).origin.to_string());
+        let problem = Problem::error(Code::Malformed, format!("`{}` is malformed", key.path()));
+        problems.push(problem.at(place).why(why).fix(format!("write it like {example}")));
+    };
+    let endpoint = text(&ENDPOINT);
+    if let Some(Err(why)) = endpoint.as_deref().map(StoreConfig::check_endpoint) {
+        refuse(&ENDPOINT, why, "https://minio.example.com:9000");
+    }
+    let parse = |url: String| {
+        url.parse().map_err(|why| refuse(&URL, why, "s3://bucket/prefix or file:///mnt/nfs/chronik")).ok()
+    };
+    let location = location.or_else(|| text(&URL).and_then(parse))?;
+    let variables =
+        std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    Some(StoreConfig {
+        location,
+        endpoint,
+        region: text(&REGION),
+        profile: text(&PROFILE),
+        credentials_file: text(&CREDENTIALS_FILE).map(PathBuf::from),
+        timeout_ms: settings.duration_ms(&REQUEST_TIMEOUT),
+        variables: Variables::select(variables),
+    })
+}

@@ -1,0 +1,62 @@
+//! The object store on the command line: `config check --online`, and the advice for a store's errors.
+
+use chronik_tier::{ErrorKind, Location, Store, StoreConfig, StoreError};
+
+use crate::config::problem::{Code, Problem};
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::print;
+
+/// Tries each kind of request, and prints a line for each.
+pub(crate) fn check_online(config: Option<&StoreConfig>) -> Exit {
+    let Some(config) = config else {
+        print::remark("note: `tier.url` is not set, so there is no object store to check");
+        return Exit::Done;
+    };
+    block_on(Box::pin(async {
+        let mut exit = Exit::Done;
+        for (request, permission, result) in Store::open(config)?.check().await {
+            print::out(&format!("{}: {request}: {}\n", config.location, if result.is_ok() { "ok" } else { "failed" }));
+            let Err(error) = result else { continue };
+            let mut failure = Failure::from(error);
+            if failure.exit == Exit::Denied && matches!(config.location, Location::S3 { .. }) {
+                failure.problem.fix =
+                    format!("use valid credentials with the permission {permission} for {}", config.location);
+            }
+            exit = failure.print();
+        }
+        Ok(exit)
+    }))
+}
+
+/// Runs a command that needs no cluster, and prints its error.
+pub(crate) fn block_on(command: std::pin::Pin<Box<dyn Future<Output = Result<Exit, Failure>> + '_>>) -> Exit {
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => {
+            let exit = runtime.block_on(command).unwrap_or_else(Failure::print);
+            // A thread may hang in a file system.
+            runtime.shutdown_background();
+            exit
+        }
+        Err(error) => Failure::machine(&error).print(),
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Failure {
+        let (fix, exit) = match error.kind {
+            ErrorKind::Forbidden => {
+                ("check the credentials and permissions: chronik-server config check --online", Exit::Denied)
+            }
+            ErrorKind::Full => ("free space in the store, or raise its quota", Exit::Failed),
+            ErrorKind::Invalid => ("check the bucket, `tier.endpoint` and `tier.region`", Exit::Configuration),
+            ErrorKind::Unavailable => {
+                ("check that the store runs or is mounted, and repeat the command", Exit::Unreachable)
+            }
+            ErrorKind::NotFound | ErrorKind::AlreadyExists | ErrorKind::Changed => {
+                ("check that no other program changes these objects, and repeat the command", Exit::Failed)
+            }
+        };
+        Failure::new(Problem::error(Code::Store, error.to_string()).fix(fix), exit)
+    }
+}

@@ -1,0 +1,58 @@
+//! A directory as a store, usually on a network file system.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use object_store::local::LocalFileSystem;
+use object_store::{ObjectStore, Result};
+use tokio::task::spawn_blocking;
+
+use super::error::{ErrorKind, own};
+
+/// Called for each request. A missing root is an outage, such as a lost mount: it must neither look like an empty store nor be
+/// created on the local disk.
+pub(super) async fn open(root: PathBuf, timeout: Duration) -> Result<Arc<dyn ObjectStore>> {
+    let open = move || -> Result<Arc<dyn ObjectStore>> {
+        if let Err(error) = std::fs::metadata(root.join(".")) {
+            return Err(own(
+                ErrorKind::Unavailable,
+                format!("the directory {} is not available: {error}", root.display()),
+            ));
+        }
+        Ok(Arc::new(LocalFileSystem::new_with_prefix(root)?.with_fsync(true).with_automatic_cleanup(true)))
+    };
+    within(timeout, async { spawn_blocking(open).await? }).await
+}
+
+pub(super) async fn within<T>(timeout: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
+    let timed_out = |_| own(ErrorKind::Unavailable, format!("the file system did not respond in {timeout:?}"));
+    tokio::time::timeout(timeout, request).await.map_err(timed_out)?
+}
+
+pub(super) async fn delete_unfinished(directory: PathBuf, age: Duration) -> Result<()> {
+    match spawn_blocking(move || sweep(&directory, age)).await? {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(own(ErrorKind::Unavailable, error.to_string())),
+        _ => Ok(()),
+    }
+}
+
+/// `object_store` writes an object as `NAME#NUMBER` and renames it. Returns whether a file was deleted.
+fn sweep(directory: &Path, age: Duration) -> io::Result<bool> {
+    let mut has_deleted = false;
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        let is_staged =
+            entry.file_name().to_string_lossy().rsplit_once('#').is_some_and(|(_, end)| end.parse::<u32>().is_ok());
+        if entry.file_type()?.is_dir() && sweep(&entry.path(), age)? {
+            // It fails unless the directory is empty.
+            let _ = std::fs::remove_dir(entry.path());
+            has_deleted = true;
+        } else if is_staged && entry.metadata()?.modified()?.elapsed().unwrap_or_default() >= age {
+            std::fs::remove_file(entry.path())?;
+            has_deleted = true;
+        }
+    }
+    Ok(has_deleted)
+}

@@ -1,0 +1,59 @@
+#![cfg(test)]
+//! A directory as a store. `tests/e2e/cases/object_store.py` tests S3.
+
+use super::*;
+
+fn store(root: &std::path::Path) -> Store {
+    Store::open(&StoreConfig::new(Location::Directory(root.to_owned()))).unwrap()
+}
+
+#[tokio::test]
+async fn a_conditional_put_can_be_repeated_and_replaces_nothing() {
+    let root = tempfile::tempdir().unwrap();
+    let store = store(root.path());
+    store.put_new("a/b/c", "first".into()).await.unwrap();
+    store.put_new("a/b/c", "first".into()).await.unwrap();
+    assert_eq!(store.put_new("a/b/c", "second".into()).await.unwrap_err().kind, ErrorKind::AlreadyExists);
+    assert_eq!(store.read_range("a/b/c", 2..100).await.unwrap(), "rst");
+    assert_eq!(store.directories("a").await.unwrap(), ["b"]);
+    store.delete_all(&["a/b/c".into(), "a/missing".into()]).await.unwrap();
+    assert_eq!(store.read("a/b/c").await.unwrap_err().kind, ErrorKind::NotFound);
+    assert_eq!(root.path().read_dir().unwrap().count(), 0);
+}
+
+#[tokio::test]
+async fn a_missing_directory_is_an_outage_and_not_an_empty_store() {
+    let root = tempfile::tempdir().unwrap();
+    let store = store(&root.path().join("not mounted"));
+    assert_eq!(store.put("a", Bytes::new()).await.unwrap_err().kind, ErrorKind::Unavailable);
+    assert_eq!(store.read("a").await.unwrap_err().kind, ErrorKind::Unavailable);
+    assert_eq!(store.list("").await.unwrap_err().kind, ErrorKind::Unavailable);
+    assert_eq!(store.delete("a").await.unwrap_err().kind, ErrorKind::Unavailable);
+}
+
+#[tokio::test]
+async fn the_file_of_a_killed_writer_is_invisible_and_deleted_later() {
+    let root = tempfile::tempdir().unwrap();
+    let store = store(root.path());
+    let mut upload = store.upload("a/b").await.unwrap();
+    upload.part("half".into()).await.unwrap();
+    std::mem::forget(upload);
+    assert_eq!(store.list("").await.unwrap(), []);
+    for (age_s, left) in [(3600, 1), (0, 0)] {
+        store.delete_unfinished("", Duration::from_secs(age_s)).await.unwrap();
+        assert_eq!(root.path().read_dir().unwrap().count(), left);
+    }
+}
+
+#[test]
+fn malformed_addresses_are_refused() {
+    for url in ["s3://b", "s3://b/x/y", "file:///mnt/a b"] {
+        assert_eq!(format!("{url}/").parse::<Location>().unwrap().to_string(), url);
+    }
+    for url in ["", "b/x", "gs://b", "s3://", "s3://key:secret@b", "s3://b/../x", "s3://b/x?y", "file://mnt"] {
+        assert!(url.parse::<Location>().is_err(), "{url}");
+    }
+    for endpoint in ["host:9000", "http://", "http://a b", "http://a:99999", "https://key:secret@a"] {
+        assert!(StoreConfig::check_endpoint(endpoint).is_err(), "{endpoint}");
+    }
+}
