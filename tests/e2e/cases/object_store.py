@@ -42,9 +42,9 @@ def the_online_check_names_what_is_missing(cx):
     faults = [store.fail(kind, methods=(method,), times=1) for kind in ("cut", "lose") for method in ("PUT", "GET")]
     check(cx, store.environment)
     assert all(fault.hits for fault in faults), faults
-    assert "NoSuchBucket" in check(cx, store.environment | {"CHRONIK_TIER_URL": "s3://absent"}, CONFIGURATION).error
+    assert "NoSuchBucket" in check(cx, store.environment | {"CHRONIK_TIER__URL": "s3://absent"}, CONFIGURATION).error
     store.fail("slow", delay_s=20)
-    assert "timed out" in check(cx, store.environment | {"CHRONIK_TIER_REQUEST_TIMEOUT": "200ms"}, UNREACHABLE).error
+    assert "timed out" in check(cx, store.environment | {"CHRONIK_TIER__REQUEST_TIMEOUT": "200ms"}, UNREACHABLE).error
 
 
 class InstanceMetadata(Handler):
@@ -69,8 +69,8 @@ def credentials_come_from_a_role_a_profile_variables_or_a_file(cx):
         return str(path)
 
     variables = {
-        "CHRONIK_TIER_URL": store.url,
-        "CHRONIK_TIER_REGION": "eu-north-1",
+        "CHRONIK_TIER__URL": store.url,
+        "CHRONIK_TIER__REGION": "eu-north-1",
         "AWS_ENDPOINT_URL": store.endpoint,
         "AWS_EC2_METADATA_SERVICE_ENDPOINT": serve(InstanceMetadata, status=404),
         "AWS_EC2_METADATA_DISABLED": "false",
@@ -82,10 +82,10 @@ def credentials_come_from_a_role_a_profile_variables_or_a_file(cx):
         "of-shared-default": {"AWS_SHARED_CREDENTIALS_FILE": file("shared", "default", "a")},
         "of-shared-a": {"AWS_PROFILE": "a"},
         "of-variables": {"AWS_ACCESS_KEY_ID": "of-variables\n", "AWS_SECRET_ACCESS_KEY": SECRET},
-        "of-own-a": {"CHRONIK_TIER_CREDENTIALS_FILE": file("own", "a", "b")},
-        "of-own-b": {"CHRONIK_TIER_PROFILE": "b"},
+        "of-own-a": {"CHRONIK_TIER__CREDENTIALS_FILE": file("own", "a", "b")},
+        "of-own-b": {"CHRONIK_TIER__PROFILE": "b"},
     }.items():
         variables |= more
         check(cx, variables)
         assert f"Credential={key_id}/" in store.authorization and "/eu-north-1/" in store.authorization
-    assert "no profile `c`" in check(cx, variables | {"CHRONIK_TIER_PROFILE": "c"}, DENIED).error
+    assert "no profile `c`" in check(cx, variables | {"CHRONIK_TIER__PROFILE": "c"}, DENIED).error

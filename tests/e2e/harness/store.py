@@ -30,7 +30,7 @@ class Store:
 
     @property
     def environment(self):
-        return {f"CHRONIK_TIER_{name.upper()}": value for name, value in self.table.items()}
+        return {f"CHRONIK_TIER__{name.upper()}": value for name, value in self.table.items()}
 
     def attach(self, *nodes, **keys):
         """Configures nodes that have not started yet. `keys` are further keys of `[tier]`."""
