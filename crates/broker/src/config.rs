@@ -5,6 +5,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{PathBuf, absolute};
 
 use crate::metrics::Detail;
+use crate::security::config::SecurityConfig;
 
 /// Everything that a node needs to know before it opens its files and ports.
 #[derive(Clone, Debug)]
@@ -21,6 +22,8 @@ pub struct Config {
     pub listen: Vec<SocketAddr>,
     /// What clients are told to connect to.
     pub advertise: Advertise,
+    /// Further listeners, TLS and SASL.
+    pub security: SecurityConfig,
     /// When an acknowledged record is on disk.
     pub sync: SyncPolicy,
     /// With [`SyncPolicy::Interval`]: the longest time an acknowledged record stays unsynced.
@@ -275,6 +278,7 @@ impl Default for Config {
             data_dir: PathBuf::from("./data"),
             listen: vec![(Ipv6Addr::UNSPECIFIED, 9092).into()],
             advertise: Advertise::FollowConnection,
+            security: SecurityConfig::default(),
             sync: SyncPolicy::Commit,
             sync_interval_ms: 200,
             wal_file_bytes: 64 << 20,

@@ -29,6 +29,7 @@ use crate::net::sockets::Sockets;
 use crate::net::tally::Tallies;
 use crate::partition::registry::Registry;
 use crate::replication::Replication;
+use crate::security::Security;
 use crate::settings::Settings;
 use crate::share::Shares;
 use crate::start;
@@ -42,6 +43,7 @@ pub(crate) struct Node {
     pub(crate) config: Config,
     pub(crate) live: Live,
     pub(crate) settings: Settings,
+    pub(crate) security: Security,
     pub(crate) storage: Arc<Storage>,
     pub(crate) metadata: Metadata,
     /// What its data directory is called (KIP-858).
@@ -131,9 +133,12 @@ impl Node {
 
     /// The host and port that the client on `connection` is told to come to.
     pub(crate) fn advertised(&self, connection: &Connection) -> (String, u16) {
-        match &self.config.advertise {
+        match &self.security.listener_of(connection).config.advertise {
             Advertise::Fixed { host, port } => (host.clone(), *port),
-            Advertise::FollowConnection => (connection.local.ip().to_canonical().to_string(), connection.local.port()),
+            Advertise::FollowConnection => {
+                let name = connection.server_name.as_deref().map(str::to_owned);
+                (name.unwrap_or_else(|| connection.local.ip().to_canonical().to_string()), connection.local.port())
+            }
         }
     }
 

@@ -42,6 +42,7 @@ use crate::observe::{Observer, Phase};
 use crate::partition::registry::Registry;
 use crate::repair;
 use crate::replication::{self, Replication};
+use crate::security::Security;
 use crate::settings::{InvalidSetting, Settings};
 use crate::task::boxed;
 use crate::upkeep::{self, Bell};
@@ -56,6 +57,9 @@ pub enum StartError {
     /// A port that cannot be had.
     #[error("cannot listen on {address}: {source}\n\n{}", hint(.source, *.address, *.listener))]
     Listen { address: SocketAddr, listener: ListenerKind, source: io::Error },
+    /// A certificate, key or key set cannot be used.
+    #[error("cannot use {}\n\n{}\n\nFix: {}", .0.path.display(), .0.why, .0.fix)]
+    Security(#[from] chronik_security::FileError),
     /// The data directory belongs to someone else.
     #[error("{0}")]
     Identity(#[from] chronik_log::IdentityError),
@@ -88,6 +92,8 @@ pub enum StartError {
 pub enum ListenerKind {
     /// Clients.
     Kafka,
+    /// Clients of an entry of `[[listeners]]`.
+    Named,
     /// Records from the other nodes of a cluster.
     Wal,
     /// The metadata's Raft group.
@@ -310,12 +316,12 @@ async fn joined(node: &Node) {
 }
 
 #[cfg(test)]
-pub(crate) fn bring_up(config: Config) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
+pub(crate) fn bring_up(config: Config) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
     bring_up_on(Arc::new(RealDisk), config)
 }
 
 #[cfg(any(test, feature = "harness"))]
-pub(crate) fn bring_up_on(disk: Arc<dyn Disk>, config: Config) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
+pub(crate) fn bring_up_on(disk: Arc<dyn Disk>, config: Config) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
     Prepared::of(disk, config)?.bring_up(None)
 }
 
@@ -337,11 +343,14 @@ pub(crate) fn bring_up_pair(configs: [Config; 2]) -> Result<[Arc<Node>; 2], Star
 
 /// A node that replicates, and is told by its test what it holds: its own metadata is that of a node on its own, and not looked at.
 #[cfg(test)]
-pub(crate) fn bring_up_told(config: Config, cluster: &ClusterConfig) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
+pub(crate) fn bring_up_told(config: Config, cluster: &ClusterConfig) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
     let mut prepared = Prepared::of(Arc::new(RealDisk), config)?;
     prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() })?;
     prepared.assemble(None)
 }
+
+/// The sockets for clients, each with the index of its listener.
+type Listeners = Vec<(usize, TcpListener)>;
 
 /// A node with its ports and its log, which does not know yet of which cluster it is.
 struct Prepared {
@@ -349,8 +358,9 @@ struct Prepared {
     recovered: Recovered,
     config: Config,
     settings: Settings,
+    security: Security,
     identity: Identity,
-    listeners: Vec<TcpListener>,
+    listeners: Listeners,
     listening: Vec<SocketAddr>,
     /// For other nodes.
     peers: Option<TcpListener>,
@@ -365,8 +375,14 @@ impl Prepared {
         let bind = |address: SocketAddr, listener| {
             listener::bind(address).map_err(|source| StartError::Listen { address, listener, source })
         };
-        let listeners = config.listen.iter().map(|address| bind(*address, ListenerKind::Kafka)).collect::<Result<Vec<_>, _>>()?;
-        let listening: Vec<_> = listeners.iter().filter_map(|listener| listener.local_addr().ok()).collect();
+        let security = Security::new(&config)?;
+        let mut listeners = Vec::new();
+        for (index, listener) in security.listeners.iter().enumerate() {
+            for address in &listener.config.listen {
+                listeners.push((index, bind(*address, if index == 0 { ListenerKind::Kafka } else { ListenerKind::Named })?));
+            }
+        }
+        let listening: Vec<_> = listeners.iter().take(config.listen.len()).filter_map(|(_, socket)| socket.local_addr().ok()).collect();
         let peers = config.cluster.as_ref().map(|cluster| bind(cluster.raft_listen, ListenerKind::Raft)).transpose()?;
         let replication = Replication::new(&config)?;
         if !config.node_id_is_chosen {
@@ -375,7 +391,7 @@ impl Prepared {
             config.node_id = found.or(drawn).unwrap_or(config.node_id);
         }
         let (identity, storage, recovered) = open_directory(disk, &config, &settings)?;
-        Ok(Prepared { storage, recovered, config, settings, identity, listeners, listening, peers, replication })
+        Ok(Prepared { storage, recovered, config, settings, security, identity, listeners, listening, peers, replication })
     }
 
     /// Waits until there is a cluster to be part of. At once where this was so before, or the node is alone.
@@ -393,7 +409,7 @@ impl Prepared {
         Ok(Some(founded))
     }
 
-    fn bring_up(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
+    fn bring_up(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
         let (node, listeners, ready) = self.assemble(founded)?;
         match &node.cluster {
             None => node.metadata.take_lead(&node)?,
@@ -402,8 +418,8 @@ impl Prepared {
         Ok((node, listeners, ready))
     }
 
-    fn assemble(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Vec<TcpListener>, Ready), StartError> {
-        let Prepared { storage, recovered, mut config, settings, identity, listeners, listening, peers, replication } = self;
+    fn assemble(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+        let Prepared { storage, recovered, mut config, settings, security, identity, listeners, listening, peers, replication } = self;
         if config.sync == SyncPolicy::Interval {
             // Tools that copy a topic copy what is no default, and other brokers do not know this name.
             config.kafka.entry("chronik.sync".to_owned()).or_insert_with(|| "interval".to_owned());
@@ -474,6 +490,7 @@ impl Prepared {
             live: Live::new(&config),
             config,
             settings,
+            security,
             storage,
             metadata,
             directory_id: directory_id(&identity.directory_id),
@@ -531,7 +548,8 @@ fn drawn_node_id() -> i32 {
 
 /// By Kafka's names, what the node was told by our own: who asks for its configs finds it there.
 fn told_at_start(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static str, String)> {
-    let listeners: Vec<_> = listening.iter().map(|address| format!("PLAINTEXT://{address}")).collect();
+    let named = config.security.listeners.iter().flat_map(|named| named.listen.iter().map(|address| format!("{}://{address}", named.name)));
+    let listeners: Vec<_> = listening.iter().map(|address| format!("PLAINTEXT://{address}")).chain(named).collect();
     let mut told = vec![
         ("broker.id", config.node_id.to_string()),
         ("chronik.program", config.program.clone()),
@@ -552,9 +570,12 @@ fn told_at_start(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static str
     if let Some(one_leader) = &config.one_leader {
         told.push(("replica.lag.time.max.ms", one_leader.replica_lag_max_ms.to_string()));
     }
-    if let Advertise::Fixed { host, port } = &config.advertise {
-        told.push(("advertised.listeners", format!("PLAINTEXT://{host}:{port}")));
-    }
+    let advertised = config.listeners().into_iter().filter_map(|listener| match listener.advertise {
+        Advertise::Fixed { host, port } => Some(format!("{}://{host}:{port}", listener.name)),
+        Advertise::FollowConnection => None,
+    });
+    let advertised = advertised.collect::<Vec<_>>().join(",");
+    told.extend((!advertised.is_empty()).then_some(("advertised.listeners", advertised)));
     told
 }
 
@@ -639,6 +660,7 @@ fn hint(error: &io::Error, address: SocketAddr, listener: ListenerKind) -> Strin
 fn setting(address: SocketAddr, listener: ListenerKind) -> String {
     let in_peers = |key| format!("`{key}` of this node in [[peers]], in the configuration of all nodes");
     match (listener, address.ip()) {
+        (ListenerKind::Named, _) => "`address` in [[listeners]]".to_owned(),
         (ListenerKind::Kafka, IpAddr::V4(ip)) => format!("--bind {ip}:PORT"),
         // Some shells take brackets for a pattern.
         (ListenerKind::Kafka, IpAddr::V6(ip)) => format!("--bind '[{ip}]:PORT'"),

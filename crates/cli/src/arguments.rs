@@ -157,6 +157,9 @@ pub(crate) struct NodeArguments {
     /// Log level: error, warn, info, debug or trace [env: CHRONIK_LOG_LEVEL] [default: info]
     #[arg(long, value_name = "LEVEL")]
     pub(crate) log_level: Option<String>,
+    /// Acknowledge that other machines can connect without authentication [env: CHRONIK_SECURITY_INSECURE]
+    #[arg(long)]
+    pub(crate) insecure: bool,
     /// Treat an unknown CHRONIK_* variable as an error instead of a warning
     #[arg(long)]
     pub(crate) strict: bool,
@@ -253,6 +256,7 @@ impl NodeArguments {
             take(own, before);
         }
         take(&mut self.config, &mut before.config);
+        self.insecure |= std::mem::take(&mut before.insecure);
         self.strict |= std::mem::take(&mut before.strict);
     }
 
@@ -264,6 +268,7 @@ impl NodeArguments {
             ("--bind", self.bind.is_some()),
             ("--advertise", self.advertise.is_some()),
             ("--log-level", self.log_level.is_some()),
+            ("--insecure", self.insecure),
             ("--strict", self.strict),
         ];
         flags.into_iter().find_map(|(flag, is_set)| is_set.then_some(flag))

@@ -7,6 +7,7 @@ use std::io::{IsTerminal, Write};
 use serde_json::{Map, Value as Json, json};
 
 use crate::arguments::Output;
+use crate::config::listeners::{self, Listener};
 use crate::config::peers::{self, Listed, Peer, SERVICES};
 use crate::config::problem::{Problem, Severity};
 use crate::config::schema::{KEYS, Key};
@@ -57,7 +58,8 @@ pub(crate) fn settings(settings: &Settings, origin: bool, output: Output) -> Exi
             row
         });
         let peers = settings.peers.iter().flatten().flat_map(|peer| peer_rows(peer, origin));
-        table(&header, keys.chain(peers).collect());
+        let listeners = settings.listeners.iter().flat_map(|listener| listener_rows(listener, origin));
+        table(&header, keys.chain(peers).chain(listeners).collect());
         return Exit::Done;
     }
     let mut root = Map::new();
@@ -68,6 +70,9 @@ pub(crate) fn settings(settings: &Settings, origin: bool, output: Output) -> Exi
     }
     if let Some(peers) = &settings.peers {
         root.insert(peers::TABLE.to_owned(), peers.iter().map(|peer| peer_json(peer, origin)).collect());
+    }
+    if !settings.listeners.is_empty() {
+        root.insert(listeners::TABLE.to_owned(), settings.listeners.iter().map(|listener| listener_json(listener, origin)).collect());
     }
     document(&Json::Object(root), output);
     Exit::Done
@@ -105,6 +110,18 @@ fn peer_json(peer: &Peer, origin: bool) -> Json {
     Json::Object(object)
 }
 
+fn listener_rows(listener: &Listener, origin: bool) -> impl Iterator<Item = Vec<String>> {
+    let name = listener.text("name").unwrap_or_default();
+    listener.fields.iter().map(move |(field, listed)| {
+        let row = [format!("{}[{name}].{field}", listeners::TABLE), listed.value.to_string()];
+        row.into_iter().chain(origin.then(|| listed.origin.to_string())).collect()
+    })
+}
+
+fn listener_json(listener: &Listener, origin: bool) -> Json {
+    listener.fields.iter().map(|(field, listed)| (*field, value_json(Some(&listed.value), origin.then_some(&listed.origin)))).collect()
+}
+
 fn value_text(key: &Key, value: Option<&Value>) -> String {
     match value {
         Some(value) => value.to_string(),
@@ -114,14 +131,18 @@ fn value_text(key: &Key, value: Option<&Value>) -> String {
 
 fn setting_json(settings: &Settings, key: &Key, origin: bool) -> Json {
     let entry = settings.entry(key);
-    let value = match &entry.value {
+    value_json(entry.value.as_ref(), origin.then_some(&entry.origin))
+}
+
+fn value_json(value: Option<&Value>, origin: Option<&Origin>) -> Json {
+    let value = match value {
         None => Json::Null,
         Some(Value::Boolean(flag)) => json!(flag),
         Some(Value::Integer(number)) => json!(number),
         Some(Value::Addresses(addresses)) => addresses.iter().map(|address| json!(address.to_string())).collect(),
         Some(other) => json!(other.to_string()),
     };
-    if origin { with_origin(value, &entry.origin) } else { value }
+    if let Some(origin) = origin { with_origin(value, origin) } else { value }
 }
 
 fn with_origin(value: Json, origin: &Origin) -> Json {

@@ -8,6 +8,7 @@
 //! such a level has a version that the released program does not know: it stops there, and never comes to what follows.
 
 mod members;
+mod users;
 
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::record as state;
@@ -80,7 +81,7 @@ fn moves(record: &Record) -> bool {
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 30")]
     kind: Option<Kind>,
 }
 
@@ -112,6 +113,8 @@ enum Kind {
     Rebalance(members::Rebalance),
     #[prost(message, tag = "23")]
     MoveOrigin(members::MoveOrigin),
+    #[prost(message, tag = "30")]
+    User(users::User),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -362,6 +365,7 @@ impl From<&Record> for Kind {
                 Kind::ProducerIds(ProducerIds { broker_id: record.broker_id, next: record.next })
             }
             Record::UnregisterBroker(id) => Kind::UnregisterBroker(*id),
+            Record::User(record) => Kind::User(record.into()),
             Record::Rebalance(record) => Kind::Rebalance(record.into()),
             Record::MoveOrigin(record) => Kind::MoveOrigin(record.into()),
             Record::Succession(record) => Kind::Succession(Succession {
@@ -472,6 +476,7 @@ impl TryFrom<Kind> for Record {
                 Record::ProducerIds(state::ProducerIdsRecord { broker_id, next })
             }
             Kind::UnregisterBroker(id) => Record::UnregisterBroker(id),
+            Kind::User(message) => Record::User(message.try_into()?),
             Kind::Rebalance(message) => Record::Rebalance(message.try_into()?),
             Kind::MoveOrigin(message) => Record::MoveOrigin(message.try_into()?),
             Kind::Succession(Succession { leaders, brokers, starts }) => {

@@ -1,3 +1,19 @@
 //! Proves identities: TLS, certificates, SASL mechanisms and tokens.
+//!
+//! The server and the client share this crate. All cryptography is that of rustls and aws-lc. The rights of an
+//! identity are decided elsewhere, in `chronik_state::access`.
 
 pub mod authority;
+mod file;
+pub mod oauth;
+pub mod principal_rules;
+mod protocol;
+pub mod sasl;
+pub mod scram;
+mod secret;
+pub mod tls;
+
+pub use file::{FileError, is_readable_by_others};
+pub use protocol::Protocol;
+pub use secret::{Secret, is_equal_in_constant_time, random_bytes};
+pub use {rustls, tokio_rustls};

@@ -5,6 +5,7 @@
 #![cfg_attr(not(test), no_std)]
 extern crate alloc;
 
+pub mod access;
 pub mod disk;
 pub mod fetch_session;
 pub mod group;

@@ -28,7 +28,7 @@ const SOFTWARE_LENGTH_MAX: usize = 128;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let image = request.node().metadata.image();
-    let served = table::keys().filter(|api| image.is_level_4() || !table::needs_level_4(*api));
+    let served = table::keys().filter(|api| table::level_of(*api) <= image.chronik_version());
     let advertised = advertise(served.filter(|api| !telemetry::is_hidden(*api, &image)));
     if !request.header().is_supported() {
         let mut buffer = BytesMut::new();

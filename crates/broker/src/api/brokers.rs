@@ -26,7 +26,7 @@ pub(crate) struct Reachable {
 pub(crate) fn registered(request: &Request<'_>, image: &Image) -> Vec<Reachable> {
     match &request.node().config.one_leader {
         Some(_) => vec![own(request)],
-        None => image.brokers().map(|broker| reachable(request.node(), request.connection, broker)).collect(),
+        None => image.brokers().filter_map(|broker| reachable(request.node(), request.connection, broker)).collect(),
     }
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn registered(request: &Request<'_>, image: &Image) -> Vec<Reachable>
 pub(crate) fn active(request: &Request<'_>, image: &Image) -> Vec<Reachable> {
     match &request.node().config.one_leader {
         Some(_) => vec![own(request)],
-        None => image.active_brokers().map(|broker| reachable(request.node(), request.connection, broker)).collect(),
+        None => image.active_brokers().filter_map(|broker| reachable(request.node(), request.connection, broker)).collect(),
     }
 }
 
@@ -63,17 +63,18 @@ pub(crate) fn leader_of_all(node: &Node) -> Option<(String, u16)> {
     Some((host, endpoint.port))
 }
 
-/// Where the client on `connection` reaches `broker`.
-pub(crate) fn reachable(node: &Node, connection: &Connection, broker: &BrokerRecord) -> Reachable {
+/// Where the client on `connection` reaches `broker`; none if that lacks the client's listener.
+pub(crate) fn reachable(node: &Node, connection: &Connection, broker: &BrokerRecord) -> Option<Reachable> {
+    let listener = &node.security.listener_of(connection).config.name;
     let (host, port) = match broker.id == node.config.node_id {
         true => node.advertised(connection),
-        false => broker.endpoints.iter().find(|endpoint| endpoint.name == "PLAINTEXT").map(|endpoint| (endpoint.host.clone(), endpoint.port)).unwrap_or_default(),
+        false => broker.endpoints.iter().find(|endpoint| endpoint.name == *listener).map(|endpoint| (endpoint.host.clone(), endpoint.port))?,
     };
-    Reachable {
+    Some(Reachable {
         id: broker.id,
         host: host.into(),
         port: port.into(),
         rack: broker.rack.as_deref().map(StrBytes::from),
         fenced: broker.fenced,
-    }
+    })
 }

@@ -72,10 +72,15 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
                 voter.unknown_tagged_fields = of_disk_silence(silent_ms);
             }
             voter.replica_directory_id = Uuid::from_bytes(broker.directory_id);
-            let reachable = reachable(node, request.connection, broker);
-            let port = u16::try_from(reachable.port).unwrap_or_default();
-            let listener = message!(Listener { name: "PLAINTEXT".into(), host: reachable.host, port });
-            response.nodes.push(message!(Node { node_id: broker.id, listeners: vec![listener] }));
+            let listener = reachable(node, request.connection, broker).map(|reachable| {
+                let name = node.security.listener_of(request.connection).config.name.as_str().into();
+                message!(Listener {
+                    name,
+                    host: reachable.host,
+                    port: u16::try_from(reachable.port).unwrap_or_default()
+                })
+            });
+            response.nodes.push(message!(Node { node_id: broker.id, listeners: listener.into_iter().collect() }));
         }
         if votes { current_voters.push(voter) } else { observers.push(voter) }
     }

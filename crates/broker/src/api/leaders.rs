@@ -46,10 +46,10 @@ impl<'a> Leaders<'a> {
     pub(crate) fn endpoints(&self, connection: &Connection) -> Vec<NodeEndpoint> {
         let known = self.named.iter().filter_map(|id| self.image.broker(*id));
         known
-            .map(|broker| {
+            .filter_map(|broker| {
                 let brokers::Reachable { id: node_id, host, port, rack, .. } =
-                    brokers::reachable(self.node, connection, broker);
-                NodeEndpoint { node_id, host, port, rack }
+                    brokers::reachable(self.node, connection, broker)?;
+                Some(NodeEndpoint { node_id, host, port, rack })
             })
             .collect()
     }

@@ -48,6 +48,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         controller_id,
         topics,
     });
+    if request.connection.listener > 0 {
+        hide_unlisted_leaders(&mut response, request.version());
+    }
     if request.node().config.follows() {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for partition in partitions {
@@ -80,8 +83,18 @@ fn listed_brokers(request: &Request<'_>, image: &Image, topics: &[MetadataRespon
     // A broker whose disk hangs is marked as shutting down, and keeps the partitions that no other one can lead.
     let leads = |id| topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id == id);
     let marked = image.brokers().filter(|broker| broker.shutting_down && !broker.fenced && leads(broker.id));
-    listed.extend(marked.map(|broker| brokers::reachable(node, request.connection, broker)));
+    listed.extend(marked.filter_map(|broker| brokers::reachable(node, request.connection, broker)));
     (listed, controller_id)
+}
+
+/// A leader can lack the client's listener, for example while a new listener is added node by node.
+fn hide_unlisted_leaders(response: &mut MetadataResponse, version: i16) {
+    let error = if version >= 6 { ErrorCode::ListenerNotFound } else { ErrorCode::LeaderNotAvailable };
+    for partition in response.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+        if partition.leader_id >= 0 && response.brokers.iter().all(|broker| broker.node_id != partition.leader_id) {
+            (partition.leader_id, partition.error_code) = (-1, error.code());
+        }
+    }
 }
 
 /// Which topics a request is about.

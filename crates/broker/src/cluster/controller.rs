@@ -86,7 +86,7 @@ fn registration(request: &RegisterRequest) -> Option<BrokerRegistration> {
         id: from.node_id,
         incarnation_id: request.incarnation_id.as_slice().try_into().ok()?,
         directory_id: from.directory_id.as_slice().try_into().ok()?,
-        endpoints: endpoints(from)?,
+        endpoints: [endpoints(from)?, super::listeners::endpoints(&request.listeners)?].concat(),
         rack: request.rack.clone(),
         // A node whose disk is damaged does not come so far.
         restart: Restart::Crash,

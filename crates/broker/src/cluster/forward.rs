@@ -30,6 +30,7 @@ pub(crate) fn is_for_leader(api: ApiKey) -> bool {
         api,
         ApiKey::AlterConfigs
             | ApiKey::AlterPartitionReassignments
+            | ApiKey::AlterUserScramCredentials
             | ApiKey::CreatePartitions
             | ApiKey::CreateTopics
             | ApiKey::DeleteTopics

@@ -115,6 +115,7 @@ async fn register(control: &Control) {
         syncs_first: node.config.sync == SyncPolicy::Commit,
         metadata_end_offset: control.cluster().last_run.metadata_end_offset,
         min_in_sync_replicas: node.config.min_in_sync_replicas(),
+        listeners: super::listeners::of_config(&node.config),
     };
     let mut waiting = Waiting::since(Instant::now());
     loop {

@@ -189,6 +189,20 @@ pub(crate) struct RegisterRequest {
     /// What its own configuration says of `min.insync.replicas`; 0 for nothing.
     #[prost(int32, tag = "9")]
     pub(crate) min_in_sync_replicas: i32,
+    #[prost(message, repeated, tag = "10")]
+    pub(crate) listeners: Vec<NamedListener>,
+}
+
+/// The advertised address of an entry of `[[listeners]]`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct NamedListener {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(message, required, tag = "2")]
+    pub(crate) address: Address,
+    /// Kafka's number.
+    #[prost(int32, tag = "3")]
+    pub(crate) protocol: i32,
 }
 
 /// Why the metadata leader did not do what it was asked for; 0 where it did.

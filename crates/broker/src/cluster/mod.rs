@@ -20,6 +20,7 @@ pub(crate) mod group_lags;
 mod leaders;
 mod lifecycle;
 mod links;
+mod listeners;
 pub(crate) mod members;
 pub(crate) mod messages;
 pub(crate) mod peer_request;

@@ -74,7 +74,9 @@ pub(super) async fn answer(control: &Control, to: BrokerId, frame: Bytes) -> For
 /// Serves a request that came without a client connection.
 pub(super) async fn serve(reactor: &Rc<Reactor>, frame: Bytes) -> Option<Bytes> {
     let nowhere = ([0, 0, 0, 0], 0).into();
-    match dispatch::serve_here(reactor, &mut Connection::new(nowhere, nowhere), frame).await {
+    let mut connection = Connection::new(nowhere, nowhere);
+    connection.caller = dispatch::Caller::Node;
+    match dispatch::serve_here(reactor, &mut connection, frame).await {
         Ok(Reply::Bytes(frame)) => Some(frame),
         Ok(Reply::Runs(_)) | Err(_) => None,
     }

@@ -4,6 +4,7 @@
 //! decided what a client is told.
 
 use chronik_log::{AppendError, ReadError};
+use chronik_state::access::users::UserError;
 use chronik_state::fetch_session::FetchSessionError;
 use chronik_state::group::GroupError;
 use chronik_state::metadata::MetadataError;
@@ -55,6 +56,19 @@ impl From<Refused> for Failure {
             Refused::Log(error) => append(error),
         };
         Failure { code, message: Some(refused.to_string()) }
+    }
+}
+
+impl From<UserError> for Failure {
+    fn from(error: UserError) -> Self {
+        let code = match error {
+            UserError::Unacceptable(_) => ErrorCode::UnacceptableCredential,
+            UserError::UnknownMechanism => ErrorCode::UnsupportedSaslMechanism,
+            UserError::Duplicate => ErrorCode::DuplicateResource,
+            UserError::NotFound => ErrorCode::ResourceNotFound,
+            UserError::Level => ErrorCode::UnsupportedVersion,
+        };
+        Failure { code, message: Some(error.to_string()) }
     }
 }
 

@@ -11,6 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use chronik_state::access::Principal;
 use chronik_wire::messages::{KafkaDecode, KafkaEncode, KafkaMessage, KafkaRequest, KafkaResponse};
 use chronik_wire::{ApiKey, DecodeError, EncodeError, FrameError, RequestHeader};
 use thiserror::Error;
@@ -22,6 +23,7 @@ use crate::net::examiner::on_another_thread;
 use crate::net::output::Run;
 use crate::net::reactor::Reactor;
 use crate::node::Node;
+use crate::security::sasl::Sasl;
 
 /// A request is decoded elsewhere from this size on: that takes about as long as the hand-over.
 const LARGE_BYTES: usize = 16 << 10;
@@ -34,6 +36,13 @@ pub(crate) struct Connection {
     pub(crate) peer: SocketAddr,
     /// Where it reached us.
     pub(crate) local: SocketAddr,
+    /// The index of that listener.
+    pub(crate) listener: usize,
+    /// The host name in the client's TLS handshake. Unlike the local address, it fits the node's certificate.
+    pub(crate) server_name: Option<Box<str>>,
+    pub(crate) caller: Caller,
+    /// Present on a listener with SASL.
+    pub(crate) sasl: Option<Box<Sasl>>,
     /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
     pub(crate) software: Box<str>,
     gone: Rc<Gone>,
@@ -41,6 +50,14 @@ pub(crate) struct Connection {
     failed: Cell<bool>,
     /// The share sessions that end with this connection.
     pub(crate) share_sessions: Vec<crate::share::session::SessionGuard>,
+}
+
+/// The sender of a request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Caller {
+    /// A node of the cluster, for its own work. ACLs and quotas do not apply.
+    Node,
+    Client(Principal),
 }
 
 /// Whether the client has ended its side of the connection: it asks nothing more, and hardly waits for an answer.
@@ -79,7 +96,18 @@ pub(crate) enum BadRequest {
 
 impl Connection {
     pub(crate) fn new(peer: SocketAddr, local: SocketAddr) -> Self {
-        Connection { peer, local, software: Box::default(), gone: Rc::default(), failed: Cell::new(false), share_sessions: Vec::new() }
+        Connection {
+            peer,
+            local,
+            listener: 0,
+            server_name: None,
+            caller: Caller::Client(Principal::anonymous()),
+            sasl: None,
+            software: Box::default(),
+            gone: Rc::default(),
+            failed: Cell::new(false),
+            share_sessions: Vec::new(),
+        }
     }
 
     /// A part of the request is refused.
@@ -213,7 +241,8 @@ pub(crate) async fn serve_here(
 ) -> Result<Reply, BadRequest> {
     let inner = chronik_wire::Request::parse(frame)?;
     let (api_key, api_version) = (inner.header.api_key, inner.header.api_version);
-    let is_allowed = !table::needs_level_4(api_key) || reactor.node.metadata.image().is_level_4();
+    let level = table::level_of(api_key);
+    let is_allowed = level == 0 || level <= reactor.node.metadata.image().chronik_version();
     let api = table::api(api_key).filter(|_| is_allowed).ok_or(FrameError::UnsupportedVersion { api_key, api_version })?;
     let request = Request { reactor, connection, inner };
     tracing::trace!(api = ?api_key, version = api_version, client = request.client_id(), "request");

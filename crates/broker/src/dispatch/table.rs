@@ -35,6 +35,7 @@ const TABLE: &[&Api] = &[
     &api::alter_configs::API,
     &api::alter_partition_reassignments::API,
     &api::alter_replica_log_dirs::API,
+    &api::alter_user_scram_credentials::API,
     &api::api_versions::API,
     &api::consumer_group_describe::API,
     &api::consumer_group_heartbeat::API,
@@ -51,6 +52,7 @@ const TABLE: &[&Api] = &[
     &api::describe_quorum::API,
     &api::describe_topic_partitions::API,
     &api::describe_transactions::API,
+    &api::describe_user_scram_credentials::API,
     &api::elect_leaders::API,
     &api::end_txn::API,
     &api::fetch::API,
@@ -100,10 +102,14 @@ pub(crate) fn keys() -> impl Iterator<Item = ApiKey> {
     std::iter::once(ApiKey::Produce).chain(TABLE.iter().map(|api| api.key))
 }
 
-/// Tells whether an API is neither advertised nor served below `chronik.version` 4, where other nodes may lack it.
-pub(crate) fn needs_level_4(api: ApiKey) -> bool {
-    let within = |first: ApiKey, last: ApiKey| (first..=last).contains(&api);
-    within(ApiKey::AddPartitionsToTxn, ApiKey::TxnOffsetCommit)
-        || within(ApiKey::DescribeTransactions, ApiKey::PushTelemetry)
-        || api >= ApiKey::ShareGroupHeartbeat
+/// Returns the `chronik.version` below which an API is neither advertised nor served, because other nodes may lack it.
+pub(crate) fn level_of(api: ApiKey) -> i16 {
+    let ranges = [
+        (ApiKey::AddPartitionsToTxn..=ApiKey::TxnOffsetCommit, 4),
+        (ApiKey::DescribeAcls..=ApiKey::DeleteAcls, 5),
+        (ApiKey::DescribeClientQuotas..=ApiKey::AlterUserScramCredentials, 5),
+        (ApiKey::DescribeTransactions..=ApiKey::PushTelemetry, 4),
+        (ApiKey::ShareGroupHeartbeat..=ApiKey::DeleteShareGroupOffsets, 4),
+    ];
+    ranges.iter().find(|(range, _)| range.contains(&api)).map_or(0, |(_, level)| *level)
 }

@@ -202,6 +202,24 @@ pub(crate) const CONNECTIONS: Metric = Metric {
     help: "Number of open connections of Kafka clients.",
     ..gauge("chronik_kafka_connections")
 };
+pub(crate) const AUTHENTICATIONS: Metric = Metric {
+    labels: &["listener", "result"],
+    help: "Logins by SASL or client certificate. `error` also counts failed TLS handshakes, unfinished logins and \
+           expired sessions.",
+    ..counter("chronik_authentications_total")
+};
+pub(crate) const CERTIFICATE_EXPIRY: Metric = Metric {
+    labels: &["listener"],
+    unit: "seconds",
+    help: "Unix time at which the certificate of a listener with TLS expires.",
+    ..gauge("chronik_certificate_expiry_timestamp_seconds")
+};
+pub(crate) const OPEN_PORTS: Metric = Metric {
+    labels: &["state"],
+    help: "Ports that other machines can use without authentication. The state is `acknowledged` with \
+           `security.insecure`, else `unacknowledged`.",
+    ..gauge("chronik_open_ports")
+};
 pub(crate) const DANGLING_CLIENTS: Metric = Metric {
     labels: &["listener"],
     help: "Connections that requested metadata, stayed open for at least five seconds, and ended without any other \
@@ -585,6 +603,9 @@ pub static METRICS: &[&Metric] = &[
     &NODE_BYTES,
     &NODE_RECORDS,
     &CONNECTIONS,
+    &AUTHENTICATIONS,
+    &CERTIFICATE_EXPIRY,
+    &OPEN_PORTS,
     &DANGLING_CLIENTS,
     &FSYNC_DURATION,
     &ISR_SHRINKS,

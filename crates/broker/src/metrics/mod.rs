@@ -13,6 +13,7 @@ mod lags;
 mod members;
 mod process;
 mod scrape;
+mod security;
 mod shares;
 mod store;
 mod text;

@@ -97,8 +97,7 @@ fn kafka(text: &mut Text, node: &Node) {
     bytes.sample(&["in"], metrics.sum(|thread| &thread.bytes_in) as f64);
     bytes.sample(&["out"], metrics.sum(|thread| &thread.bytes_out) as f64);
     text.one(&NODE_RECORDS, metrics.sum(|thread| &thread.records_in) as f64);
-    let connections = node.connections.load(std::sync::atomic::Ordering::Relaxed);
-    text.family(&CONNECTIONS).sample(&[LISTENER], connections as f64);
+    super::security::security(text, node);
     text.family(&DANGLING_CLIENTS).sample(&[LISTENER], node.guests.dangling.value() as f64);
     text.family(&FSYNC_DURATION).histogram(&[], &metrics.wal_sync.snapshot());
 }

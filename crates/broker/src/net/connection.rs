@@ -13,6 +13,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use chronik_security::Protocol;
+use chronik_security::tls::TlsSession;
+use chronik_state::access::session::SessionError;
 use chronik_wire::ApiKey;
 use rustix::net::{RecvFlags, Shutdown};
 use tokio::io::{AsyncRead, AsyncReadExt, Interest, ReadBuf};
@@ -24,10 +27,12 @@ use tracing::{debug, info, warn};
 use super::buffer::{BUFFER_BYTES, Front, ReadBuffer};
 use super::examiner;
 use super::guests::Visit;
+use super::login::Login;
 use super::memory::Share;
 use super::output::{Output, Run};
 use super::reactor::{Accepted, Position, Reactor};
 use super::tally::{self, Event};
+use super::tls::{self, NonBlocking};
 use crate::api::committing::Committing;
 use crate::api::produce::{self, Begun, Produced};
 use crate::dispatch::{self, Reply};
@@ -35,6 +40,7 @@ use crate::metrics::Outcome;
 use crate::net::sockets::Listed;
 use crate::node::Node;
 use crate::partition::Waiter;
+use crate::security;
 
 /// Produce requests that one connection may have waiting for their sync.
 const PARKED_MAX: usize = 256;
@@ -63,7 +69,7 @@ const OUTPUT_PATIENCE: Duration = Duration::from_secs(5);
 const STOP_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The first two bytes of a TLS ClientHello: a record of the handshake, of any version since SSL 3 (RFC 8446, 5.1).
-const TLS_HANDSHAKE: i32 = 0x1603;
+pub(super) const TLS_HANDSHAKE: i32 = 0x1603;
 /// A fatal alert: handshake_failure (RFC 8446, 6.2).
 const TLS_HANDSHAKE_FAILURE: [u8; 7] = [21, 3, 3, 0, 2, 2, 40];
 
@@ -84,6 +90,13 @@ pub(crate) enum Closed {
     FrameLength { length: i32, limit: usize },
     #[error("the client started a TLS handshake")]
     Tls,
+    #[error("{0}")]
+    Unauthenticated(String),
+    #[error("{0}")]
+    Session(#[from] SessionError),
+    /// The exchange has reported the cause.
+    #[error("the SASL login failed")]
+    LoginRefused,
     #[error("the memory for requests is exhausted, and none became free within {MEMORY_WAIT:?}")]
     NoMemory,
     #[error("the client stalled for {STANDSTILL_MAX:?} within a request or response, and other requests need the memory")]
@@ -101,7 +114,7 @@ pub(crate) enum Closed {
 impl Closed {
     /// True if it is a request that ends the connection, and its peer may still listen.
     fn leaves_answers(&self) -> bool {
-        matches!(self, Closed::FrameLength { .. } | Closed::NoMemory | Closed::BadRequest(_) | Closed::ProduceWithoutAcks(_))
+        matches!(self, Closed::FrameLength { .. } | Closed::NoMemory | Closed::BadRequest(_) | Closed::ProduceWithoutAcks(_) | Closed::Session(_))
     }
 }
 
@@ -109,12 +122,20 @@ impl Closed {
 pub(crate) async fn serve(reactor: Rc<Reactor>, accepted: Accepted) {
     let peer = accepted.peer;
     let node = Arc::clone(&reactor.node);
+    let listener = &node.security.listeners[accepted.listener];
+    let Some(_counted) = listener.count_connection() else {
+        return tally::count(&node, Event::Refused, || {
+            let (listener, limit) = (&listener.config.name, listener.config.connections_max);
+            warn!(%peer, listener, limit, "connection refused: the limit of connections is reached");
+        });
+    };
     let closed = match Connection::new(reactor, &node, accepted) {
         Ok(mut connection) => connection.run().await,
         Err(error) => Closed::Io(error),
     };
     match closed {
         Closed::ByClient | Closed::Idle | Closed::NotReading | Closed::NodeStops | Closed::SentAway | Closed::Tls | Closed::Io(_) => debug!(%peer, reason = %closed, "connection ended"),
+        Closed::Unauthenticated(_) | Closed::Session(_) | Closed::LoginRefused => {}
         _ => info!(%peer, reason = %closed, "connection closed"),
     }
 }
@@ -124,6 +145,7 @@ struct Connection<'a> {
     /// Before the socket, which must not be closed while it is listed.
     _listed: Listed<'a>,
     stream: TcpStream,
+    tls: Option<Box<TlsSession>>,
     context: dispatch::Connection,
     visit: Visit<'a>,
     buffer: Option<ReadBuffer>,
@@ -184,12 +206,14 @@ enum Blocked {
 impl<'a> Connection<'a> {
     fn new(reactor: Rc<Reactor>, node: &'a Node, accepted: Accepted) -> io::Result<Self> {
         let stream = TcpStream::from_std(accepted.stream)?;
-        let context = dispatch::Connection::new(accepted.peer, accepted.local);
+        let mut context = dispatch::Connection::new(accepted.peer, accepted.local);
+        context.listener = accepted.listener;
         Ok(Connection {
             context,
             _listed: node.sockets.list(&stream),
             visit: node.guests.visit(accepted.peer.ip()),
             stream,
+            tls: None,
             buffer: None,
             share: Share::none(&node.request_memory),
             output: Output::default(),
@@ -221,10 +245,19 @@ impl<'a> Connection<'a> {
             // Whatever becomes of this does not change why the connection ends.
             let _ = self.answer_what_was_taken().await;
         }
-        if matches!(closed, Closed::Tls) {
+        if matches!(closed, Closed::Unauthenticated(_) | Closed::Session(_)) {
+            security::report_failure(&self.reactor.node, &self.context, None, &closed);
+        }
+        if let Some(tls) = &mut self.tls {
+            tls.close(&mut NonBlocking(&self.stream));
+        } else if matches!(closed, Closed::Tls) {
             self.refuse_tls().await;
         }
         closed
+    }
+
+    fn protocol(&self) -> Protocol {
+        self.reactor.node.security.listener_of(&self.context).config.protocol
     }
 
     /// What came before the request that ends the connection was served, and its client is to know.
@@ -237,7 +270,7 @@ impl<'a> Connection<'a> {
     async fn refuse_tls(&mut self) {
         tally::count(&self.reactor.node, Event::Tls, || {
             warn!(peer = %self.context.peer,
-                "this looks like TLS, but this port does not support TLS. Fix: set `security.protocol=PLAINTEXT` in the client");
+                "this looks like TLS, but this port does not support TLS. Fix: set `security.protocol={}` in the client", self.protocol().name());
         });
         self.output.push(Run::Bytes(Bytes::from_static(&TLS_HANDSHAKE_FAILURE)));
         if self.flush().await.is_ok() {
@@ -259,6 +292,10 @@ impl<'a> Connection<'a> {
     }
 
     async fn run_until_closed(&mut self) -> Result<std::convert::Infallible, Closed> {
+        if self.protocol() != Protocol::Plaintext {
+            let login = Login { reactor: &self.reactor, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
+            Box::pin(login.run()).await?;
+        }
         loop {
             let frame_bytes = match self.serve_buffered().await? {
                 Blocked::Bytes { frame_bytes } => frame_bytes,
@@ -322,6 +359,9 @@ impl<'a> Connection<'a> {
             Front::Refused { length } => return Err(Closed::FrameLength { length, limit }),
         };
         let frame = buffer.frame(length);
+        if let Some(sasl) = self.context.sasl.as_ref().filter(|_| self.begun.is_none()) {
+            sasl.admit(frame)?;
+        }
         if !dispatch::is_produce(frame) {
             if !self.parked.is_empty() {
                 return Ok(Step::Blocked(Blocked::Release));
@@ -338,6 +378,9 @@ impl<'a> Connection<'a> {
             self.give_back_if_empty();
             // A client that pipelines must take its answers: nothing piles up here.
             self.flush().await?;
+            if self.context.sasl.as_ref().is_some_and(|sasl| sasl.session.has_failed()) {
+                return Err(Closed::LoginRefused);
+            }
             return Ok(Step::Served);
         }
         if self.parked.len() >= PARKED_MAX || self.parked_bytes.len() >= PARKED_BYTES_MAX {
@@ -537,7 +580,7 @@ impl<'a> Connection<'a> {
             _ = self.stopping.wait_for(|stopping| *stopping) => Woken::Stopping,
             _ = self.released.notified(), if !self.parked.is_empty() => Woken::Released,
             () = committed(self.committed.as_deref(), commit_deadline) => Woken::Released,
-            ready = self.stream.readable() => ready.map(|()| Woken::Readable)?,
+            ready = tls::readable(&self.stream, self.tls.as_deref()) => ready.map(|()| Woken::Readable)?,
             () = tokio::time::sleep_until(deadline) => return Err(Closed::Idle),
             () = wanted_back(&self.share, began) => return Err(Closed::Standstill),
         };
@@ -561,7 +604,7 @@ impl<'a> Connection<'a> {
 
     /// Sends what is in the output, waiting for the peer while it takes any of it.
     async fn flush(&mut self) -> Result<(), Closed> {
-        if self.output.write(&self.stream)? {
+        if self.output.write(&self.stream, self.tls.as_deref_mut())? {
             return Ok(());
         }
         let patience_ends = Instant::now() + OUTPUT_PATIENCE;
@@ -573,7 +616,7 @@ impl<'a> Connection<'a> {
             }
             self.wait_for_reader((!detached).then_some(patience_ends)).await?;
             self.give_way().await;
-            if self.output.write(&self.stream)? {
+            if self.output.write(&self.stream, self.tls.as_deref_mut())? {
                 self.output_share.try_resize(0);
                 return Ok(());
             }
@@ -644,6 +687,9 @@ impl<'a> Connection<'a> {
     /// Reads once.
     async fn read(&mut self, frame_bytes: Option<usize>) -> Result<(), Closed> {
         self.prepare_buffer(frame_bytes).await?;
+        if self.tls.is_some() {
+            return self.read_encrypted().await.map(drop);
+        }
         let mut target = ReadBuf::new(self.buffer.as_mut().expect("just prepared").spare());
         let stream = &mut self.stream;
         let polled = std::future::poll_fn(|context| match Pin::new(&mut *stream).poll_read(context, &mut target) {
@@ -667,6 +713,9 @@ impl<'a> Connection<'a> {
     async fn read_again(&mut self, frame_bytes: Option<usize>) -> Result<bool, Closed> {
         self.last_read_bytes = 0;
         self.prepare_buffer(frame_bytes).await?;
+        if self.tls.is_some() {
+            return self.read_encrypted().await;
+        }
         let spare = self.buffer.as_mut().expect("just prepared").spare();
         match rustix::net::recv(&self.stream, spare, RecvFlags::DONTWAIT) {
             Ok((count, _)) => self.take_in(count).await.map(|()| true),
@@ -676,6 +725,18 @@ impl<'a> Connection<'a> {
             }
             Err(error) => Err(Closed::Io(error.into())),
         }
+    }
+
+    /// Reads once into the prepared buffer; false if no whole TLS record has come.
+    async fn read_encrypted(&mut self) -> Result<bool, Closed> {
+        // Waiting for readiness alone never yields to the other tasks of this thread.
+        tokio::task::consume_budget().await;
+        let (tls, buffer) = self.tls.as_mut().zip(self.buffer.as_mut()).expect("the caller has both");
+        let Some(count) = tls::try_read(&self.stream, tls, buffer.spare())? else {
+            self.give_back_if_empty();
+            return Ok(false);
+        };
+        self.take_in(count).await.map(|()| true)
     }
 
     /// A buffer with room for a read.

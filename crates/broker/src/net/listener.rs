@@ -57,7 +57,7 @@ fn bind_exactly(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Accepts until the node stops; every connection goes to the next reactor in turn.
-pub(crate) async fn accept_loop(node: Arc<Node>, listener: TcpListener, reactors: Vec<UnboundedSender<Accepted>>) {
+pub(crate) async fn accept_loop(node: Arc<Node>, (index, listener): (usize, TcpListener), reactors: Vec<UnboundedSender<Accepted>>) {
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else {
         return node.fail(&"a listener could not be registered with its thread");
     };
@@ -75,7 +75,7 @@ pub(crate) async fn accept_loop(node: Arc<Node>, listener: TcpListener, reactors
             Ok((stream, peer)) => match next_reactor(&node, turn, reactors.len()) {
                 Some(next) => {
                     turn = next;
-                    deal(&node, &reactors[turn], stream, peer);
+                    deal(&node, &reactors[turn], stream, peer, index);
                 }
                 None => debug!(%peer, "connection closed: the disk of this node does not answer, and other nodes lead its partitions"),
             },
@@ -100,7 +100,7 @@ fn next_reactor(node: &Node, turn: usize, count: usize) -> Option<usize> {
     turns.find(|index| !node.disk.hangs() || !node.signals[*index].is_at_disk())
 }
 
-fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr) {
+fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize) {
     if !node.connection_begins() {
         tally::count(node, Event::Refused, || {
             warn!(%peer, limit = node.live.load().connections_max, "connection refused: the limit of connections is reached");
@@ -111,7 +111,7 @@ fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::ne
     // An IPv4 client of a listener for both is an IPv4 client.
     let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
     if let Err(error) = prepared.map(|(stream, local)| {
-        if reactor.send(Accepted { stream, peer: canonical(peer), local: canonical(local) }).is_err() {
+        if reactor.send(Accepted { stream, peer: canonical(peer), local: canonical(local), listener }).is_err() {
             node.connection_ended();
         }
     }) {

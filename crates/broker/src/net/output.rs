@@ -1,12 +1,17 @@
-//! The bytes that leave on one connection: from memory by vectored writes, from segments by `sendfile`.
+//! The bytes that leave on one connection: from memory by vectored writes, from segments by `sendfile` unless they
+//! have to be encrypted.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 
 use bytes::{Buf, Bytes};
 use chronik_log::{ChunkSlice, FileRange, Piece};
+use chronik_security::tls::TlsSession;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
+
+use super::tls::{NonBlocking, unless_blocked};
 
 /// Slices in one vectored write.
 const SLICES_MAX: usize = 64;
@@ -38,17 +43,18 @@ impl Output {
     }
 
     /// Writes as much as the peer takes now. True if that was all.
-    pub(crate) fn write(&mut self, stream: &TcpStream) -> io::Result<bool> {
+    pub(crate) fn write(&mut self, stream: &TcpStream, mut tls: Option<&mut TlsSession>) -> io::Result<bool> {
         let mut written_bytes = 0;
         while !self.runs.is_empty() && written_bytes < WRITE_BYTES {
-            match self.write_once(stream) {
+            match self.write_once(stream, tls.as_deref_mut()) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => written_bytes += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
                 Err(error) => return Err(error),
             }
         }
-        Ok(self.runs.is_empty())
+        let flushed = tls.map_or(Ok(()), |tls| tls.flush(&mut NonBlocking(stream)));
+        Ok(unless_blocked(flushed)?.is_some() && self.runs.is_empty())
     }
 
     /// Bytes of memory that wait to leave.
@@ -65,13 +71,17 @@ impl Output {
         }
     }
 
-    fn write_once(&mut self, stream: &TcpStream) -> io::Result<u64> {
-        let written = match self.runs.front() {
-            Some(Run::File(range)) => send_file(stream, range)?,
-            _ => {
+    fn write_once(&mut self, stream: &TcpStream, tls: Option<&mut TlsSession>) -> io::Result<u64> {
+        let written = match (self.runs.front(), tls) {
+            (Some(Run::File(range)), None) => send_file(stream, range)?,
+            (Some(Run::File(range)), Some(tls)) => encrypt_file(stream, tls, range)?,
+            (_, tls) => {
                 let mut slices = [IoSlice::new(&[]); SLICES_MAX];
                 let count = self.gather(&mut slices);
-                stream.try_write_vectored(&slices[..count])? as u64
+                match tls {
+                    Some(tls) => tls.write(&mut NonBlocking(stream), &slices[..count])? as u64,
+                    None => stream.try_write_vectored(&slices[..count])? as u64,
+                }
             }
         };
         self.advance(written);
@@ -132,6 +142,19 @@ impl From<Piece> for Run {
             Piece::File(range) => Run::File(range),
         }
     }
+}
+
+fn encrypt_file(stream: &TcpStream, tls: &mut TlsSession, range: &FileRange) -> io::Result<u64> {
+    thread_local! {
+        static PLAINTEXT: RefCell<Vec<u8>> = RefCell::new(vec![0; COPY_BYTES]);
+    }
+    // A full socket would make the read useless.
+    tls.flush(&mut NonBlocking(stream))?;
+    PLAINTEXT.with_borrow_mut(|buffer| {
+        let bytes = &mut buffer[..range.length.min(COPY_BYTES)];
+        range.read_into(bytes)?;
+        Ok(tls.write(&mut NonBlocking(stream), &[IoSlice::new(bytes)])? as u64)
+    })
 }
 
 /// For disks without descriptors, which are those of tests.

@@ -126,6 +126,8 @@ pub(crate) struct Accepted {
     pub(crate) peer: SocketAddr,
     /// Where the peer reached us.
     pub(crate) local: SocketAddr,
+    /// The index of its listener.
+    pub(crate) listener: usize,
 }
 
 impl Reactor {

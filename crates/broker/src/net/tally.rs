@@ -12,6 +12,9 @@ use crate::task::spawn_local;
 /// How often a sum is logged, as long as there is anything to add.
 const INTERVAL: Duration = Duration::from_secs(60);
 
+/// Failed logins differ in cause and user, so this many of each interval get a line of their own.
+const FAILED_LOGINS_LOGGED: u64 = 30;
+
 /// The counted events, each kind for itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Event {
@@ -21,11 +24,13 @@ pub(crate) enum Event {
     Tls,
     /// A client asks for a SASL mechanism.
     Sasl,
+    /// A TLS handshake or a login fails.
+    FailedLogin,
 }
 
 /// The tallies of a node.
 #[derive(Default)]
-pub(crate) struct Tallies([Tally; 3]);
+pub(crate) struct Tallies([Tally; 4]);
 
 /// One kind of event.
 #[derive(Default)]
@@ -58,7 +63,11 @@ impl Tally {
 
 /// Counts an event on a thread that runs the node's tasks. `log` writes the line if it is the first for a while.
 pub(crate) fn count(node: &Arc<Node>, event: Event, log: impl FnOnce()) {
-    if !node.tallies.0[event as usize].begins() {
+    let tally = &node.tallies.0[event as usize];
+    if !tally.begins() {
+        if matches!(event, Event::FailedLogin) && tally.more.load(Ordering::Relaxed) < FAILED_LOGINS_LOGGED {
+            log();
+        }
         return;
     }
     log();
@@ -72,6 +81,9 @@ pub(crate) fn count(node: &Arc<Node>, event: Event, log: impl FnOnce()) {
                     warn!(more, "connections refused in the last minute: the limit of connections is reached")
                 }
                 Event::Tls => warn!(more, "connections closed in the last minute because of a TLS handshake"),
+                Event::FailedLogin => {
+                    warn!(more, "authentications failed in the last minute; log level debug shows each")
+                }
                 Event::Sasl => warn!(more, "SASL handshakes rejected in the last minute"),
             }
         }

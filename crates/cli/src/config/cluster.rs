@@ -287,8 +287,7 @@ pub(super) fn port_conflict(
     (second, b): (&'static str, SocketAddr),
     settings: &Settings,
 ) -> Option<Problem> {
-    let same_ip = a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified();
-    if first == second || a.port() == 0 || a.port() != b.port() || !same_ip {
+    if first == second || !super::listeners::is_same_port(a, b) {
         return None;
     }
     let place = |service: &str| {

@@ -1,6 +1,7 @@
 //! The configuration file: strict TOML, held against the schema. Everything wrong with it is told at once.
 
 pub(crate) mod encoding;
+mod listeners;
 mod older;
 mod peers;
 
@@ -13,6 +14,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::Layer;
 use super::foreign;
+use super::listeners::{Listener, TABLE as LISTENERS};
 use super::peers::{Peer, TABLE as PEERS};
 use super::problem::{Code, FilePlace, Place, Problem};
 use super::schema::{self, KAFKA, KEYS, Key};
@@ -45,7 +47,7 @@ pub(super) fn read(path: &Path) -> Layer {
 /// Reads the text of a file that is called `name` in what is said about it.
 pub(super) fn parse(name: &str, text: &str) -> Layer {
     let (document, errors) = DeTable::parse_recoverable(text);
-    let mut reader = Reader { name, text, assignments: Vec::new(), peers: None, problems: Vec::new() };
+    let mut reader = Reader { name, text, assignments: Vec::new(), peers: None, listeners: Vec::new(), problems: Vec::new() };
     // A line of nothing but brackets has thousands, of which the first say it all.
     for error in errors.iter().take(SYNTAX_ERRORS_MAX) {
         reader.syntax(error);
@@ -56,7 +58,7 @@ pub(super) fn parse(name: &str, text: &str) -> Layer {
     }
     reader.problems.sort_by_key(|(offset, _)| *offset);
     let problems = reader.problems.into_iter().map(|(_, problem)| problem).collect();
-    Layer { assignments: reader.assignments, peers: reader.peers, problems, ..Layer::default() }
+    Layer { assignments: reader.assignments, peers: reader.peers, listeners: reader.listeners, problems, ..Layer::default() }
 }
 
 struct Reader<'a> {
@@ -65,6 +67,7 @@ struct Reader<'a> {
     assignments: Vec<Assignment>,
     /// None in a file that lists none.
     peers: Option<Vec<Peer>>,
+    listeners: Vec<Listener>,
     /// With the offset in the file, to be told in its order.
     problems: Vec<(usize, Problem)>,
 }
@@ -108,6 +111,8 @@ impl Reader<'_> {
             }
             if path == PEERS {
                 self.peers(name, value);
+            } else if path == LISTENERS {
+                self.listeners(value);
             } else if let Some(key) = KEYS.iter().find(|key| key.table == table && key.has_name(name.get_ref())) {
                 match entries.iter().find(|(other, _)| other.get_ref() == key.name && name.get_ref() != key.name) {
                     Some((_, current)) => self.two_names(key, value, current),
@@ -244,6 +249,10 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
             kind.parse(text, false)
         }
         (Kind::Number { .. } | Kind::Choices(_), DeValue::String(text)) => kind.parse(text, false),
+        (Kind::Choices(_), DeValue::Array(items)) => {
+            let words = items.iter().map(|item| item.get_ref().as_str().ok_or_else(|| wrong_type(kind, item.get_ref())));
+            kind.parse(&words.collect::<Result<Vec<_>, _>>()?.join(","), false)
+        }
         (Kind::Number { .. }, DeValue::Float(number)) => kind.parse(number.as_str(), false),
         (Kind::Number { .. }, DeValue::Integer(number)) => kind.parse(&number.to_string(), false),
         (Kind::Addresses, DeValue::Array(items)) if items.is_empty() => Err(Mismatch {
@@ -361,7 +370,7 @@ fn names_in(table: &str) -> Vec<String> {
             names.push(first.to_owned());
         }
     }
-    names.extend(table.is_empty().then(|| PEERS.to_owned()));
+    names.extend([PEERS, LISTENERS].into_iter().filter(|_| table.is_empty()).map(str::to_owned));
     names
 }
 

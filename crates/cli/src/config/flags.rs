@@ -21,6 +21,7 @@ pub(crate) fn read(arguments: &NodeArguments, old: &OldFlags) -> Layer {
         (&schema::DATA_DIR, &arguments.data_dir),
         (&schema::LISTEN_KAFKA, &arguments.bind),
         (&schema::ADVERTISE_KAFKA, &arguments.advertise),
+        (&schema::security::INSECURE, &arguments.insecure.then(|| "true".to_owned())),
         (&schema::LOG_LEVEL, &arguments.log_level),
     ] {
         if let Some(value) = value {

@@ -8,6 +8,7 @@ pub(crate) mod file;
 mod flags;
 mod foreign;
 pub(crate) mod http;
+pub(crate) mod listeners;
 mod look_alike;
 mod members_note;
 mod node;
@@ -22,6 +23,7 @@ mod proofs;
 #[cfg(test)]
 mod reference;
 pub(crate) mod schema;
+pub(crate) mod security;
 pub(crate) mod settings;
 mod shared;
 mod store;
@@ -71,7 +73,8 @@ pub(crate) fn load(
     let (layers, file) = layers(arguments, old, variables);
     let (mut settings, mut problems) = lay_on_this_machine(layers);
     developers_log_filter(&mut settings, variables);
-    let broker = node::config(&mut settings, &mut problems, addresses::resolve);
+    let mut broker = node::config(&mut settings, &mut problems, addresses::resolve);
+    security::read_files(&mut broker, &settings, &mut problems);
     let http = http::config(&mut settings, &node::listens(&broker), &mut problems, addresses::resolve);
     match problems.iter().any(|problem| problem.severity == Severity::Error) {
         true => Err(problems),
@@ -158,6 +161,7 @@ fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
     let mut settings = Settings::defaults();
     let mut problems = Vec::new();
     settings.peers = layers.iter().rev().find_map(|layer| layer.peers.clone());
+    settings.listeners = layers.iter().flat_map(|layer| layer.listeners.clone()).collect();
     let node_id = layers.iter().rev().find_map(Layer::node_id);
     let raft_peers = layers.iter().rev().find_map(|layer| layer.raft_peers.clone());
     for assignment in peers::of_itself(settings.peers.as_deref().unwrap_or_default(), node_id) {
@@ -216,8 +220,9 @@ pub fn check_text(text: &str) -> Checked {
         Some((key.table, key.name, value.as_toml()))
     });
     let peers = settings.peers.iter().map(|peers| ("", peers::TABLE, peers::written(peers)));
+    let listeners = (!settings.listeners.is_empty()).then(|| ("", listeners::TABLE, listeners::written(&settings.listeners)));
     Checked {
-        values: values.chain(peers).collect(),
+        values: values.chain(peers).chain(listeners).collect(),
         is_valid: !problems.iter().any(|problem| problem.severity == Severity::Error),
         problems: problems.iter().map(Problem::to_string).collect(),
         broker,
@@ -230,6 +235,7 @@ struct Layer {
     assignments: Vec<Assignment>,
     /// The nodes of the cluster, if it lists them.
     peers: Option<Vec<peers::Peer>>,
+    listeners: Vec<listeners::Listener>,
     /// The same as earlier servers had it: others only, and of them what Raft needs.
     raft_peers: Option<raft_peers::RaftPeers>,
     /// Where it says that the node is in no cluster.

@@ -12,7 +12,7 @@ use super::problem::{Code, Problem};
 use super::schema::{self, KEYS};
 use super::settings::{Origin, Settings};
 use super::value::Value;
-use super::{addresses, cluster, contradiction, one_leader};
+use super::{addresses, cluster, contradiction, listeners, one_leader, security};
 use crate::version;
 
 /// Reads the settings into the broker's form; what cannot be is added to `problems`.
@@ -26,13 +26,14 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
     problems.extend(group_contradictions(settings));
     let cluster = cluster::config(settings, &listen, problems, resolve);
     let one_leader = one_leader::config(settings, &listen, problems, resolve);
-    Config {
+    let mut config = Config {
         program: version::program(),
         node_id: number(settings.integer(&schema::NODE_ID)),
         node_id_is_chosen: settings.entry(&schema::NODE_ID).origin != Origin::Default,
         data_dir: PathBuf::from(settings.text(&schema::DATA_DIR)),
         listen,
         advertise,
+        security: security::config(settings, problems),
         sync: match settings.text(&schema::SYNC) {
             "commit" => SyncPolicy::Commit,
             _ => SyncPolicy::Interval,
@@ -61,7 +62,10 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
             series_max: number(settings.integer(&schema::METRICS_SERIES)),
         },
         kafka: kafka(settings),
-    }
+    };
+    listeners::add(&mut config, settings, problems, resolve);
+    security::check_listeners(&config, problems);
+    config
 }
 
 /// Finds limits of group configs that no value satisfies, and sessions that end between two heartbeats.

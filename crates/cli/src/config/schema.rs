@@ -1,6 +1,8 @@
 //! The one table of keys. It drives the reading of files and variables, `config show`, `config env` and the
 //! reference page; a key that is not here does not exist.
 
+pub(crate) mod security;
+
 use chronik_state::metadata::configs::{ConfigType, Rule, known_broker_config};
 
 use super::value::Kind;
@@ -452,6 +454,23 @@ pub(crate) static KEYS: &[&Key] = &[
     &MAX_CONNECTIONS,
     &REQUEST_MEMORY,
     &THREADS,
+    &security::PROTOCOL,
+    &security::INSECURE,
+    &security::CERT_FILE,
+    &security::KEY_FILE,
+    &security::CA_FILE,
+    &security::CRL_FILE,
+    &security::CLIENT_CERTIFICATES,
+    &security::PRINCIPAL_RULES,
+    &security::MECHANISMS,
+    &security::PLAIN_WITHOUT_TLS,
+    &security::SESSION_MAX,
+    &security::ADMIN_USER,
+    &security::ADMIN_PASSWORD_FILE,
+    &security::JWKS,
+    &security::ISSUER,
+    &security::AUDIENCE,
+    &security::SUBJECT_CLAIM,
     &HTTP_ENABLED,
     &METRICS_DETAIL,
     &METRICS_EXPORTERS,

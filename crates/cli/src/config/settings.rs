@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use super::listeners::Listener;
 use super::peers::Peer;
 use super::schema::{self, KEYS, Key};
 use super::value::{Address, Value};
@@ -36,6 +37,7 @@ pub(crate) struct Settings {
     entries: BTreeMap<(&'static str, &'static str), Entry>,
     /// The nodes of the cluster, this one among them; none for a single node.
     pub(crate) peers: Option<Vec<Peer>>,
+    pub(crate) listeners: Vec<Listener>,
     /// The ID of the cluster that the data directory has joined. Its members may differ from `peers` by now.
     pub(crate) member_of: Option<String>,
     /// Whether `node_id` was left to detection, which reports its own errors.
@@ -56,7 +58,13 @@ impl Settings {
             let parse = |text| key.kind.parse(text, false).expect("the schema's defaults are values of their kind");
             ((key.table, key.name), Entry { value: key.default.map(parse), origin: Origin::Default })
         };
-        Settings { entries: KEYS.iter().map(entry).collect(), peers: None, member_of: None, detects_node_id: false }
+        Settings {
+            entries: KEYS.iter().map(entry).collect(),
+            peers: None,
+            listeners: Vec::new(),
+            member_of: None,
+            detects_node_id: false,
+        }
     }
 
     /// Lays `assignment` over what the layers below said. An address that leaves out a part keeps that of below.

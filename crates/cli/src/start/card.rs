@@ -17,6 +17,10 @@ pub(crate) struct Card {
     pub(crate) connect: String,
     /// The address that clients get from the node.
     pub(crate) advertised: String,
+    /// The clients that may connect.
+    pub(crate) access: Vec<String>,
+    /// The commands to try need a client configuration.
+    pub(crate) is_secured: bool,
     /// Where the other nodes find this one; none for a single node.
     pub(crate) nodes: Option<String>,
     /// Where health and metrics are, or why not; empty for nothing to tell.
@@ -40,6 +44,8 @@ impl Card {
                 Advertise::FollowConnection => "the address that each client connected to".to_owned(),
             },
             connect,
+            access: super::access::lines(config),
+            is_secured: config.security.protocol != chronik_security::Protocol::Plaintext,
             nodes: nodes(config),
             http: String::new(),
             data_dir: absolute(&config.data_dir),
@@ -73,9 +79,14 @@ impl Card {
         if !self.http.is_empty() {
             row("http", &self.http);
         }
+        for (index, line) in self.access.iter().enumerate() {
+            row(if index == 0 { "access" } else { "" }, line);
+        }
         row("data", &format!("{}  ({})", self.data_dir, self.sync));
         row("config", &self.source);
-        if self.is_read_only {
+        if self.is_secured {
+            row("try", &format!("chronik-server topic list -b {} --client-config FILE", self.connect));
+        } else if self.is_read_only {
             row("try", &format!("chronik-server topic list -b {}", self.connect));
         } else {
             row("try", &format!("echo hello | chronik-server produce greetings -b {}", self.connect));
@@ -138,6 +149,8 @@ mod tests {
         let expected = format!(
             "Chronik {VERSION}  single node 1, cluster abc
   kafka   localhost:9092  (listening on 0.0.0.0:9092; advertised: the address that each client connected to)
+  access  kafka: PLAINTEXT, every client
+          OPEN to other machines without authentication: kafka. See docs/operate/security.md, or accept it with --insecure
   data    /var/lib/chronik  (acknowledged records are on disk)
   config  defaults
   try     echo hello | chronik-server produce greetings -b localhost:9092

@@ -1,5 +1,6 @@
 //! `start`: load, begin the log, run the node, and say how it went.
 
+mod access;
 mod card;
 pub(crate) mod child;
 mod descriptors;
@@ -112,6 +113,7 @@ fn tell_ready(loaded: &Loaded, config: &Config, ready: &Ready, http: &str) {
             kafka = card.connect,
             listening = card.listening,
             advertised = card.advertised,
+            access = card.access.join("; "),
             nodes = card.nodes,
             http = card.http,
             data = card.data_dir,

@@ -15,7 +15,7 @@ use tracing::{error, info, warn};
 use super::descriptors;
 use super::logging::LogLevel;
 use crate::arguments::{NodeArguments, OldFlags};
-use crate::config::peers;
+use crate::config::{listeners, peers};
 use crate::config::problem::{Place, Problem, Severity};
 use crate::config::schema::{KEYS, Key, LOG_LEVEL};
 use crate::config::settings::Settings;
@@ -114,7 +114,8 @@ impl Reload {
         }
         let peers = |settings: &Settings| settings.peers.as_deref().map(peers::written);
         let has_other_peers = peers(&self.running) != peers(&loaded.settings);
-        if live.is_empty() && fixed.is_empty() && !has_other_peers {
+        let has_other_listeners = listeners::written(&self.running.listeners) != listeners::written(&loaded.settings.listeners);
+        if live.is_empty() && fixed.is_empty() && !has_other_peers && !has_other_listeners {
             info!("SIGHUP: configuration reloaded, no changes");
         }
         for key in &live {
@@ -135,6 +136,9 @@ impl Reload {
         if has_other_peers {
             warn!("SIGHUP: [[peers]] differ in the configuration; the change takes effect when the node restarts");
         }
+        if has_other_listeners {
+            warn!("SIGHUP: [[listeners]] differ in the configuration; the change takes effect when the node restarts");
+        }
         if !says_more {
             self.log_level.change(&loaded.settings);
         }
@@ -144,7 +148,7 @@ impl Reload {
         while !self.observer.reconfigure(&config).await {
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        !fixed.is_empty() || has_other_peers
+        !fixed.is_empty() || has_other_peers || has_other_listeners
     }
 }
 

@@ -188,11 +188,12 @@ impl Controller {
             return None;
         }
         let topics = [topic_name::TRANSACTION_STATE, topic_name::SHARE_GROUP_STATE];
-        if self.image.is_level_4() && topics.iter().any(|name| self.image.topic(name).is_some()) {
+        if level < 4 && self.image.is_level_4() && topics.iter().any(|name| self.image.topic(name).is_some()) {
             return Some("Clients have used transactions or share groups, whose records need level 4.");
         }
         match self.image.to_records().iter().map(Record::level).max().filter(|needed| *needed > level)? {
-            4.. => Some("Delete the configs of groups and client metrics, and raise the other features to their highest levels first."),
+            5.. => Some("Delete all users, ACLs and quotas, and the topics with tiered records first."),
+            4 => Some("Delete the configs of groups and client metrics, and raise the other features to their highest levels first."),
             _ => Some("A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes."),
         }
     }

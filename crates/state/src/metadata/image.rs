@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::group::topics::id_hash;
+use crate::access::users::Users;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::features::implied_level;
@@ -25,6 +26,7 @@ pub struct Image {
     features: Arc<BTreeMap<String, i16>>,
     brokers: Arc<BTreeMap<BrokerId, Arc<BrokerRecord>>>,
     broker_configs: Arc<BTreeMap<String, ConfigMap>>,
+    users: Users,
     group_configs: ConfigsByName,
     client_metrics: ConfigsByName,
     topics: SharedMap<TopicId, Arc<Topic>>,
@@ -101,6 +103,11 @@ impl Image {
     /// Finalized features by name (KIP-584).
     pub fn features(&self) -> &BTreeMap<String, i16> {
         &self.features
+    }
+
+    /// The credentials of users.
+    pub fn users(&self) -> &Users {
+        &self.users
     }
 
     /// A registered broker.
@@ -241,6 +248,7 @@ impl Image {
             Record::Partition(record) => self.apply_partition(record),
             Record::PartitionChange(record) => self.apply_partition_change(record),
             Record::RemoveTopic(record) => self.apply_remove_topic(record),
+            Record::User(record) => self.users.apply(record),
             Record::Config(record) => self.apply_config(record),
             Record::ProducerIds(record) => self.next_producer_id = self.next_producer_id.max(record.next),
             Record::UnregisterBroker(id) => _ = Arc::make_mut(&mut self.brokers).remove(id),
@@ -273,6 +281,7 @@ impl Image {
             let resource = ConfigResource { kind: ConfigResourceKind::Broker, name: name.clone() };
             push_configs(&mut records, &resource, configs);
         }
+        Users::default().records_towards(&self.users, &mut records);
         Image::default().named_configs_towards(self, &mut records);
         self.topics().for_each(|topic| topic.push_records(&mut records));
         records.extend((self.rebalance != RebalanceRecord::default()).then_some(Record::Rebalance(self.rebalance)));
@@ -301,6 +310,7 @@ impl Image {
             let resource = ConfigResource { kind: ConfigResourceKind::Broker, name: name.clone() };
             configs_towards(&mut records, &resource, self.broker_configs(name), after.broker_configs(name));
         }
+        self.users.records_towards(&after.users, &mut records);
         self.named_configs_towards(after, &mut records);
         let gone = self.topics().filter(|topic| after.topic_by_id(topic.id).is_none());
         records.extend(gone.map(|topic| Record::RemoveTopic(RemoveTopicRecord { topic_id: topic.id })));

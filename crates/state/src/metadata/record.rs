@@ -6,6 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::access::users::UserRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, PartitionIndex, ProducerId, TopicId};
 use crate::rule::{Rule, upheld};
 
@@ -31,6 +32,8 @@ pub enum Record {
     RemoveTopic(RemoveTopicRecord),
     /// One config of a resource was set or removed.
     Config(ConfigRecord),
+    /// A credential of a user was set or deleted.
+    User(UserRecord),
     /// Producer ids below `next` have been handed out.
     ProducerIds(ProducerIdsRecord),
     /// Who has led where one node leads everything, and which brokers are left.

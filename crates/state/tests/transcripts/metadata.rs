@@ -351,7 +351,7 @@ fn describe(record: &Record) -> String {
         Record::Config(record) => {
             format!("config {:?} {:?} {} {:?}", record.resource.kind, record.resource.name, record.name, record.value)
         }
-        Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => format!("{record:?}"),
+        _ => format!("{record:?}"),
         Record::Succession(record) => format!("{} have led, brokers {:?} stay", record.leaders.len(), record.brokers),
         Record::ProducerIds(record) => format!("producer ids below {} for {}", record.next, record.broker_id),
     }

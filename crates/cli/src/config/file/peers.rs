@@ -72,6 +72,16 @@ impl Reader<'_> {
     }
 
     pub(super) fn field(&mut self, fields: &DeTable<'_>, name: &str, kind: Kind) -> Option<Listed<Value>> {
+        self.field_of("peer", fields, name, kind)
+    }
+
+    pub(super) fn field_of(
+        &mut self,
+        entry: &str,
+        fields: &DeTable<'_>,
+        name: &str,
+        kind: Kind,
+    ) -> Option<Listed<Value>> {
         let (_, value) = fields.iter().find(|(field, _)| field.get_ref() == name)?;
         let span = value.span();
         match convert(kind, value.get_ref()) {
@@ -81,7 +91,7 @@ impl Reader<'_> {
                 Some(Listed { value, place: self.place(&span, ""), origin })
             }
             Err(Mismatch { reason, what, fix }) => {
-                let problem = Problem::error(code(reason), format!("`{name}` of a peer: {what}"))
+                let problem = Problem::error(code(reason), format!("`{name}` of a {entry}: {what}"))
                     .at(self.place(&span, ""))
                     .fix(fix);
                 self.problems.push((span.start, problem));

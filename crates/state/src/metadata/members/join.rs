@@ -50,7 +50,7 @@ impl Image {
                 format!("the cluster has finalized chronik.version {level}, and its program supports up to {max}");
             return Err(Refusal::new(what, why, "start it with the version that the other nodes run"));
         }
-        if broker.transition == Some(Transition::Joining) && broker.endpoints != applicant.endpoints {
+        if broker.transition == Some(Transition::Joining) && !broker.endpoints.starts_with(&applicant.endpoints) {
             let (added, own) = (as_flags(&broker.endpoints), as_flags(&applicant.endpoints));
             let fix = format!("use the file from: chronik-server cluster add-node {id}{added} --print-config");
             return Err(Refusal::new(what, format!("it was added with{added}, but has{own}"), fix));
@@ -110,7 +110,9 @@ pub(super) fn add_node(
             let fix = format!("wait for it, or keep the node: chronik-server cluster remove-node {id} --cancel");
             Err(Refusal::new(what, "its removal is under way", fix))
         }
-        Some(known) if known.endpoints == endpoints && (rack.is_none() || known.rack == *rack) => Ok(Vec::new()),
+        Some(known) if known.endpoints.starts_with(endpoints) && (rack.is_none() || known.rack == *rack) => {
+            Ok(Vec::new())
+        }
         Some(known) => {
             let free = image.brokers().last().map_or(1, |last| last.id.saturating_add(1));
             let rack = known.rack.as_ref().map_or(String::new(), |rack| format!(" --rack {rack}"));
@@ -145,7 +147,9 @@ fn check_addresses(image: &Image, id: BrokerId, endpoints: &[Endpoint], what: &s
 fn as_flags(endpoints: &[Endpoint]) -> String {
     let flag = |endpoint: &Endpoint| match endpoint.name.as_str() {
         "PLAINTEXT" => format!(" --kafka {}", address(endpoint)),
-        name => format!(" --{} {}", name.to_ascii_lowercase(), address(endpoint)),
+        name @ ("WAL" | "RAFT") => format!(" --{} {}", name.to_ascii_lowercase(), address(endpoint)),
+        // A node registers its named listeners itself.
+        _ => String::new(),
     };
     endpoints.iter().map(flag).collect()
 }

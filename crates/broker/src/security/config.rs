@@ -1,0 +1,116 @@
+//! The settings of listeners, TLS and SASL.
+
+use std::net::SocketAddr;
+
+use chronik_security::oauth::OauthConfig;
+use chronik_security::principal_rules::PrincipalRules;
+use chronik_security::sasl::Mechanism;
+use chronik_security::tls::{ClientCertificates, TlsFiles};
+use chronik_security::{Protocol, Secret};
+
+use crate::config::{Advertise, Config};
+
+/// The name of the listener at the `kafka` address in metadata and metrics, whatever its protocol.
+pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
+
+/// How clients connect and prove their identity.
+#[derive(Clone, Debug, Default)]
+pub struct SecurityConfig {
+    /// The protocol at the `kafka` address.
+    pub protocol: Protocol,
+    /// The files in `[tls]`.
+    pub tls: Option<TlsFiles>,
+    /// The setting in `[tls]`.
+    pub client_certificates: ClientCertificates,
+    /// Further listeners.
+    pub listeners: Vec<ListenerConfig>,
+    /// Maps the subjects of client certificates to users.
+    pub principal_rules: PrincipalRules,
+    /// The enabled mechanisms.
+    pub mechanisms: Vec<Mechanism>,
+    /// PLAIN is also offered by SASL_PLAINTEXT listeners.
+    pub allows_plain_without_tls: bool,
+    /// A client has to log in again after this time.
+    pub session_max_ms: Option<u64>,
+    /// The name and the password of the first administrator.
+    pub admin: Option<(String, Secret)>,
+    /// The conditions for OAUTHBEARER tokens.
+    pub oauth: Option<OauthConfig>,
+    /// The operator has acknowledged the [open ports](Config::open_ports).
+    pub is_insecure: bool,
+}
+
+/// One listener for Kafka clients.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListenerConfig {
+    /// In upper case. A client gets the addresses of the listeners with this name on the other nodes.
+    pub name: String,
+    /// The addresses to bind.
+    pub listen: Vec<SocketAddr>,
+    /// The address for its clients.
+    pub advertise: Advertise,
+    /// Its protocol.
+    pub protocol: Protocol,
+    /// Required if the protocol has TLS.
+    pub tls: Option<TlsFiles>,
+    /// Applies if the protocol has TLS.
+    pub client_certificates: ClientCertificates,
+    /// A limit within that of the node.
+    pub connections_max: Option<usize>,
+}
+
+/// A port that other machines can use without authentication.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenPort {
+    /// The name of the listener or service.
+    pub name: String,
+    /// The bound address.
+    pub address: SocketAddr,
+}
+
+impl SecurityConfig {
+    /// Returns the mechanisms of a listener with this protocol.
+    pub fn mechanisms_of(&self, protocol: Protocol) -> Vec<Mechanism> {
+        let is_offered = |mechanism: &Mechanism| match mechanism {
+            Mechanism::Scram(_) => true,
+            Mechanism::Plain => protocol.has_tls() || self.allows_plain_without_tls,
+            Mechanism::OauthBearer => self.oauth.is_some(),
+        };
+        self.mechanisms.iter().copied().filter(|mechanism| protocol.has_sasl() && is_offered(mechanism)).collect()
+    }
+}
+
+impl ListenerConfig {
+    /// Tells whether every client has to prove an identity.
+    pub fn authenticates(&self) -> bool {
+        self.protocol.has_sasl()
+            || (self.protocol.has_tls() && self.client_certificates == ClientCertificates::Required)
+    }
+}
+
+impl Config {
+    /// Returns the listener at the `kafka` address, followed by the named ones.
+    pub fn listeners(&self) -> Vec<ListenerConfig> {
+        let default = ListenerConfig {
+            name: DEFAULT_LISTENER.to_owned(),
+            listen: self.listen.clone(),
+            advertise: self.advertise.clone(),
+            protocol: self.security.protocol,
+            tls: self.security.tls.clone(),
+            client_certificates: self.security.client_certificates,
+            connections_max: None,
+        };
+        std::iter::once(default).chain(self.security.listeners.iter().cloned()).collect()
+    }
+
+    /// Returns the ports beyond loopback that demand no authentication.
+    pub fn open_ports(&self) -> Vec<OpenPort> {
+        let mut ports = Vec::new();
+        for listener in self.listeners().iter().filter(|listener| !listener.authenticates()) {
+            let name = if listener.name == DEFAULT_LISTENER { "kafka" } else { &listener.name };
+            ports.extend(listener.listen.iter().map(|address| OpenPort { name: name.to_owned(), address: *address }));
+        }
+        ports.retain(|port| !port.address.ip().to_canonical().is_loopback());
+        ports
+    }
+}

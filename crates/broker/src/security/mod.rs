@@ -1,0 +1,114 @@
+//! The authentication of clients: listeners with their certificates, passwords and tokens (ADR 0034).
+
+pub(crate) mod config;
+mod passwords;
+pub(crate) mod pending;
+pub(crate) mod sasl;
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use chronik_security::oauth::{TokenVerifier, ValidToken};
+use chronik_security::rustls::pki_types::CertificateDer;
+use chronik_security::sasl::{LoginError, Mechanism};
+use chronik_security::tls::{self, Certificates};
+use chronik_security::{FileError, Secret};
+use chronik_state::access::Principal;
+pub(crate) use passwords::check_password;
+use tracing::{debug, warn};
+
+use crate::config::Config;
+use crate::dispatch::Connection;
+use crate::metrics::Counter;
+use crate::net::tally::{self, Event};
+use crate::node::Node;
+
+/// The state of authentication that the threads of a node share.
+pub(crate) struct Security {
+    /// In the order of [`Config::listeners`].
+    pub(crate) listeners: Vec<Listener>,
+    passwords: passwords::Passwords,
+    tokens: Option<TokenVerifier>,
+}
+
+/// A listener of a running node.
+pub(crate) struct Listener {
+    pub(crate) config: config::ListenerConfig,
+    pub(crate) certificates: Option<Arc<Certificates>>,
+    pub(crate) mechanisms: Vec<Mechanism>,
+    pub(crate) connections: AtomicUsize,
+    pub(crate) pending: pending::PendingLogins,
+    pub(crate) logins: Counter,
+    pub(crate) failed_logins: Counter,
+}
+
+/// Counts a connection of a listener while it lives.
+pub(crate) struct Counted<'a>(&'a Listener);
+
+impl Security {
+    /// Reads the files of TLS and OAUTHBEARER.
+    pub(crate) fn new(config: &Config) -> Result<Security, FileError> {
+        let listener = |listener: config::ListenerConfig| {
+            let files = listener.protocol.has_tls().then(|| listener.tls.as_ref().expect("a TLS listener has files"));
+            Ok(Listener {
+                certificates: files
+                    .map(|files| Certificates::watch(files, listener.client_certificates))
+                    .transpose()?,
+                mechanisms: config.security.mechanisms_of(listener.protocol),
+                config: listener,
+                connections: AtomicUsize::new(0),
+                pending: pending::PendingLogins::default(),
+                logins: Counter::default(),
+                failed_logins: Counter::default(),
+            })
+        };
+        let oauth =
+            config.security.oauth.clone().filter(|_| config.security.mechanisms.contains(&Mechanism::OauthBearer));
+        Ok(Security {
+            listeners: config.listeners().into_iter().map(listener).collect::<Result<_, FileError>>()?,
+            passwords: passwords::Passwords::default(),
+            tokens: oauth.map(TokenVerifier::start).transpose()?,
+        })
+    }
+
+    pub(crate) fn listener_of(&self, connection: &Connection) -> &Listener {
+        &self.listeners[connection.listener]
+    }
+
+    pub(crate) async fn check_token(&self, token: &Secret) -> Result<ValidToken, LoginError> {
+        self.tokens.as_ref().ok_or(LoginError::Token("this node accepts no tokens"))?.check(token).await
+    }
+}
+
+impl Listener {
+    /// Returns none at the listener's limit.
+    pub(crate) fn count_connection(&self) -> Option<Counted<'_>> {
+        let before = self.connections.fetch_add(1, Relaxed);
+        Some(Counted(self)).filter(|_| self.config.connections_max.is_none_or(|max| before < max))
+    }
+}
+
+impl Drop for Counted<'_> {
+    fn drop(&mut self) {
+        self.0.connections.fetch_sub(1, Relaxed);
+    }
+}
+
+/// Returns the principal of a verified client certificate, or the reason why it has none.
+pub(crate) fn principal_of_certificate(node: &Node, certificate: &CertificateDer<'_>) -> Result<Principal, String> {
+    let subject = tls::subject(certificate).ok_or("the subject of the client's certificate is unreadable")?;
+    let user = node.config.security.principal_rules.user(&subject);
+    user.map(|name| Principal::user(&name))
+        .ok_or_else(|| format!("no rule in `tls.principal_mapping_rules` gives a name for the subject {subject:?}"))
+}
+
+/// Counts and logs a failed TLS handshake or login. `user` is the name that the client has claimed.
+pub(crate) fn report_failure(node: &Arc<Node>, connection: &Connection, user: Option<&str>, why: &dyn Display) {
+    let (listener, peer) = (node.security.listener_of(connection), connection.peer);
+    listener.failed_logins.add(1);
+    let (listener, protocol) = (&listener.config.name, listener.config.protocol.name());
+    let user = user.map(|user| &user[..user.floor_char_boundary(128)]);
+    debug!(%peer, listener, user, reason = %why, "login refused");
+    tally::count(node, Event::FailedLogin, || warn!(%peer, listener, protocol, user, "authentication failed: {why}"));
+}

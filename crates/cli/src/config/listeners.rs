@@ -1,0 +1,137 @@
+//! The named listeners of `[[listeners]]`: their defaults and checks.
+
+use std::net::SocketAddr;
+
+use chronik_broker::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
+
+use super::addresses::{Resolve, is_wildcard};
+use super::peers::Listed;
+use super::problem::{Code, Problem};
+use super::schema::security as keys;
+use super::settings::Settings;
+use super::value::{Address, Kind, Value};
+use super::{node, security};
+
+pub(crate) const TABLE: &str = "listeners";
+pub(super) const REQUIRED: [&str; 3] = ["name", "address", "protocol"];
+pub(super) const FIELDS: [(&str, Kind); 10] = [
+    ("name", Kind::Text),
+    ("address", Kind::Address),
+    ("advertise", Kind::Address),
+    ("protocol", keys::PROTOCOL.kind),
+    ("client_certificates", keys::CLIENT_CERTIFICATES.kind),
+    ("cert_file", Kind::Path),
+    ("key_file", Kind::Path),
+    ("ca_file", Kind::Path),
+    ("crl_file", Kind::Path),
+    ("connections_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
+];
+/// The metadata has the other addresses of a node under these names.
+const RESERVED: [&str; 3] = [DEFAULT_LISTENER, "WAL", "RAFT"];
+
+/// An entry as the file has it, with all required fields.
+#[derive(Clone, Debug)]
+pub(crate) struct Listener {
+    pub(crate) fields: Vec<(&'static str, Listed<Value>)>,
+}
+
+impl Listener {
+    pub(crate) fn text(&self, field: &str) -> Option<String> {
+        self.field(field).map(|listed| listed.value.to_string())
+    }
+
+    fn field(&self, field: &str) -> Option<&Listed<Value>> {
+        self.fields.iter().find(|(name, _)| *name == field).map(|(_, listed)| listed)
+    }
+
+    fn address(&self, field: &str) -> Option<(&str, u16)> {
+        let Value::Address(Address { host, port }) = &self.field(field)?.value else { return None };
+        host.as_deref().zip(*port)
+    }
+
+    fn error(&self, code: Code, field: &str, what: &str) -> Problem {
+        let problem = Problem::error(code, format!("listener `{}`: {what}", self.text("name").unwrap_or_default()));
+        self.field(field).into_iter().fold(problem, |problem, listed| problem.at(listed.place.clone()))
+    }
+
+    fn checked_name(&self, broker: &Config, problems: &mut Vec<Problem>) -> String {
+        let name = self.text("name").unwrap_or_default().to_ascii_uppercase();
+        if name.len() > 64 || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte)) {
+            let problem = self.error(Code::Malformed, "name", "the name is invalid");
+            problems.push(problem.fix("use up to 64 letters, digits, `_` and `-`"));
+        } else if RESERVED.contains(&&*name) || broker.security.listeners.iter().any(|other| other.name == name) {
+            let why = format!("names ignore case, and {} are the addresses in [node.addresses]", RESERVED.join(", "));
+            problems
+                .push(self.error(Code::GivenTwice, "name", "the name is taken").why(why).fix("choose another name"));
+        }
+        name
+    }
+
+    fn checked_addresses(&self, broker: &Config, problems: &mut Vec<Problem>, resolve: Resolve) -> Vec<SocketAddr> {
+        let (host, port) = self.address("address").unwrap_or_default();
+        let addresses = resolve(host, port).unwrap_or_else(|why| {
+            let problem = self.error(Code::ListenAddress, "address", "the host cannot be resolved").why(why);
+            problems.push(problem.fix("listen on an address of this machine, or on all of them: 0.0.0.0"));
+            Vec::new()
+        });
+        let named =
+            broker.security.listeners.iter().flat_map(|other| other.listen.iter().map(|at| (&*other.name, *at)));
+        let mut taken = named.collect::<Vec<_>>();
+        taken.extend(node::listens(broker));
+        if let Some((other, _)) = taken.iter().find(|(_, at)| addresses.iter().any(|own| is_same_port(*own, *at))) {
+            let problem = self.error(Code::PortConflict, "address", &format!("`{other}` already uses port {port}"));
+            problems.push(
+                problem.fix("choose another port; to secure the `kafka` port itself, set `protocol` in [security]"),
+            );
+        }
+        if port == 0 {
+            problems.push(self.error(Code::ListenAddress, "address", "the port is 0").fix("choose a fixed port"));
+        }
+        addresses
+    }
+
+    fn checked_advertise(&self, broker: &Config, problems: &mut Vec<Problem>) -> Advertise {
+        let (bound, port) = self.address("address").unwrap_or_default();
+        let (host, port) = match (self.address("advertise"), &broker.advertise) {
+            (Some(given), _) => given,
+            (None, Advertise::FollowConnection) => return Advertise::FollowConnection,
+            (None, Advertise::Fixed { host, .. }) => (if is_wildcard(bound) { host.as_str() } else { bound }, port),
+        };
+        if self.field("advertise").is_some() && (is_wildcard(host) || port == 0) {
+            let problem = self.error(Code::AdvertisedAddress, "advertise", "clients cannot connect to this address");
+            problems.push(problem.fix("give the host and port under which clients reach this node"));
+        }
+        Advertise::Fixed { host: host.to_owned(), port }
+    }
+}
+
+/// Adds the listeners to `broker`. A missing TLS field has its value from `[tls]`.
+pub(super) fn add(broker: &mut Config, settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) {
+    for listener in &settings.listeners {
+        let tls = security::TlsKeys { settings, listener: Some(listener) };
+        let config = ListenerConfig {
+            name: listener.checked_name(broker, problems),
+            listen: listener.checked_addresses(broker, problems, resolve),
+            advertise: listener.checked_advertise(broker, problems),
+            protocol: tls.protocol(),
+            tls: tls.files(),
+            client_certificates: tls.client_certificates(),
+            connections_max: listener.text("connections_max").and_then(|number| number.parse().ok()),
+        };
+        broker.security.listeners.push(config);
+    }
+}
+
+/// Returns the entries as one TOML value.
+pub(crate) fn written(listeners: &[Listener]) -> String {
+    let entry = |listener: &Listener| {
+        let fields = listener.fields.iter().map(|(name, listed)| format!("{name} = {}", listed.value.as_toml()));
+        format!("{{ {} }}", fields.collect::<Vec<_>>().join(", "))
+    };
+    format!("[{}]", listeners.iter().map(entry).collect::<Vec<_>>().join(", "))
+}
+
+/// Tells whether two sockets cannot both be bound.
+pub(super) fn is_same_port(a: SocketAddr, b: SocketAddr) -> bool {
+    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified())
+}

@@ -1,0 +1,113 @@
+//! The keys for TLS, SASL and tokens.
+
+use chronik_security::Protocol;
+use chronik_security::sasl::Mechanism;
+
+use super::{Key, Kind, key};
+
+pub(crate) const PROTOCOL: Key = Key {
+    kind: Kind::Choice(&Protocol::NAMES),
+    default: Some("PLAINTEXT"),
+    about: "Protocol of the listener at `node.addresses.kafka`. Further listeners are entries of `[[listeners]]`.",
+    ..key("security", "protocol")
+};
+pub(crate) const INSECURE: Key = Key {
+    default: Some("false"),
+    flag: Some("--insecure"),
+    about: "Acknowledges that other machines can use ports of this node without authentication. It ends the warnings \
+            about that, and opens nothing.",
+    ..key("security", "insecure")
+};
+pub(crate) const CERT_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "the node has no TLS",
+    about: "PEM file with the certificate of this node, followed by intermediate certificates. The node reads its TLS \
+            files again when they change.",
+    ..key("tls", "cert_file")
+};
+pub(crate) const KEY_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "the key is in `cert_file`",
+    about: "PEM file with the unencrypted private key of the certificate.",
+    ..key("tls", "key_file")
+};
+pub(crate) const CA_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "the node accepts no certificates",
+    about: "PEM file with the authorities that sign the certificates of clients and nodes.",
+    ..key("tls", "ca_file")
+};
+pub(crate) const CRL_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "no certificate is revoked",
+    about: "PEM file with the revocation lists of these authorities, at most one for each.",
+    ..key("tls", "crl_file")
+};
+pub(crate) const CLIENT_CERTIFICATES: Key = Key {
+    kind: Kind::Choice(&["none", "requested", "required"]),
+    default: Some("none"),
+    about: "Whether listeners with TLS ask clients for a certificate. Kafka's `ssl.client.auth`.",
+    ..key("tls", "client_certificates")
+};
+pub(crate) const PRINCIPAL_RULES: Key = Key {
+    kind: Kind::Text,
+    default: Some("DEFAULT"),
+    about: "Rules that turn the subject of a client certificate into the name of a user. Kafka's \
+            `ssl.principal.mapping.rules`.",
+    ..key("tls", "principal_mapping_rules")
+};
+pub(crate) const MECHANISMS: Key = Key {
+    kind: Kind::Choices(&Mechanism::NAMES),
+    unset: "all mechanisms",
+    about: "Mechanisms of the listeners with SASL. PLAIN also needs TLS, and OAUTHBEARER needs `oauth.jwks`. Kafka's \
+            `sasl.enabled.mechanisms`.",
+    ..key("sasl", "mechanisms")
+};
+pub(crate) const PLAIN_WITHOUT_TLS: Key = Key {
+    default: Some("false"),
+    about: "Whether SASL_PLAINTEXT listeners offer PLAIN, which sends passwords readable over the network.",
+    ..key("sasl", "allow_plain_without_tls")
+};
+pub(crate) const SESSION_MAX: Key = Key {
+    kind: Kind::Delay,
+    default: Some("never"),
+    about: "Time after which a client must log in again on its connection, so that a deleted user loses open \
+            connections too. Kafka's `connections.max.reauth.ms`.",
+    ..key("sasl", "session_max")
+};
+pub(crate) const ADMIN_USER: Key = Key {
+    kind: Kind::Text,
+    unset: "only stored users can log in",
+    about: "Name of a super user that can log in from the first start on.",
+    ..key("sasl", "admin_user")
+};
+pub(crate) const ADMIN_PASSWORD_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "required with `admin_user`",
+    about: "File with the password of `admin_user`. It applies while the cluster stores no password for that name.",
+    ..key("sasl", "admin_password_file")
+};
+pub(crate) const JWKS: Key = Key {
+    kind: Kind::Text,
+    unset: "OAUTHBEARER is off",
+    about: "File or HTTPS URL with the public keys of the identity provider, as a JSON Web Key Set.",
+    ..key("oauth", "jwks")
+};
+pub(crate) const ISSUER: Key = Key {
+    kind: Kind::Text,
+    unset: "every issuer is accepted",
+    about: "Required value of a token's `iss`.",
+    ..key("oauth", "issuer")
+};
+pub(crate) const AUDIENCE: Key = Key {
+    kind: Kind::Text,
+    unset: "only tokens without `aud` are accepted",
+    about: "Accepted values of a token's `aud`, separated by commas.",
+    ..key("oauth", "audience")
+};
+pub(crate) const SUBJECT_CLAIM: Key = Key {
+    kind: Kind::Text,
+    default: Some("sub"),
+    about: "Claim of a token that has the name of the user.",
+    ..key("oauth", "subject_claim")
+};

@@ -1,0 +1,168 @@
+//! From the keys of `[security]`, `[tls]`, `[sasl]` and `[oauth]` to the broker's settings, and the check of their files.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use chronik_broker::{Config, DEFAULT_LISTENER, SecurityConfig};
+use chronik_security::oauth::{KeySource, OauthConfig};
+use chronik_security::principal_rules::PrincipalRules;
+use chronik_security::sasl::Mechanism;
+use chronik_security::tls::{Certificates, ClientCertificates, TlsFiles};
+use chronik_security::{FileError, Protocol, Secret, is_readable_by_others};
+
+use super::listeners::Listener;
+use super::place_of;
+use super::problem::{Code, Problem};
+use super::schema::{Key, security as keys};
+use super::settings::Settings;
+use super::value::{Value, listed};
+
+/// The keys that a named listener can override.
+pub(super) struct TlsKeys<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) listener: Option<&'a Listener>,
+}
+
+impl TlsKeys<'_> {
+    pub(super) fn protocol(&self) -> Protocol {
+        self.text(&keys::PROTOCOL).and_then(|name| Protocol::from_name(&name)).expect("the schema has only these names")
+    }
+
+    pub(super) fn files(&self) -> Option<TlsFiles> {
+        let path = |key| self.text(key).map(PathBuf::from);
+        Some(TlsFiles {
+            cert_file: path(&keys::CERT_FILE)?,
+            key_file: path(&keys::KEY_FILE).or(path(&keys::CERT_FILE))?,
+            ca_file: path(&keys::CA_FILE),
+            crl_file: path(&keys::CRL_FILE),
+        })
+    }
+
+    pub(super) fn client_certificates(&self) -> ClientCertificates {
+        match self.text(&keys::CLIENT_CERTIFICATES).as_deref() {
+            Some("none") => ClientCertificates::None,
+            Some("requested") => ClientCertificates::Requested,
+            _ => ClientCertificates::Required,
+        }
+    }
+
+    fn text(&self, key: &Key) -> Option<String> {
+        self.listener.and_then(|listener| listener.text(key.name)).or_else(|| text(self.settings, key))
+    }
+}
+
+/// Returns the settings without the named listeners and without the contents of files.
+pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> SecurityConfig {
+    let tls = TlsKeys { settings, listener: None };
+    let is_true = |key| settings.entry(key).value == Some(Value::Boolean(true));
+    let principal_rules = PrincipalRules::parse(settings.text(&keys::PRINCIPAL_RULES)).unwrap_or_else(|error| {
+        let fix = "write rules such as 'RULE:^CN=([^,]+).*$/$1/,DEFAULT'";
+        problems.push(invalid(settings, &keys::PRINCIPAL_RULES, &error.to_string()).fix(fix));
+        PrincipalRules::default()
+    });
+    let needs = [
+        (&keys::ADMIN_USER, &keys::ADMIN_PASSWORD_FILE),
+        (&keys::ADMIN_PASSWORD_FILE, &keys::ADMIN_USER),
+        (&keys::ISSUER, &keys::JWKS),
+        (&keys::AUDIENCE, &keys::JWKS),
+    ];
+    for (key, needed) in
+        needs.iter().filter(|(key, needed)| text(settings, key).is_some() && text(settings, needed).is_none())
+    {
+        let problem = invalid(settings, key, &format!("it needs `{}`", needed.path()));
+        problems.push(problem.fix(format!("set `{}` in [{}], or remove `{}`", needed.name, needed.table, key.name)));
+    }
+    let mechanisms =
+        text(settings, &keys::MECHANISMS).map(|names| listed(&names).filter_map(Mechanism::from_name).collect());
+    SecurityConfig {
+        protocol: tls.protocol(),
+        tls: tls.files(),
+        client_certificates: tls.client_certificates(),
+        listeners: Vec::new(),
+        principal_rules,
+        mechanisms: mechanisms.unwrap_or_else(|| Mechanism::ALL.to_vec()),
+        allows_plain_without_tls: is_true(&keys::PLAIN_WITHOUT_TLS),
+        session_max_ms: settings.delay_ms(&keys::SESSION_MAX),
+        admin: None,
+        oauth: oauth(settings, problems),
+        is_insecure: is_true(&keys::INSECURE),
+    }
+}
+
+fn oauth(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OauthConfig> {
+    let refuse =
+        |why| problems.push(invalid(settings, &keys::JWKS, why).fix("give an https URL or the path of a file"));
+    Some(OauthConfig {
+        jwks: KeySource::parse(&text(settings, &keys::JWKS)?).map_err(refuse).ok()?,
+        issuer: text(settings, &keys::ISSUER),
+        audiences: text(settings, &keys::AUDIENCE).iter().flat_map(|names| listed(names)).map(str::to_owned).collect(),
+        subject_claim: settings.text(&keys::SUBJECT_CLAIM).to_owned(),
+    })
+}
+
+/// Finds listeners that lack something for their protocol.
+pub(super) fn check_listeners(broker: &Config, problems: &mut Vec<Problem>) {
+    for listener in broker.listeners() {
+        let (name, protocol) =
+            (if listener.name == DEFAULT_LISTENER { "kafka" } else { &listener.name }, listener.protocol);
+        let lacks = |what| {
+            Problem::error(
+                Code::Contradiction,
+                format!("listener `{name}` uses {}, but has no {what}", protocol.name()),
+            )
+        };
+        if protocol.has_tls() && listener.tls.is_none() {
+            let fix = "set `cert_file` and `key_file` in [tls]; `chronik-server certs create` makes these files";
+            problems.push(lacks("certificate").fix(fix));
+        }
+        if protocol.has_sasl() && broker.security.mechanisms_of(protocol).is_empty() {
+            let why = "PLAIN needs TLS or `sasl.allow_plain_without_tls = true`, and OAUTHBEARER needs `oauth.jwks`";
+            problems.push(lacks("mechanism").why(why).fix("set these keys, or add SCRAM-SHA-256 to `sasl.mechanisms`"));
+        }
+    }
+}
+
+/// Reads the administrator's password, and checks the other files.
+pub(super) fn read_files(broker: &mut Config, settings: &Settings, problems: &mut Vec<Problem>) {
+    let (mut errors, mut secrets) = (Vec::new(), BTreeSet::new());
+    if let Some((user, path)) = text(settings, &keys::ADMIN_USER).zip(text(settings, &keys::ADMIN_PASSWORD_FILE)) {
+        match Secret::read(Path::new(&path)) {
+            Ok(password) => broker.security.admin = Some((user, password)),
+            Err(error) => errors.push(error),
+        }
+        secrets.insert(PathBuf::from(path));
+    }
+    for listener in broker.listeners() {
+        let Some(files) = listener.tls else { continue };
+        let clients = if listener.protocol.has_tls() { listener.client_certificates } else { ClientCertificates::None };
+        errors.extend(Certificates::read(&files, clients).err());
+        secrets.insert(files.key_file);
+    }
+    errors.extend(broker.security.oauth.as_ref().and_then(|oauth| oauth.jwks.read_local().err()));
+    errors.dedup();
+    problems.extend(errors.iter().map(unusable));
+    problems.extend(secrets.iter().filter_map(|path| exposed(path)));
+}
+
+/// Describes a file that cannot be used.
+pub(crate) fn unusable(error: &FileError) -> Problem {
+    Problem::error(Code::Unreadable, format!("cannot use {}", error.path.display())).why(&error.why).fix(error.fix)
+}
+
+/// Returns a warning if all users of the machine can read this file with a secret.
+pub(crate) fn exposed(path: &Path) -> Option<Problem> {
+    is_readable_by_others(path).then(|| {
+        Problem::warning(Code::ExposedSecret, format!("every user of this machine can read {}", path.display()))
+            .why("the file holds a secret")
+            .fix(format!("chmod o-rwx {}", path.display()))
+    })
+}
+
+fn text(settings: &Settings, key: &Key) -> Option<String> {
+    settings.entry(key).value.as_ref().map(Value::to_string)
+}
+
+/// Leaves the value out: a URL can hold a password.
+fn invalid(settings: &Settings, key: &Key, what: &str) -> Problem {
+    Problem::error(Code::Malformed, format!("`{}`: {what}", key.path())).at(place_of(&settings.entry(key).origin, "…"))
+}

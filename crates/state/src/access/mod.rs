@@ -1,0 +1,7 @@
+//! Principals, their credentials and sessions, and their rights.
+
+mod principal;
+pub mod session;
+pub mod users;
+
+pub use principal::Principal;
