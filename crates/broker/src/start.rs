@@ -559,6 +559,7 @@ fn told_at_start(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static str
         ("node.id", config.node_id.to_string()),
         ("process.roles", "broker,controller".to_owned()),
     ];
+    told.extend(config.security.session_max_ms.map(|ms| ("connections.max.reauth.ms", ms.to_string())));
     if let Some(factor) = config.kafka.get("default.replication.factor") {
         told.push(("offsets.topic.replication.factor", factor.clone()));
     }

@@ -42,7 +42,10 @@ pub(crate) fn read_text(path: &Path, fix_binary: &'static str) -> Result<String,
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(FileError::new(path, "the file is larger than 16 MiB", "check the path"));
     }
-    if matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1.., 0, 1.., 0, ..] | [0, 1.., 0, 1.., ..]) {
+    if matches!(
+        bytes[..],
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [1..=127, 0, 1..=127, 0, ..] | [0, 1..=127, 0, 1..=127, ..]
+    ) {
         return Err(FileError::new(path, "the file is saved as UTF-16", "save it as UTF-8"));
     }
     let text = String::from_utf8(bytes).map_err(|_| FileError::new(path, "the file is not UTF-8 text", fix_binary))?;

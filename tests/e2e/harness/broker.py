@@ -185,6 +185,7 @@ class Chronik(Broker):
         self.binary = binary or os.environ["E2E_SERVER"]
         self.http_port = free_port()
         self.tables = {"storage": storage or {}, "limits": limits or {}, "replication": replication or {}, "metrics": metrics or {}}
+        self.listeners = []
         self.disk_mib = disk_mib
         self.disk = HangingDisk(self.data_dir) if hanging_disk else None
 
@@ -207,6 +208,8 @@ class Chronik(Broker):
         for table, values in self.tables.items():
             if values:
                 lines += [f"[{table}]"] + [f"{name} = {toml_value(value)}" for name, value in values.items()]
+        for listener in self.listeners:
+            lines += ["[[listeners]]"] + [f"{name} = {toml_value(value)}" for name, value in listener.items()]
         lines += self._peers()
         (self.directory / "chronik.toml").write_text("\n".join(lines) + "\n")
 

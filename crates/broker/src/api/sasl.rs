@@ -21,7 +21,8 @@ pub(crate) mod handshake {
         let body: SaslHandshakeRequest = request.decode()?;
         let (node, version) = (&request.reactor.node, request.version());
         let listener = node.security.listener_of(request.connection);
-        if request.connection.sasl.is_none() {
+        // The command line asks with an empty name whether a listener has SASL.
+        if request.connection.sasl.is_none() && !body.mechanism.is_empty() {
             tally::count(node, Event::Sasl, || {
                 let mechanism: String = body.mechanism.chars().take(32).collect();
                 warn!(peer = %request.connection.peer, client = request.client_id(), mechanism,

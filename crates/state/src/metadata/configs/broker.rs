@@ -101,6 +101,7 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     topic("compression.type", String, "producer", OneOf(COMPRESSION_TYPES)),
     topic("compression.zstd.level", Int, "3", Between(-131_072, 22)),
     node("connections.max.idle.ms", Long, "600000", Any, "Time after which an idle connection is closed."),
+    node("connections.max.reauth.ms", Long, "0", Any, "Time after which a SASL client must log in again; 0 for never."),
     node("default.replication.factor", Int, "1", AtLeast(1), "Number of replicas of topics that are created without a replication factor."),
     node("delete.topic.enable", Boolean, "true", Any, "Whether topics can be deleted."),
     node("fetch.max.bytes", Int, "57671680", AtLeast(1024), "Maximum size of a fetch response. Clients can request less, but not more."),
