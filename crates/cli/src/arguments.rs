@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
+use crate::backup::arguments::BackupCommand;
 use crate::bench::arguments::BenchCommand;
 use crate::certs::arguments::CertsArguments;
 use crate::cluster::arguments::ClusterArguments;
@@ -56,6 +57,9 @@ pub(crate) enum Command {
     /// Move the write-ahead log of a node into segments now, write a checkpoint, and free its files. A running node does this while it
     /// serves clients, and then compacts its replicas of topics with cleanup.policy=compact
     Compact(CompactArguments),
+    /// Back up a cluster to an object store or a directory, and restore it
+    #[command(subcommand)]
+    Backup(Box<BackupCommand>),
     /// Measure the performance of a Kafka-compatible broker
     #[command(subcommand)]
     Bench(BenchCommand),
@@ -87,7 +91,7 @@ pub(crate) enum Command {
 pub(crate) enum ConfigCommand {
     /// Check the configuration as `start` does, without starting the server
     Check {
-        /// Also try the object store: put, conditional put, multipart upload, range, list and delete
+        /// Also try the object store: put, conditional put, range, list and delete
         #[arg(long)]
         online: bool,
         #[command(flatten)]
@@ -299,6 +303,7 @@ impl Command {
             Command::Topic(command) => command.complete(before),
             Command::Group(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),
+            Command::Backup(command) => command.complete(before),
             Command::Compact(arguments) => {
                 take(&mut arguments.config, &mut before.config);
                 take(&mut arguments.data_dir, &mut before.data_dir);

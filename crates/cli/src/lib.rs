@@ -2,6 +2,7 @@
 //! of the broker.
 
 mod arguments;
+mod backup;
 mod bench;
 mod certs;
 mod cluster;
@@ -64,6 +65,7 @@ pub fn main() -> ExitCode {
         Command::Group(command) => group::run(&command, &old),
         Command::Produce(arguments) => produce::run(&arguments, &old),
         Command::Consume(arguments) => consume::run(&arguments, &old),
+        Command::Backup(command) => backup::run(&command, &old),
         Command::Bench(command) => bench::run(&command, &old),
         Command::Version { output } => version::print(output.output),
         Command::Completions { shell } => complete::script(shell),

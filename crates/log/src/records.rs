@@ -6,6 +6,7 @@ mod inflate;
 mod marker;
 mod reader;
 mod rebuild;
+mod restore;
 mod thin;
 mod unpack;
 mod walk;
@@ -15,5 +16,6 @@ pub use check::{Checked, Fault, FaultKind, Faults, Rules, check, decompress, fir
 pub use marker::{marker_batch, marker_of};
 pub use reader::{Record, RecordError, Records, read, read_from};
 pub use rebuild::{Codec, rebuild};
+pub use restore::{RESTORE_PREFIX, check_restored, restored_batch, restored_in_epoch};
 pub use thin::{filler, trim_filler};
 pub(crate) use thin::{header_of, thin};

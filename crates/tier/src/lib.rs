@@ -1,5 +1,6 @@
 //! Reads and writes the object store: tiered segments and backups.
 
+pub mod backup;
 mod store;
 
-pub use store::{ErrorKind, Location, Object, Operation, Store, StoreConfig, StoreError, Upload, Usage, Variables};
+pub use store::{ErrorKind, Location, Object, Operation, Store, StoreConfig, StoreError, Usage, Variables};

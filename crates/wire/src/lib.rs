@@ -20,6 +20,7 @@ pub mod members;
 pub mod messages;
 pub mod produce;
 mod reader;
+pub mod stored_users;
 mod transaction_age;
 mod writer;
 

@@ -234,11 +234,11 @@ impl MemberReport {
     }
 }
 
-fn to_fields(message: &impl Message) -> TaggedFields {
+pub(crate) fn to_fields(message: &impl Message) -> TaggedFields {
     TaggedFields::from_sorted(vec![TaggedField::new(TAG, message.encode_to_vec().into())])
         .expect("one field is in order")
 }
 
-fn from_fields<M: Message + Default>(fields: &TaggedFields) -> Option<M> {
+pub(crate) fn from_fields<M: Message + Default>(fields: &TaggedFields) -> Option<M> {
     M::decode(&fields.iter().find(|field| field.tag() == TAG)?.data()[..]).ok()
 }

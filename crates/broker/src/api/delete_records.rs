@@ -71,7 +71,7 @@ fn delete(
     if topic_name::is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }
-    if !partition.settings().delete {
+    if !partition.settings().delete && !partition.settings().is_restoring {
         return Err(ErrorCode::PolicyViolation);
     }
     let high_watermark = partition.high_watermark();

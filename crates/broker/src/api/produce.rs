@@ -98,6 +98,9 @@ pub(crate) fn examine_rest(
         let partition = topic.ok().and_then(|topic| node.partitions.partition(LogId { topic, partition: sent.index }));
         // A batch for a partition that is not here is refused before anything else is checked.
         let sound = partition.zip(sent.records).ok_or(Refused::NotLeader).and_then(|(partition, records)| {
+            if let Some(restored) = crate::partition::restore::examine(records, &partition.settings()) {
+                return restored;
+            }
             let sound = examine::examine(records, origin, &partition.settings())?;
             Ok(sound.expect("there is time for anything").1)
         });

@@ -50,6 +50,7 @@ impl From<Refused> for Failure {
             Refused::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
             Refused::CompressionNotAllowed => ErrorCode::UnsupportedCompressionType,
             Refused::NotLeader => ErrorCode::NotLeaderOrFollower,
+            Refused::Restoring => ErrorCode::LeaderNotAvailable,
             Refused::NotEnoughReplicas(_) => ErrorCode::NotEnoughReplicas,
             Refused::NoTransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
             Refused::Producer(error) => producer(error),

@@ -235,7 +235,7 @@ pub(crate) const GROUPS: Metric = Metric {
 };
 pub(crate) const STORE_REQUESTS: Metric = Metric {
     labels: &["type"],
-    help: "Requests to the object store, including retries, parts and pages: `put`, `get`, `head`, `list`, `delete`.",
+    help: "Requests to the object store, including retries and pages of listings: `put`, `get`, `head`, `list`, `delete`.",
     ..counter("chronik_store_requests_total")
 };
 pub(crate) const STORE_BYTES: Metric = Metric {

@@ -62,6 +62,8 @@ pub(crate) enum Refused {
     CompressionNotAllowed,
     #[error("this broker is not the leader of the partition")]
     NotLeader,
+    #[error("the topic is being restored from a backup, and accepts records when that is complete")]
+    Restoring,
     #[error("{0}")]
     NotEnoughReplicas(#[from] NotEnoughReplicas),
     #[error("a request with a transactional batch needs a transactional id")]
@@ -86,6 +88,9 @@ impl Partition {
         let settings = self.settings();
         if origin.all_replicas {
             self.check_in_sync()?;
+        }
+        if settings.is_restoring {
+            return self.append_restored(records, sound.is_some(), origin.now_ms);
         }
         let (batch, sound) = match sound {
             Some(sound) => (BatchView::parse(records).and_then(BatchView::verify).map_err(Refused::Corrupt)?, sound),

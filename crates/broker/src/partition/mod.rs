@@ -12,6 +12,7 @@ pub(crate) mod lead;
 mod purged;
 pub(crate) mod read;
 pub(crate) mod registry;
+pub(crate) mod restore;
 pub(crate) mod role;
 #[cfg(test)]
 mod tests;

@@ -95,7 +95,7 @@ impl Partition {
         let leads = self.check_reader(wanted)?;
         // Before the read: a reader must not learn of a high watermark that its records do not go up to.
         let high_watermark = self.high_watermark();
-        if wanted.read_committed && self.rebuilds_transactions() {
+        if (wanted.read_committed && self.rebuilds_transactions()) || self.settings().is_restoring {
             return Err(NotGiven::NotHereYet);
         }
         let last_stable_offset = self.log.last_stable_offset(high_watermark);

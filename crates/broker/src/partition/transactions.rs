@@ -64,8 +64,8 @@ impl Partition {
         now_ms: i64,
         leader_epoch: Option<LeaderEpoch>,
     ) -> Result<Taken, Refused> {
-        // A wrong producer epoch would refuse the marker for good.
-        if self.rebuilds_transactions() {
+        // A wrong producer epoch would refuse the marker for good. A marker would take an offset of a restored record.
+        if self.rebuilds_transactions() || self.settings().is_restoring {
             return Err(Refused::NotLeader);
         }
         let terms = Terms { privileged: true, leader_epoch, admission: Admission::Marker(marker) };

@@ -68,6 +68,9 @@ impl Shares {
 fn find_led(node: &Node, id: LogId) -> Result<Arc<Partition>, Failure> {
     let image = node.metadata.image();
     let topic = image.topic_by_id(id.topic).ok_or(ErrorCode::UnknownTopicId)?;
+    if topic.configs.contains_key(chronik_state::backup::RESTORE_CONFIG) {
+        return Err(ErrorCode::NotLeaderOrFollower.into());
+    }
     led_here(node, &image, &topic.name, id.partition).map_err(|code| {
         let why = "This node is a read-only follower. Connect share consumers to its leader.";
         Failure { code, message: (code == ErrorCode::PolicyViolation).then(|| why.into()) }

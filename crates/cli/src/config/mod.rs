@@ -26,7 +26,7 @@ pub(crate) mod schema;
 pub(crate) mod security;
 pub(crate) mod settings;
 mod shared;
-mod store;
+pub(crate) mod store;
 pub(crate) mod value;
 
 use std::net::{IpAddr, SocketAddr};

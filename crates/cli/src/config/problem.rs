@@ -85,6 +85,7 @@ pub(crate) enum Code {
     Data = 507,
     Argument = 508,
     Store = 601,
+    Backup = 602,
     File = 509,
 }
 
@@ -127,6 +128,7 @@ impl Code {
         Code::Data,
         Code::Argument,
         Code::Store,
+        Code::Backup,
         Code::File,
     ];
 
@@ -169,6 +171,7 @@ impl Code {
             Code::Data => "`produce` cannot read or use its input, or `consume` cannot write its output",
             Code::Argument => "an argument of `topic` or `group`, or the file that it names, is malformed or missing",
             Code::Store => "a request to the object store failed",
+            Code::Backup => "a backup is missing or damaged, or cannot be created or restored as requested",
             Code::File => "`certs` or `user` cannot read or write a file, or would overwrite one",
         }
     }

@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use chronik_tier::{Location, StoreConfig, Variables};
 
-use super::problem::{Code, Place, Problem};
+use super::problem::{Code, Place, Problem, Severity};
 use super::schema::{Key, key};
 use super::settings::Settings;
 use super::value::{Kind, Value};
+use crate::arguments::{NodeArguments, OldFlags};
 
 pub(super) const URL: Key = Key {
     kind: Kind::Text,
@@ -46,6 +47,25 @@ pub(super) const REQUEST_TIMEOUT: Key = Key {
     about: "Timeout of one request to the store, including the transfer of several MiB.",
     ..key("tier", "request_timeout")
 };
+
+/// Returns the store of a command, which may run on a machine that is not a node.
+pub(crate) fn of_command(
+    file: Option<PathBuf>,
+    location: Option<Location>,
+    old: &OldFlags,
+) -> Result<StoreConfig, Vec<Problem>> {
+    let arguments = NodeArguments { config: file, ..NodeArguments::default() };
+    let (settings, mut problems) = super::lay(super::layers(&arguments, old, &super::variables_of_process()).0);
+    let config = config(&settings, location, &mut problems);
+    if problems.iter().any(|problem| problem.severity == Severity::Error) {
+        return Err(problems);
+    }
+    config.ok_or_else(|| {
+        let fix = "add --store s3://BUCKET/PREFIX or --store DIRECTORY, or a --config file that sets `tier.url`";
+        problems.push(Problem::error(Code::Backup, "no store is given").fix(fix));
+        problems
+    })
+}
 
 /// Returns the store at `location`, or else the one that `tier.url` names.
 pub(super) fn config(

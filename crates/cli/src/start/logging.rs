@@ -39,6 +39,10 @@ impl LogLevel {
 fn filter(settings: &Settings) -> Targets {
     let level = settings.text(&LOG_LEVEL);
     match level.parse::<LevelFilter>() {
+        // The library logs each retry, and the node logs the failure itself.
+        Ok(LevelFilter::INFO) => {
+            Targets::new().with_default(LevelFilter::INFO).with_target("object_store", LevelFilter::WARN)
+        }
         Ok(level) => Targets::new().with_default(level),
         // Of `RUST_LOG`: levels by module.
         Err(_) => level.parse().unwrap_or_else(|_| Targets::new().with_default(LevelFilter::INFO)),

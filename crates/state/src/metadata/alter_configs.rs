@@ -228,7 +228,7 @@ impl Controller {
             ConfigResourceKind::Topic => {
                 validate_topic_configs(configs).map_err(MetadataError::InvalidConfig)?;
                 match self.image.topic(name) {
-                    Some(_) => Ok(()),
+                    Some(_) => crate::backup::check_restore_config(&self.image, name, configs),
                     None => Err(MetadataError::UnknownTopicOrPartition(format!("The topic '{name}' does not exist."))),
                 }
             }

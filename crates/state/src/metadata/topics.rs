@@ -301,6 +301,7 @@ impl CreationPart<'_, '_> {
         self.check_name(&topic.name)?;
         let configs = creation_configs(topic)?;
         let replicas = self.replicas(topic)?;
+        crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;
         let created = CreatedTopic {
             topic_id: topic.topic_id,

@@ -91,6 +91,7 @@ impl Record {
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,
             Record::User(_) => 5,
+            Record::Config(config) if config.name == crate::backup::RESTORE_CONFIG => 5,
             Record::Config(config) => config.resource.kind.level(),
             Record::Cluster(_)
             | Record::FeatureLevel(_)

@@ -23,7 +23,6 @@ impl Store {
         match failure {
             None => steps.extend([
                 ("conditional put", "s3:PutObject", self.check_condition(&key).await),
-                ("multipart upload", "s3:PutObject", self.check_upload(&key).await),
                 ("range", "s3:GetObject", self.check_range(&key).await),
             ]),
             Some(ErrorKind::Forbidden | ErrorKind::Full) => {}
@@ -40,15 +39,6 @@ impl Store {
             Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
             Err(error) => Err(error),
         }
-    }
-
-    async fn check_upload(&self, key: &str) -> Result<(), StoreError> {
-        let mut upload = self.upload(key).await?;
-        if let Err(error) = upload.part(CONTENTS).await {
-            upload.abort().await;
-            return Err(error);
-        }
-        upload.finish().await
     }
 
     async fn check_range(&self, key: &str) -> Result<(), StoreError> {

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{MultipartUpload, ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
 
 pub use config::{Location, StoreConfig, Variables};
 pub use error::{ErrorKind, StoreError};
@@ -52,13 +52,6 @@ pub struct Object {
     pub modified_ms: i64,
 }
 
-/// An object that is written in parts. After an error it can only be aborted.
-pub struct Upload {
-    store: Store,
-    key: String,
-    parts: Box<dyn MultipartUpload>,
-}
-
 impl Store {
     /// Checks the configuration. It does not access the store.
     pub fn open(config: &StoreConfig) -> Result<Store, StoreError> {
@@ -86,13 +79,6 @@ impl Store {
             Err(error) if error.kind == ErrorKind::AlreadyExists && self.read(key).await? == bytes => Ok(()),
             result => result,
         }
-    }
-
-    /// Begins an object that is too large to be held in memory.
-    pub async fn upload(&self, key: &str) -> Result<Upload, StoreError> {
-        let request = async { self.backend().await?.put_multipart(&Path::parse(key)?).await };
-        let parts = self.run(Operation::Put, key, Box::pin(request)).await?;
-        Ok(Upload { store: self.clone(), key: key.to_owned(), parts })
     }
 
     pub async fn read(&self, key: &str) -> Result<Bytes, StoreError> {
@@ -166,7 +152,7 @@ impl Store {
     }
 
     /// Deletes the files that killed writers have left below `directory`, if they have not changed for `age`. Listings omit
-    /// such files. S3 needs a lifecycle rule for this instead.
+    /// such files. S3 has none.
     pub async fn delete_unfinished(&self, directory: &str, age: Duration) -> Result<(), StoreError> {
         let Backend::Directory(root) = &self.0.backend else { return Ok(()) };
         self.run(Operation::List, directory, Box::pin(directory::delete_unfinished(root.join(directory), age))).await
@@ -208,29 +194,6 @@ impl Store {
             }
             error
         })
-    }
-}
-
-impl Upload {
-    /// Writes the next part. S3 demands 5 MiB of each part but the last, and some stores demand equal sizes.
-    pub async fn part(&mut self, bytes: Bytes) -> Result<(), StoreError> {
-        let length = bytes.len();
-        let request = self.parts.put_part(bytes.into());
-        self.store.run(Operation::Put, &self.key, request).await.map(|()| Operation::Put.count_bytes(length))
-    }
-
-    /// Makes the object visible.
-    pub async fn finish(mut self) -> Result<(), StoreError> {
-        let result = self.store.run(Operation::Put, &self.key, self.parts.complete()).await;
-        if result.is_err() {
-            self.abort().await;
-        }
-        result.map(drop)
-    }
-
-    /// Discards the parts, if the store can be reached.
-    pub async fn abort(mut self) {
-        let _ = self.store.run(Operation::Delete, &self.key, self.parts.abort()).await;
     }
 }
 

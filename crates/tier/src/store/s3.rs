@@ -87,7 +87,7 @@ impl StoreConfig {
     }
 }
 
-/// Counts requests as the provider bills them: each retry, part and page.
+/// Counts requests as the provider bills them: each retry and page.
 #[derive(Debug)]
 struct CountingConnector;
 

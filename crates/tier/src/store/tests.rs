@@ -35,9 +35,8 @@ async fn a_missing_directory_is_an_outage_and_not_an_empty_store() {
 async fn the_file_of_a_killed_writer_is_invisible_and_deleted_later() {
     let root = tempfile::tempdir().unwrap();
     let store = store(root.path());
-    let mut upload = store.upload("a/b").await.unwrap();
-    upload.part("half".into()).await.unwrap();
-    std::mem::forget(upload);
+    let backend = store.backend().await.unwrap();
+    std::mem::forget(backend.put_multipart(&"a/b".into()).await.unwrap());
     assert_eq!(store.list("").await.unwrap(), []);
     for (age_s, left) in [(3600, 1), (0, 0)] {
         store.delete_unfinished("", Duration::from_secs(age_s)).await.unwrap();

@@ -15,6 +15,8 @@ use crate::partition::compaction::Policy;
 pub struct TopicSettings {
     /// Old segments are removed by time and size.
     pub delete: bool,
+    /// A restore is filling the topic, so clients can neither produce nor fetch.
+    pub is_restoring: bool,
     /// The newest record of each key is kept.
     pub compact: bool,
     /// When and how far the log is compacted, if `compact` is set.
@@ -131,6 +133,7 @@ impl TopicSettings {
         let named = |policy| policies.split(',').any(|item| item.trim() == policy);
         TopicSettings {
             delete: named("delete"),
+            is_restoring: topic.contains_key(crate::backup::RESTORE_CONFIG),
             compact: named("compact"),
             compaction: Policy {
                 delete_retention_ms: number("delete.retention.ms"),

@@ -62,6 +62,7 @@ fn settings_of_a_topic_nobody_configured() {
     let settings = TopicSettings::resolve(&ConfigMap::new(), BrokerLayers::of_node(&ConfigMap::new()));
     let expected = TopicSettings {
         delete: true,
+        is_restoring: false,
         compact: false,
         compaction: Default::default(),
         retention_ms: Some(604_800_000),

@@ -99,6 +99,8 @@ const ARRAY_BYTES_MAX: i64 = 2_147_483_639;
 
 /// By ascending name.
 pub static TOPIC_CONFIGS: &[TopicConfig] = &[
+    key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()
+        .doc("Set by chronik-server backup restore until the topic is complete. Clients cannot produce or fetch while it is set."),
     key("chronik.sync", String, "commit", OneOf(SYNC_POLICIES))
         .from(&[same("chronik.sync")])
         .doc("When a write is acknowledged. With commit, after the records are synced to disk. With interval, after they are written to the page cache, which is synced at regular intervals; a power failure can then lose acknowledged records."),

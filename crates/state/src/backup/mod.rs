@@ -1,0 +1,114 @@
+//! The rules of backup and restore that could lose, repeat or reveal records (ADR 0039).
+
+#[cfg(test)]
+mod tests;
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::ids::{OFFSET_MAX, Offset, ProducerId, TimestampMs};
+use crate::metadata::configs::ConfigMap;
+use crate::metadata::{Image, MetadataError, topic_name};
+
+/// The config of a topic whose restore is not complete. Its value names the restore.
+pub const RESTORE_CONFIG: &str = "chronik.restore.unfinished";
+
+/// The most offsets that one request restores to a partition. Each 2³¹ offsets cost a segment, even without records.
+pub const REQUEST_OFFSETS_MAX: i64 = 1 << 34;
+/// The most batches. It bounds the time for which a request holds the partition and its reactor.
+pub const REQUEST_BATCHES_MAX: usize = 4096;
+
+/// Checks [`RESTORE_CONFIG`] among the new configs of a topic. Only a new topic can get it, and its value never changes.
+pub(crate) fn check_restore_config(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
+    let Some(value) = configs.get(RESTORE_CONFIG) else { return Ok(()) };
+    let is_changed = image.topic(topic).is_some_and(|topic| topic.configs.get(RESTORE_CONFIG) != Some(value));
+    if is_changed || topic_name::is_internal(topic) {
+        return Err(MetadataError::InvalidConfig(format!(
+            "Only a restore sets {RESTORE_CONFIG}, when it creates a topic."
+        )));
+    }
+    match image.is_level_5() {
+        true => Ok(()),
+        false => Err(MetadataError::InvalidConfig(
+            "A restore needs chronik.version 5. Upgrade all nodes and finalize the upgrade.".into(),
+        )),
+    }
+}
+
+/// Returns how many of the restored `batches` a log has already, or `None` if the others do not continue it exactly.
+pub fn batches_present(batches: &[Range<Offset>], log_end_offset: Offset) -> Option<usize> {
+    let (start, end) = (batches.first()?.start, batches.last()?.end);
+    let is_contiguous = batches.windows(2).all(|pair| pair[0].end == pair[1].start);
+    if !is_contiguous || start < 0 || end >= OFFSET_MAX || end - start > REQUEST_OFFSETS_MAX {
+        return None;
+    }
+    match end <= log_end_offset {
+        true => Some(batches.len()),
+        false => batches.iter().position(|batch| batch.start == log_end_offset),
+    }
+}
+
+/// Returns the offset up to which a backup has to read, after a fetch has reported `high_watermark`.
+///
+/// Compaction may remove a record before the backup reads it, in favour of one after `planned_end`. Without that record the key
+/// would be missing, so the backup of a compacted partition reads on until it has caught up.
+pub fn end_of_backup(planned_end: Offset, high_watermark: Offset, is_compacted: bool) -> Offset {
+    if is_compacted { planned_end.max(high_watermark) } else { planned_end }
+}
+
+/// Returns the run of an earlier backup's chunks that a backup of `offsets` can keep. It has no hole, and includes the start.
+///
+/// The caller compares the last batch with the leader's, since an unclean election may have replaced it. A compacted partition
+/// keeps nothing: a tombstone or marker may have come and gone since, and its key or aborted record would return.
+pub fn reusable_chunks(chunks: &[Range<Offset>], offsets: &Range<Offset>, is_compacted: bool) -> Range<usize> {
+    let first = chunks.partition_point(|chunk| chunk.end <= offsets.start);
+    let mut next = offsets.start;
+    let continues =
+        |chunk: &&Range<Offset>| chunk.start <= core::mem::replace(&mut next, chunk.end) && chunk.end <= offsets.end;
+    first..first + if is_compacted { 0 } else { chunks[first..].iter().take_while(continues).count() }
+}
+
+/// The transaction markers of one partition.
+#[derive(Debug, Default)]
+pub struct Markers(BTreeMap<(ProducerId, Offset), bool>);
+
+impl Markers {
+    pub fn insert(&mut self, producer_id: ProducerId, offset: Offset, is_commit: bool) {
+        self.0.insert((producer_id, offset), is_commit);
+    }
+
+    pub fn remove(&mut self, producer_id: ProducerId, offset: Offset) {
+        self.0.remove(&(producer_id, offset));
+    }
+
+    /// Returns whether a restore up to `end_offset` includes the transactional batch at `offset`. The producer's next marker
+    /// must have been inserted. A transaction that is open at the end counts as aborted.
+    pub fn is_committed(&self, producer_id: ProducerId, offset: Offset, end_offset: Offset) -> bool {
+        let next = self.0.range((producer_id, offset)..=(producer_id, Offset::MAX)).next();
+        next.is_some_and(|((_, marker_offset), is_commit)| *is_commit && *marker_offset < end_offset)
+    }
+}
+
+/// Returns the offset at which a group continues. One beyond the restored end would skip new records.
+pub fn restored_group_offset(committed: Offset, end_offset: Offset) -> Offset {
+    committed.min(end_offset)
+}
+
+/// Returns the indexes of the backups to delete. `backups` has the series and time of each, oldest first.
+///
+/// Each series keeps its `keep` newest backups, and at least one. So the backups of a new, empty cluster, or of a few topics,
+/// never displace the last complete one.
+pub fn expired_backups<S: Ord>(backups: &[(S, TimestampMs)], keep: usize, before_ms: TimestampMs) -> Vec<usize> {
+    let mut newer = BTreeMap::new();
+    let is_expired = |index: &usize| {
+        let (series, time_ms) = &backups[*index];
+        let count = newer.entry(series).or_insert(0);
+        *count += 1;
+        *count > keep.max(1) && *time_ms < before_ms
+    };
+    let mut expired: Vec<usize> = (0..backups.len()).rev().filter(is_expired).collect();
+    expired.reverse();
+    expired
+}

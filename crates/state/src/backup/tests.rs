@@ -1,0 +1,55 @@
+#![cfg(test)]
+
+use super::*;
+
+#[test]
+fn restored_batches_continue_the_log_or_are_refused() {
+    let batches = [10..12, 12..20];
+    let present = [9, 10, 11, 12, 19, 20, 99].map(|end| batches_present(&batches, end));
+    assert_eq!(present, [None, Some(0), None, Some(1), None, Some(2), Some(2)]);
+    for wrong in [&[0..1, 2..3][..], &[0..2, 1..3], &[i64::MIN..0, 0..1], &[0..1, 1..REQUEST_OFFSETS_MAX + 1], &[]] {
+        assert_eq!(batches_present(wrong, 0), None, "{wrong:?}");
+    }
+}
+
+#[test]
+fn reused_chunks_leave_no_hole() {
+    let chunks = [10..20, 20..30, 30..40, 50..60];
+    assert_eq!(reusable_chunks(&chunks, &(10..99), false), 0..3);
+    assert_eq!(reusable_chunks(&chunks, &(25..39), false), 1..2);
+    for offsets in [9..99, 40..99, 60..99] {
+        assert!(reusable_chunks(&chunks, &offsets, false).is_empty(), "{offsets:?}");
+    }
+}
+
+#[test]
+fn a_compacted_partition_is_read_again_and_to_its_current_end() {
+    assert!(reusable_chunks(&[0..5, 5..9], &(0..9), true).is_empty());
+    assert_eq!([end_of_backup(9, 12, true), end_of_backup(9, 7, true), end_of_backup(9, 12, false)], [12, 9, 9]);
+}
+
+#[test]
+fn the_next_marker_of_the_producer_decides() {
+    let mut markers = Markers::default();
+    for (producer, offset, is_commit) in [(1, 5, false), (2, 3, true), (1, 9, true), (2, 20, true)] {
+        markers.insert(producer, offset, is_commit);
+    }
+    let committed = [(0, 99), (6, 10), (6, 9), (10, 99)].map(|(offset, end)| markers.is_committed(1, offset, end));
+    assert_eq!(committed, [false, true, false, false]);
+}
+
+#[test]
+fn each_series_keeps_its_newest_backup() {
+    let backups = [("lost", 1), ("lost", 2), ("new", 3), ("new", 4), ("new", 5)];
+    assert_eq!(expired_backups(&backups, 0, 99), [0, 2, 3]);
+    assert_eq!(expired_backups(&backups, 2, 99), [2]);
+    assert_eq!(expired_backups(&backups, 1, 4), [0, 2]);
+}
+
+#[test]
+fn a_restore_waits_for_level_5() {
+    let configs = ConfigMap::from([(RESTORE_CONFIG.into(), "a".into())]);
+    let refusal = |topic| check_restore_config(&Image::default(), topic, &configs).unwrap_err().to_string();
+    assert!(refusal("orders").contains("chronik.version 5"));
+    assert!(refusal(topic_name::CONSUMER_OFFSETS).contains("Only a restore"));
+}

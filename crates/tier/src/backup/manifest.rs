@@ -1,0 +1,178 @@
+//! The object that describes a backup. It is written last, so a backup exists whole or not at all.
+//!
+//! It has two lines, [`Summary`] and [`Contents`]. Each is a checksum, a space, and JSON.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::{BackupError, Chunk, checksum};
+
+pub type Configs = BTreeMap<String, String>;
+
+pub struct Manifest {
+    pub summary: Summary,
+    pub contents: Contents,
+}
+
+/// The part that a listing reads.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Summary {
+    pub version: u64,
+    pub id: String,
+    /// The backup has every record that was acknowledged before this time.
+    pub point_ms: i64,
+    pub cluster_id: String,
+    /// The names and patterns that chose the topics; empty for all.
+    pub selection: Vec<String>,
+    /// The arguments of `--skip`.
+    pub skipped: Vec<String>,
+    pub topics: usize,
+    /// Of all chunks, including those that other backups share.
+    pub size_bytes: u64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Contents {
+    pub topics: Vec<Topic>,
+    pub groups: Vec<Group>,
+    pub settings: Vec<Settings>,
+    pub users: Vec<Credential>,
+    pub acls: Vec<Acl>,
+    pub quotas: Vec<Quota>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Topic {
+    pub name: String,
+    /// In hexadecimal.
+    pub id: String,
+    pub replication_factor: i16,
+    /// Those that are set on the topic.
+    pub configs: Configs,
+    /// The values in effect of the configs that delete records. They may come from the nodes' files.
+    pub retention: Configs,
+    /// In the order of their indexes.
+    pub partitions: Vec<Partition>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Partition {
+    pub start_offset: i64,
+    /// Exclusive.
+    pub end_offset: i64,
+    pub chunks: Vec<Chunk>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Group {
+    pub name: String,
+    /// The offsets of a share group are its start offsets.
+    pub is_share_group: bool,
+    pub offsets: Vec<GroupOffset>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GroupOffset {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
+    pub metadata: String,
+}
+
+/// The dynamic configs of a broker, of all brokers, of a group, or of a client metrics subscription.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Settings {
+    pub resource_type: i8,
+    pub name: String,
+    pub configs: Configs,
+}
+
+/// A SCRAM credential as a server stores it (RFC 5802).
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Credential {
+    pub user: String,
+    pub mechanism: i32,
+    pub iterations: u32,
+    pub salt: Vec<u8>,
+    pub stored_key: Vec<u8>,
+    pub server_key: Vec<u8>,
+}
+
+/// With the numbers of CreateAcls.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Acl {
+    pub resource_type: i8,
+    pub resource_name: String,
+    pub pattern_type: i8,
+    pub principal: String,
+    pub host: String,
+    pub operation: i8,
+    pub permission_type: i8,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Quota {
+    /// Names by entity type; none for the default entity.
+    pub entity: BTreeMap<String, Option<String>>,
+    pub values: BTreeMap<String, f64>,
+}
+
+impl Manifest {
+    pub fn encode(&self) -> Vec<u8> {
+        let lines = [serde_json::to_string(&self.summary), serde_json::to_string(&self.contents)];
+        let lines = lines.map(|json| json.expect("all keys are strings"));
+        lines.map(|json| format!("{} {json}\n", checksum(json.as_bytes()))).concat().into_bytes()
+    }
+
+    pub(super) fn decode(key: &str, bytes: &[u8]) -> Result<Manifest, BackupError> {
+        Ok(Manifest { summary: Summary::decode(key, bytes)?, contents: decode_line(key, bytes, 1)? })
+    }
+}
+
+impl Summary {
+    pub const VERSION: u64 = 1;
+
+    /// Backups with the same series replace each other.
+    pub fn series(&self) -> (&str, &[String], &[String]) {
+        (&self.cluster_id, &self.selection, &self.skipped)
+    }
+
+    pub(super) fn decode(key: &str, bytes: &[u8]) -> Result<Summary, BackupError> {
+        #[derive(Deserialize)]
+        struct Head {
+            version: u64,
+        }
+        match decode_line(key, bytes, 0)? {
+            Head { version: Summary::VERSION } => decode_line(key, bytes, 0),
+            Head { version } => Err(BackupError::Version { key: key.to_owned(), version }),
+        }
+    }
+}
+
+impl Topic {
+    pub fn is_compacted(&self) -> bool {
+        self.retention.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"))
+    }
+
+    /// Returns all chunks with their partitions.
+    pub fn chunks(&self) -> impl Iterator<Item = (i32, &Chunk)> {
+        (0..)
+            .zip(&self.partitions)
+            .flat_map(|(index, partition)| partition.chunks.iter().map(move |chunk| (index, chunk)))
+    }
+
+    pub fn size_bytes(&self) -> u64 {
+        self.chunks().map(|(_, chunk)| chunk.size_bytes).sum()
+    }
+}
+
+fn decode_line<T: DeserializeOwned>(key: &str, bytes: &[u8], index: usize) -> Result<T, BackupError> {
+    match bytes.split(|byte| *byte == b'\n').nth(index).and_then(|line| line.split_at_checked(32)) {
+        Some((stored, [b' ', json @ ..])) if stored == checksum(json).as_bytes() => {
+            serde_json::from_slice(json).map_err(|error| BackupError::damaged(key, error))
+        }
+        _ => Err(BackupError::damaged(key, "its checksum does not match")),
+    }
+}
