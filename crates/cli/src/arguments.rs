@@ -17,6 +17,7 @@ use crate::exit;
 use crate::produce::arguments::ProduceArguments;
 use crate::group::arguments::GroupCommand;
 use crate::topic::arguments::TopicCommand;
+use crate::user::arguments::UserCommand;
 
 /// A Kafka-compatible event-streaming server.
 #[derive(Debug, Parser)]
@@ -49,6 +50,9 @@ pub(crate) enum Command {
     Produce(Box<ProduceArguments>),
     /// Read records of topics, from any position, alone or as a member of a group
     Consume(Box<ConsumeArguments>),
+    /// Create, list and delete users, and change their passwords
+    #[command(subcommand, visible_alias = "users")]
+    User(UserCommand),
     /// Create, renew and revoke TLS certificates for nodes and clients, with a private authority
     Certs(CertsArguments),
     /// Check or show the configuration, or list its environment variables
@@ -300,6 +304,7 @@ impl Command {
             Command::Cluster(ClusterArguments { command: Some(command), .. }) => command.complete(before),
             Command::Produce(arguments) => arguments.connection.complete(before),
             Command::Consume(arguments) => arguments.connection.complete(before),
+            Command::User(command) => command.complete(before),
             Command::Topic(command) => command.complete(before),
             Command::Group(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),

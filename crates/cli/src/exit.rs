@@ -43,7 +43,7 @@ const ALL: [Exit; 13] = [
 ];
 
 /// Codes of all commands that talk to brokers.
-const REMOTE: &[Exit] = &[Done, Failed, Usage, Configuration, Unreachable, Interrupted];
+const REMOTE: &[Exit] = &[Done, Failed, Usage, Configuration, Unreachable, Denied, Interrupted];
 const LOCAL: &[Exit] = &[Done, Usage];
 const MEMBER_CHANGE: &[Exit] = &[Denied, Refused, StillRunning, Unhealthy];
 
@@ -68,6 +68,10 @@ const CODES: &[(&str, &[&[Exit]])] = &[
     ("group reset", &[REMOTE, &[Denied, NotFound, Refused, Partly, Unhealthy]]),
     ("produce", &[REMOTE, &[Denied, NotFound, Partly, Unhealthy]]),
     ("consume", &[REMOTE, &[Denied, NotFound, Unhealthy, Incomplete]]),
+    ("user add", &[REMOTE, &[Refused, Partly, Unhealthy]]),
+    ("user list", &[REMOTE]),
+    ("user passwd", &[REMOTE, &[NotFound, Refused, Partly, Unhealthy]]),
+    ("user delete", &[REMOTE, &[NotFound, Refused, Partly, Unhealthy]]),
     ("certs create", &[LOCAL, &[Failed, Refused]]),
     ("certs add", &[LOCAL, &[Failed, NotFound, Refused]]),
     ("certs renew", &[LOCAL, &[Failed, NotFound]]),

@@ -27,6 +27,7 @@ mod start;
 mod store;
 mod text;
 mod topic;
+mod user;
 mod version;
 
 use std::process::ExitCode;
@@ -59,6 +60,7 @@ pub fn main() -> ExitCode {
             start::run(&node, &old, Mode::AsConfigured)
         }
         Command::Config(command) => config_command(command, &old),
+        Command::User(command) => user::run(&command, &old),
         Command::Certs(arguments) => certs::run(&arguments),
         Command::Compact(arguments) => compact::run(&arguments, &old),
         Command::Topic(command) => topic::run(&command, &old),

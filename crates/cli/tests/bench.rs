@@ -217,7 +217,7 @@ fn the_cluster_is_found_like_in_every_other_command() {
         workplace.run(&[&["bench", "produce"], arguments].concat(), &[]).says(exit, texts);
     };
     refused(&["-X", "acks=2"], 3, &["`2` is not a value of acks", "-X acks"]);
-    refused(&["-X", "security.protocol=SSL"], 3, &["security.protocol=SSL is not in this build"]);
+    refused(&["-X", "security.protocol=SASL_PLAINTEXT"], 3, &["sasl.mechanism is missing"]);
     refused(&["-b", "broker"], 3, &["--bootstrap-server: "]);
     refused(&["--against", "broker"], 2, &["--against"]);
     refused(&["-c", "chronik.toml"], 4, &["no broker answers: 127.0.0.1:1: "]);

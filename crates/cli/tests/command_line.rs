@@ -300,7 +300,7 @@ fn every_help_ends_with_the_exit_codes() {
         (&["config", "--help"], &[0, 2, 3]),
         (&["config", "show", "--help"], &[0, 2, 3]),
         (&["cluster", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 9, 10, 130]),
-        (&["cluster", "status", "--help"], &[0, 1, 2, 3, 4, 10, 130]),
+        (&["cluster", "status", "--help"], &[0, 1, 2, 3, 4, 5, 10, 130]),
         (&["topic", "create", "--help"], &[0, 1, 2, 3, 4, 5, 8, 9, 10, 130]),
         (&["topic", "set", "--help"], &[0, 1, 2, 3, 4, 5, 6, 8, 10, 130]),
         (&["help", "version"], &[0, 2]),

@@ -28,9 +28,9 @@ fn the_timeout_holds_for_the_first_connection() {
 }
 
 #[test]
-fn tls_is_refused_before_a_connection_is_made() {
+fn an_incomplete_login_is_refused_before_a_connection_is_made() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
     let address = silent.local_addr().expect("bound").to_string();
-    let run = Workplace::new().run(&["topic", "list", "-b", &address, "-X", "security.protocol=SSL"], &[]);
-    run.says(3, &["[CHK0202]", "security.protocol=PLAINTEXT"]);
+    let run = Workplace::new().run(&["topic", "list", "-b", &address, "-X", "security.protocol=SASL_PLAINTEXT"], &[]);
+    run.says(3, &["[CHK0109]", "sasl.mechanism is missing"]);
 }

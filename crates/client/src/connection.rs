@@ -1,8 +1,9 @@
 //! A connection to one node.
 
-use std::{collections::BTreeMap, io, time::Duration};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
+use chronik_security::{rustls::ClientConfig, tokio_rustls::TlsConnector};
 use chronik_wire::{
     ApiKey, DecodeError, EncodeError, ErrorCode, Versions, decode_response, encode_request, message,
     messages::{
@@ -10,19 +11,23 @@ use chronik_wire::{
     },
 };
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+    io::BufReader,
     net::{TcpStream, ToSocketAddrs, lookup_host},
     time::timeout,
 };
 
+use crate::stream::Stream;
+use crate::{AccessError, server_name};
+
+const TLS_READ_BYTES: usize = 64 << 10;
 /// Longest response that is read, in bytes; longer ones are taken for nonsense.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 const CLIENT_ID: &str = "chronik-client";
 
-/// A TCP connection that speaks Kafka's protocol, without TLS.
+/// A TCP connection that speaks Kafka's protocol.
 #[derive(Debug)]
 pub struct Connection {
-    stream: TcpStream,
+    stream: Stream,
     client_id: String,
     timeout: Duration,
     correlation_id: i32,
@@ -33,7 +38,9 @@ pub struct Connection {
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     #[error("{}", without_number(.0))]
-    Io(#[from] io::Error),
+    Io(#[source] io::Error),
+    #[error(transparent)]
+    Access(#[from] AccessError),
     #[error("the host name cannot be resolved ({})", without_number(source))]
     UnknownHost { source: io::Error },
     /// The node accepted the connection and did not name its versions.
@@ -58,6 +65,7 @@ impl Connection {
     pub async fn connect(address: impl ToSocketAddrs, timeout: Duration) -> Result<Self, ClientError> {
         let stream = within(timeout, TcpStream::connect(address)).await?;
         stream.set_nodelay(true)?;
+        let stream = Stream::Plain(stream);
         Ok(Self { stream, client_id: CLIENT_ID.to_owned(), timeout, correlation_id: 0, buffer: BytesMut::new() })
     }
 
@@ -70,6 +78,18 @@ impl Connection {
             Err(error) => return Err(error),
         };
         Self::connect(&found[..], timeout).await
+    }
+
+    /// Performs a TLS handshake with the broker at `host:port`.
+    pub async fn with_tls(self, config: &Arc<ClientConfig>, address: &str) -> Result<Self, ClientError> {
+        let Stream::Plain(socket) = self.stream else { return Ok(self) };
+        let socket = BufReader::with_capacity(TLS_READ_BYTES, socket);
+        let handshake = Box::pin(TlsConnector::from(Arc::clone(config)).connect(server_name(address)?, socket));
+        match within(self.timeout, handshake).await {
+            Ok(stream) => Ok(Self { stream: Stream::Tls(Box::new(stream)), ..self }),
+            Err(error) if error.is_closed() => Err(AccessError::HandshakeClosed.into()),
+            Err(error) => Err(error),
+        }
     }
 
     /// From here on requests carry this name.
@@ -136,7 +156,13 @@ impl Connection {
 
     /// The next frame the node sends, without its length. An `UnexpectedEof` says that the node closed the connection.
     pub async fn receive_frame(&mut self) -> Result<Bytes, ClientError> {
-        let length = within(self.timeout, self.stream.read_i32()).await?;
+        let mut length = [0; 4];
+        within(self.timeout, self.stream.read_exact(&mut length)).await?;
+        // The start of a TLS alert.
+        if length.starts_with(&[0x15, 0x03]) {
+            return Err(AccessError::TlsRequired.into());
+        }
+        let length = i32::from_be_bytes(length);
         let frame_bytes = usize::try_from(length)
             .ok()
             .filter(|bytes| *bytes <= RESPONSE_BYTES_MAX)
@@ -148,12 +174,7 @@ impl Connection {
 
     /// Whether the node closes the connection without sending anything more.
     pub async fn is_closed_by_peer(&mut self) -> bool {
-        match self.receive_frame().await {
-            Err(ClientError::Io(error)) => {
-                matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset)
-            }
-            _ => false,
-        }
+        self.receive_frame().await.is_err_and(|error| error.is_closed())
     }
 }
 
@@ -180,11 +201,10 @@ pub(crate) fn decode_answer<M: KafkaResponse + KafkaDecode>(
     }
 }
 
-/// The protocol whose first bytes stand where the length of a response should be: letters, or a record type.
+/// The protocol whose first bytes stand where the length of a response should be.
 fn length_text(length: i32) -> String {
     match length.to_be_bytes() {
         [b'H', b'T', b'T', b'P'] => "it answers in HTTP, not in Kafka's protocol".to_owned(),
-        [0x15, 0x03, ..] => "it answers with TLS".to_owned(),
         _ => format!("a response of {length} bytes"),
     }
 }
@@ -208,6 +228,7 @@ mod tests {
         Request, advertise, api_versions_response, encode_response,
         messages::{HeartbeatRequest, HeartbeatResponse},
     };
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -260,7 +281,6 @@ mod tests {
     fn other_protocols_are_recognised() {
         let text = |bytes| ClientError::ResponseLength(i32::from_be_bytes(bytes)).to_string();
         assert!(text(*b"HTTP").contains("in HTTP"));
-        assert!(text([0x15, 0x03, 0x03, 0x00]).contains("with TLS"));
         assert_eq!(text([0xff; 4]), "a response of -1 bytes");
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use chronik_wire::{ApiKey, ErrorCode, Versions};
 
-use crate::ClientError;
+use crate::{AccessError, ClientError};
 
 /// An error of a [`Cluster`](crate::Cluster) client. Its text names the broker and the reason.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -63,9 +63,33 @@ impl ClusterError {
         }
     }
 
+    /// Returns the address and the cause of a failed TLS handshake or login.
+    pub fn access(&self) -> Option<(&str, &AccessError)> {
+        fn of<'a>(address: &'a str, error: &'a ClientError) -> Option<(&'a str, &'a AccessError)> {
+            if let ClientError::Access(error) = error { Some((address, error)) } else { None }
+        }
+        match self.cause() {
+            ClusterError::NoBroker { tried } => {
+                let failed = tried.iter().filter_map(|(address, error)| of(address, error));
+                failed.min_by_key(|(_, error)| !error.is_final())
+            }
+            ClusterError::Advertised { address, source, .. } | ClusterError::Request { address, source, .. } => {
+                of(address, source)
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether a TLS handshake or login has failed, and would fail again.
+    pub fn is_locked_out(&self) -> bool {
+        self.access().is_some_and(|(_, error)| error.is_final())
+    }
+
     /// Whether the same question may succeed a moment later, or at another broker.
     pub(crate) fn is_transient(&self) -> bool {
         match self {
+            ClusterError::TimedOut { .. } => false,
+            _ if self.access().is_some() => !self.is_locked_out(),
             ClusterError::NoBroker { .. } | ClusterError::NoLeader { .. } | ClusterError::NoController => true,
             // A name that means nothing here will mean nothing in a second.
             ClusterError::Advertised { source, .. } => !matches!(**source, ClientError::UnknownHost { .. }),

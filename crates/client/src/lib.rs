@@ -23,10 +23,13 @@ pub mod consumer;
 mod error;
 pub mod group;
 mod leaders;
+mod login;
 mod node;
 pub mod producer;
 pub mod records;
+mod security;
 mod settings;
+mod stream;
 
 pub use chronik_wire::{
     ApiKey, ErrorCode, Uuid, Versions, consumer_assignment, decode_response, disk_silence, leader_silence, members,
@@ -35,5 +38,7 @@ pub use chronik_wire::{
 pub use cluster::{Broker, Cluster, ListedOffset, Metadata, OffsetQuery, Partition, To, Topic, Topics};
 pub use connection::{ClientError, Connection};
 pub use error::{ClusterError, code_text};
+pub use login::{Login, SaltedPassword, Sasl};
 pub use node::{InFlight, NodeClient};
+pub use security::{AccessError, Security, server_name};
 pub use settings::Settings;

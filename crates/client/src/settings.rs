@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use crate::Security;
+
 /// Addresses, names and patience of a [`Cluster`](crate::Cluster) client. Kafka's name of each setting is given with it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Settings {
     /// `host:port` of brokers to begin with; the first that answers tells of the others (`bootstrap.servers`).
     pub bootstrap_servers: Vec<String>,
@@ -16,6 +18,8 @@ pub struct Settings {
     /// Longest time until a broker has accepted a connection and told its versions
     /// (`socket.connection.setup.timeout.ms`).
     pub connect_timeout: Duration,
+    /// TLS and SASL (`security.protocol`).
+    pub security: Security,
 }
 
 impl Settings {
@@ -27,6 +31,7 @@ impl Settings {
             total_timeout: Duration::from_secs(30),
             request_timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(10),
+            security: Security::default(),
         }
     }
 }

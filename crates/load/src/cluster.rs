@@ -5,7 +5,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chronik_client::{ClientError, Cluster as Client, ClusterError, OffsetQuery, Settings, To, Topic, Topics};
+use chronik_client::{ClientError, Cluster as Client, ClusterError, Login, OffsetQuery, Settings, To, Topic, Topics};
 use chronik_wire::messages::{
     ApiVersionsRequest, ApiVersionsResponse, CreateTopicsRequest, CreateTopicsResponse, DeleteTopicsRequest,
     DeleteTopicsResponse, create_topics_request,
@@ -41,7 +41,7 @@ impl Cluster {
         Cluster::with(Settings { client_id: CLIENT_ID.to_owned(), ..Settings::new([bootstrap]) })
     }
 
-    /// Connects with settings that the user gave. Their `client_id` and `request_timeout` also apply to the load.
+    /// Connects with settings that the user gave. Their `client_id`, `request_timeout` and `security` also apply to the load.
     pub fn with(settings: Settings) -> Result<Cluster, LoadError> {
         let runtime = Builder::new_current_thread().enable_all().build().map_err(LoadError::Machine)?;
         let client = runtime.block_on(Client::connect(settings))?;
@@ -149,7 +149,7 @@ impl Cluster {
             let last = match self.metadata(topic)? {
                 Found::Topic(target) if target.partitions() == partitions => match self.offsets(&target) {
                     Ok(_) => return Ok(target),
-                    Err(LoadError::Refused { code, .. }) => code,
+                    Err(LoadError::Refused { code, .. }) if code != ErrorCode::TopicAuthorizationFailed.code() => code,
                     Err(error) => return Err(error),
                 },
                 Found::Topic(_) | Found::Nothing => ErrorCode::UnknownTopicOrPartition.code(),
@@ -181,9 +181,23 @@ impl Cluster {
         };
         let produce_version = self.version(ApiKey::Produce, frames::PRODUCE)?;
         let fetch_version = self.version(ApiKey::Fetch, frames::FETCH)?;
-        let Settings { client_id, request_timeout, .. } = self.client.settings().clone();
+        let sasl_version =
+            self.version(ApiKey::SaslAuthenticate, (Login::VERSIONS.min, Login::VERSIONS.max)).unwrap_or(0);
+        let names = described.partitions.iter().filter_map(|partition| addresses.get(&partition.leader?).cloned());
+        let advertised = leaders.iter().copied().zip(names).collect();
+        let Settings { client_id, request_timeout, security, .. } = self.client.settings().clone();
         let topic = topic.to_owned();
-        Ok(Found::Topic(Target { topic, leaders, produce_version, fetch_version, client_id, request_timeout }))
+        Ok(Found::Topic(Target {
+            topic,
+            leaders,
+            produce_version,
+            fetch_version,
+            client_id,
+            request_timeout,
+            security,
+            advertised,
+            sasl_version,
+        }))
     }
 
     fn offsets_at(&mut self, target: &Target, query: OffsetQuery) -> Result<Vec<u64>, LoadError> {

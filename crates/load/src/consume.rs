@@ -2,7 +2,6 @@
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -205,7 +204,7 @@ impl Plan<'_> {
                 };
                 for (address, partitions) in self.target.by_leader(wanted) {
                     let positions = partitions.into_iter().map(|partition| Position::new(partition, offsets, tails));
-                    lanes.push(Lane::connect(address, positions.collect())?);
+                    lanes.push(Lane::connect(self.target, address, positions.collect())?);
                 }
             }
         }
@@ -259,9 +258,8 @@ struct Lane {
 }
 
 impl Lane {
-    fn connect(address: SocketAddr, positions: Vec<Position>) -> Result<Lane, LoadError> {
-        let socket = Socket::connect(address)
-            .map_err(|source| LoadError::Connect { address: address.to_string(), source: Arc::new(source.into()) })?;
+    fn connect(target: &Target, address: SocketAddr, positions: Vec<Position>) -> Result<Lane, LoadError> {
+        let socket = Socket::open(target, address)?;
         Ok(Lane { socket, positions, correlation_id: 0, frame: Vec::new(), written: 0, asked_ns: None })
     }
 
@@ -282,6 +280,9 @@ impl Lane {
             }
             if self.positions.is_empty() {
                 return Ok(());
+            }
+            if self.socket.needs_login() {
+                self.socket.log_in(plan.target)?;
             }
             self.correlation_id = self.correlation_id.wrapping_add(1);
             // No partition may be the one that always comes first and takes all the room.

@@ -20,6 +20,7 @@ mod frames;
 mod latency;
 mod pace;
 mod produce;
+mod secured;
 mod socket;
 mod target;
 mod turn;

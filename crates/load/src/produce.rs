@@ -8,7 +8,6 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
@@ -273,8 +272,7 @@ impl<'a> Lane<'a> {
         partitions: Vec<usize>,
         beat: Option<(f64, f64)>,
     ) -> Result<Self, LoadError> {
-        let socket = Socket::connect(address)
-            .map_err(|source| LoadError::Connect { address: address.to_string(), source: Arc::new(source.into()) })?;
+        let socket = Socket::open(plan.target, address)?;
         Ok(Lane {
             socket,
             head: ProduceHead::new(plan.target, plan.load.acks),
@@ -391,6 +389,12 @@ impl<'a, 'p> Loop<'a, 'p> {
         }
         let in_bursts = plan.load.rhythm == Rhythm::Bursts;
         while !lane.over && lane.has_room(plan) && (!in_bursts || lane.burst < self.burst) {
+            if lane.socket.needs_login() {
+                if !lane.in_flight.is_empty() {
+                    return Ok(());
+                }
+                lane.socket.log_in(plan.target)?;
+            }
             lane.burst = self.burst;
             let now_ns = plan.clock.now_ns();
             let due_ns = lane.pace.as_ref().map_or(now_ns, Pace::due_ns);

@@ -3,16 +3,21 @@
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::ops::Range;
+use std::time::Instant;
+
+use crate::secured::Tls;
 
 /// Longest answer that is read; a longer one is taken for nonsense.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
 const FIRST_BUFFER: usize = 16 << 10;
 
 /// A connection to a broker, and the bytes that came by it.
-#[derive(Debug)]
 pub(crate) struct Socket {
     pub(crate) stream: TcpStream,
     pub(crate) address: SocketAddr,
+    pub(crate) tls: Option<Box<Tls>>,
+    /// The time of the next SASL login.
+    pub(crate) renew_at: Option<Instant>,
     input: Vec<u8>,
     /// What of `input` came and was not yet taken.
     unread: Range<usize>,
@@ -23,7 +28,7 @@ impl Socket {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_nonblocking(true)?;
-        Ok(Socket { stream, address, input: vec![0; FIRST_BUFFER], unread: 0..0 })
+        Ok(Socket { stream, address, tls: None, renew_at: None, input: vec![0; FIRST_BUFFER], unread: 0..0 })
     }
 
     /// Reads once. True if there may be more.
@@ -31,7 +36,12 @@ impl Socket {
         self.make_room();
         let room = self.input.len() - self.unread.end;
         loop {
-            return match self.stream.read(&mut self.input[self.unread.end..]) {
+            let target = &mut self.input[self.unread.end..];
+            let read = match &mut self.tls {
+                None => self.stream.read(target),
+                Some(tls) => tls.read(&mut self.stream, target),
+            };
+            return match read {
                 Ok(0) => Err(io::Error::new(ErrorKind::UnexpectedEof, "the broker closed it")),
                 Ok(bytes) => {
                     self.unread.end += bytes;
@@ -87,7 +97,11 @@ impl Socket {
                 io::IoSlice::new(&tail[done.saturating_sub(head.len())..]),
             ];
             let parts = if done < head.len() { &parts[..] } else { &parts[1..] };
-            match self.stream.write_vectored(parts) {
+            let written = match &mut self.tls {
+                None => self.stream.write_vectored(parts),
+                Some(tls) => tls.write(&mut self.stream, parts),
+            };
+            match written {
                 Ok(bytes) => done += bytes,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}

@@ -1,7 +1,10 @@
 //! A topic on a broker, as a load sees it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+
+use chronik_client::Security;
 
 use crate::{LoadError, frames};
 
@@ -20,6 +23,11 @@ pub struct Target {
     pub(crate) client_id: String,
     /// A run fails if a broker leaves a request unanswered for so long.
     pub(crate) request_timeout: Duration,
+    pub(crate) security: Security,
+    /// `host:port` of each leader, for the check of its certificate.
+    pub(crate) advertised: BTreeMap<SocketAddr, String>,
+    /// The version of SaslAuthenticate.
+    pub(crate) sasl_version: i16,
 }
 
 impl Target {
@@ -33,6 +41,9 @@ impl Target {
             fetch_version: frames::FETCH.0,
             client_id: CLIENT_ID.to_owned(),
             request_timeout: REQUEST_TIMEOUT,
+            security: Security::default(),
+            advertised: BTreeMap::new(),
+            sasl_version: 0,
         }
     }
 

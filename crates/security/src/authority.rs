@@ -16,6 +16,8 @@ use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::time::ASN1Time;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
+use crate::random_bytes;
+
 /// The lifetime of a new authority. No certificate outlives its authority.
 pub const AUTHORITY_DAYS: u32 = 3650;
 /// A certificate begins this long before it is issued, for machines whose clocks are behind.
@@ -90,7 +92,7 @@ pub enum AuthorityError {
 impl Authority {
     /// Generates an authority. A random suffix to `name` tells it from the authorities of other clusters.
     pub fn generate(name: &str) -> Result<Authority, AuthorityError> {
-        let name = format!("{name} {}", hex(&random::<4>()));
+        let name = format!("{name} {}", hex(&random_bytes::<4>()));
         let subject = Subject { name, role: Role::Authority, hosts: Vec::new() };
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
         let certificate = parameters(&subject, Validity::days(AUTHORITY_DAYS))?.self_signed(&key)?;
@@ -185,7 +187,7 @@ pub fn is_host(host: &str) -> bool {
 
 /// Returns 256 random bits in hexadecimal.
 pub fn cluster_secret() -> String {
-    hex(&random::<32>())
+    hex(&random_bytes::<32>())
 }
 
 /// Describes all certificates of a PEM file. There is at least one.
@@ -225,7 +227,7 @@ fn parameters(subject: &Subject, validity: Validity) -> Result<CertificateParams
     parameters.distinguished_name.push(DnType::CommonName, subject.name.as_str());
     parameters.not_before = time(validity.not_before)?.to_datetime();
     parameters.not_after = time(validity.not_after)?.to_datetime();
-    let mut serial = random::<16>();
+    let mut serial = random_bytes::<16>();
     // Positive and without a leading zero, so that DER stores exactly these bytes.
     serial[0] = (serial[0] & 0x3f) | 0x40;
     parameters.serial_number = Some(SerialNumber::from_slice(&serial));
@@ -271,12 +273,6 @@ fn no_certificate<E>(_: E) -> AuthorityError {
 
 fn time(seconds: i64) -> Result<ASN1Time, AuthorityError> {
     ASN1Time::from_timestamp(seconds).map_err(|_| AuthorityError::Time(seconds))
-}
-
-fn random<const BYTES: usize>() -> [u8; BYTES] {
-    let mut bytes = [0; BYTES];
-    aws_lc_rs::rand::fill(&mut bytes).expect("the operating system supplies random bytes");
-    bytes
 }
 
 #[cfg(test)]

@@ -126,8 +126,8 @@ def connection_settings_of_a_client(cx):
     assert topic in run(cx, "topic", "list", "--client-config", file, bootstrap=False).out
     assert topic in run(cx, "topic", "list", "-X", f"bootstrap.servers={cx.bootstrap}", bootstrap=False).out
     assert topic in run(cx, "topic", "list", "--brokers", cx.bootstrap, bootstrap=False).out
-    refused = run(cx, "topic", "list", "-X", "security.protocol=SASL_SSL", code=CONFIGURATION)
-    assert "without TLS and without SASL" in refused.error, refused
+    refused = run(cx, "topic", "list", "-X", "security.protocol=SASL_PLAINTEXT", code=CONFIGURATION)
+    assert "sasl.mechanism is missing" in refused.error, refused
     nothing = run(cx, "topic", "list", bootstrap="127.0.0.1:1", code=UNREACHABLE)
     assert "127.0.0.1:1: connection refused" in nothing.error.lower(), nothing
 

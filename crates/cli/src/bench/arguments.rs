@@ -68,6 +68,9 @@ pub(crate) struct At {
     /// Brokers of a second cluster. Both clusters get the same load in turns, and the ratio of their results is printed
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = address)]
     pub(crate) against: Vec<String>,
+    /// Client properties for the connection to the second cluster [default: those of the first]
+    #[arg(long, value_name = "FILE", requires = "against")]
+    pub(crate) against_client_config: Option<std::path::PathBuf>,
     /// Number of turns of each cluster [default: 1, with --against 4]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rounds: Option<u32>,

@@ -44,6 +44,9 @@ pub(super) fn explain(error: LoadError) -> Failure {
                 .fix("measure a newer broker"),
             Exit::Failed,
         ),
+        LoadError::Refused { code, .. } if exit_of(ErrorCode::from_code(code)) == Exit::Denied => {
+            return Failure::refused(problem(Code::Refused), ErrorCode::from_code(code));
+        }
         LoadError::Refused { api: ApiKey::Produce | ApiKey::Fetch, code, .. } => (
             problem(Code::Refused)
                 .why("bench does not repeat refused requests, because their latency would be meaningless")
@@ -96,7 +99,7 @@ mod tests {
         for (error, what, why, fix) in [
             (LoadError::EmptyTopic("t".to_owned()), "[CHK0502]: topic `t` has no records", "", "omit --topic"),
             (leader(), "[CHK0501]: cannot connect to b:9092", "the leader of a partition", "limit of connections"),
-            (foreign.into(), "[CHK0504]: Metadata at b:9092: ", "not one of Kafka's protocol", "PLAINTEXT listener"),
+            (foreign.into(), "[CHK0504]: Metadata at b:9092: ", "not one of Kafka's protocol", "name a listener"),
             (
                 LoadError::Unsupported { address: address(), api: ApiKey::Fetch, versions: "4 to 11".to_owned() },
                 "[CHK0503]: b:9092 does not support Fetch in any of the versions 4 to 11",

@@ -78,7 +78,9 @@ fn clusters(at: &At, old: &OldFlags) -> Result<(Vec<Settings>, Properties), Vec<
     let (first, properties) = connection.brokers.settings(connection.config.as_ref(), old)?;
     let mut clusters = vec![first];
     if !at.against.is_empty() {
-        let against = BrokerArguments { bootstrap_server: at.against.clone(), ..connection.brokers.clone() };
+        let client_config = at.against_client_config.clone().or(connection.brokers.client_config.clone());
+        let against =
+            BrokerArguments { bootstrap_server: at.against.clone(), client_config, ..connection.brokers.clone() };
         clusters.push(against.settings(None, old)?.0);
     }
     if properties.value("client.id").is_none() {

@@ -48,6 +48,8 @@ fn configuration(path: &Path, node: &str, has_clients: bool) -> String {
     let mut lines = vec![
         "[security]".to_owned(),
         "protocol = \"SSL\"  # \"SASL_SSL\" for users with passwords".to_owned(),
+        "# between_nodes = \"require\"  # for a new cluster, with the next line".to_owned(),
+        format!("# {}", line("cluster_secret_file", SECRET)),
         "[tls]".to_owned(),
         line("cert_file", &format!("{node}.crt")),
         line("key_file", &format!("{node}.key")),
@@ -55,7 +57,6 @@ fn configuration(path: &Path, node: &str, has_clients: bool) -> String {
         line("crl_file", REVOKED),
     ];
     lines.extend(has_clients.then(|| "client_certificates = \"required\"".to_owned()));
-    lines.push(format!("# {}", line("secret_file", SECRET)));
     lines.iter().map(|line| format!("  {line}\n")).collect()
 }
 

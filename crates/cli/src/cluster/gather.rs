@@ -117,10 +117,13 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
     let heard: Vec<String> = speakers.iter().map(|(target, _)| target.address.clone()).collect();
     loop {
         let Some((target, mut speaker)) = speakers.pop_front() else { return Err(silent) };
-        let Some((cluster, metadata)) = ask_for_all(&mut speaker).await else {
-            // It was there a moment ago: the next one may know why.
-            silent.push((target, Silence::NoAnswer));
-            continue;
+        let (cluster, metadata) = match ask_for_all(&mut speaker).await {
+            Ok(answers) => answers,
+            Err(silence) => {
+                // It was there a moment ago: the next one may know why.
+                silent.push((target, silence));
+                continue;
+            }
         };
         ways.forget_old_addresses(&cluster, &silent).await;
         // Both may take as long as a node is given to answer.
@@ -167,7 +170,7 @@ impl Ways {
             if silent.iter().any(|(target, silence)| is_old(target) && matches!(silence, Silence::NotReached(_))) {
                 questions.spawn(async move {
                     // Each node names itself as the controller.
-                    ask_cluster(&mut Speaker::greet(&advertised, &settings).await.ok()?).await.filter(|answer| answer.controller_id == id)
+                    ask_cluster(&mut Speaker::greet(&advertised, &settings).await.ok()?).await.ok().filter(|answer| answer.controller_id == id)
                 });
             }
         }
@@ -271,19 +274,31 @@ async fn ask_leader(
     settings: &Settings,
 ) -> Option<(String, Speaker, DescribeClusterResponse, MetadataResponse)> {
     let mut speaker = Speaker::greet(address, settings).await.ok()?;
-    let (cluster, metadata) = ask_for_all(&mut speaker).await?;
+    let (cluster, metadata) = ask_for_all(&mut speaker).await.ok()?;
     Some((address.to_owned(), speaker, cluster, metadata))
 }
 
-async fn ask_for_all(speaker: &mut Speaker) -> Option<(DescribeClusterResponse, MetadataResponse)> {
-    Some((ask_cluster(speaker).await?, ask_metadata(speaker).await?))
+async fn ask_for_all(speaker: &mut Speaker) -> Result<(DescribeClusterResponse, MetadataResponse), Silence> {
+    Ok((ask_cluster(speaker).await?, ask_metadata(speaker).await.ok_or(Silence::NoAnswer)?))
 }
 
 /// The tagged field asks for the stages and Raft roles of the nodes.
-async fn ask_cluster(speaker: &mut Speaker) -> Option<DescribeClusterResponse> {
+async fn ask_cluster(speaker: &mut Speaker) -> Result<DescribeClusterResponse, Silence> {
     let unknown_tagged_fields = MemberCommand::default().to_fields();
-    let request = message!(DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers: true, unknown_tagged_fields });
-    speaker.ask(2, &request).await.ok().filter(|cluster| cluster.error_code == 0)
+    let request = message!(DescribeClusterRequest {
+        endpoint_type: 1,
+        include_fenced_brokers: true,
+        include_cluster_authorized_operations: true,
+        unknown_tagged_fields,
+    });
+    match speaker.ask(2, &request).await {
+        Ok(cluster) if cluster.error_code == ErrorCode::ClusterAuthorizationFailed.code() => Err(speaker.denial()),
+        // A client without Describe is told of no operations. To it, the cluster would seem to have no metadata leader.
+        Ok(cluster) if cluster.error_code == 0 && cluster.cluster_authorized_operations == 0 => Err(speaker.denial()),
+        Ok(cluster) if cluster.error_code == 0 => Ok(cluster),
+        Err(error) if error.is_locked_out() => Err(Silence::Denied(error.into())),
+        _ => Err(Silence::NoAnswer),
+    }
 }
 
 pub(super) async fn ask_metadata(speaker: &mut Speaker) -> Option<MetadataResponse> {

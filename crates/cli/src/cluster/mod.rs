@@ -15,6 +15,7 @@ use chronik_state::health::{NodeState, Verdict};
 
 use crate::arguments::OldFlags;
 use crate::config::problem::{Code, Place, Problem};
+use crate::connection::Failure;
 use crate::connection::targets::Target;
 use crate::exit::Exit;
 use crate::print;
@@ -54,6 +55,11 @@ pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags) -> Exit {
             if health.verdict == Verdict::Healthy { Exit::Done } else { Exit::Unhealthy }
         }
         Err(silent) => {
+            for (_, silence) in &silent {
+                if let Silence::Denied(error) = silence {
+                    return Failure::from((**error).clone()).print();
+                }
+            }
             print::problems(&[nobody(&silent)]);
             Exit::Unreachable
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use chronik_client::messages::RequestResponsePair;
-use chronik_client::{ClientError, ClusterError, NodeClient, Settings, Versions};
+use chronik_client::{ApiKey, ClientError, ClusterError, ErrorCode, NodeClient, Settings, Versions};
 
 /// How long a connection, and the first answer, may take: it comes from the node itself. A node that hangs costs a command so long, once.
 pub(super) const GREET_WITHIN: Duration = Duration::from_secs(3);
@@ -19,6 +19,8 @@ pub(super) enum Silence {
     NotReached(String),
     /// Somebody listens, and does not answer.
     NoAnswer,
+    /// The TLS handshake or the login failed, or an ACL is missing.
+    Denied(Box<ClusterError>),
 }
 
 impl Speaker {
@@ -32,8 +34,18 @@ impl Speaker {
         match NodeClient::connect(address, &settings).await {
             Ok(node) => Ok(Speaker(node)),
             Err(ClientError::Unanswered { .. }) => Err(Silence::NoAnswer),
+            Err(error @ ClientError::Access(_)) => {
+                Err(Silence::Denied(ClusterError::NoBroker { tried: vec![(address.to_owned(), error.into())] }.into()))
+            }
             Err(error) => Err(Silence::NotReached(reason(&error))),
         }
+    }
+
+    /// Returns the error for a client that may not describe the cluster.
+    pub(super) fn denial(&self) -> Silence {
+        let (address, code) = (self.0.address().to_owned(), ErrorCode::ClusterAuthorizationFailed.code());
+        let message = Some("the status needs the operation Describe on the cluster".to_owned());
+        Silence::Denied(ClusterError::Refused { api: ApiKey::DescribeCluster, address, code, message }.into())
     }
 
     /// Asks in the highest version up to `highest` that is spoken there.
@@ -59,6 +71,10 @@ impl std::fmt::Display for Silence {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Silence::NotReached(why) => write!(f, "cannot be reached: {why}"),
+            Silence::Denied(error) => {
+                let why = error.access().map_or_else(|| error.to_string(), |(_, error)| error.to_string());
+                write!(f, "cannot be asked: {}", crate::print::harmless(&why))
+            }
             Silence::NoAnswer => {
                 write!(f, "accepts connections but does not answer: the node waits for other nodes, or hangs")
             }

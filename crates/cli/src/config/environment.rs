@@ -16,7 +16,7 @@ pub(crate) const CONFIG: &str = "CHRONIK_CONFIG";
 const PREFIX: &str = "CHRONIK_";
 
 /// Variables of this project's own tools, which a server that they start inherits.
-const OF_TOOLS: &[&str] = &["CHRONIK_VECTORS"];
+const OF_TOOLS: &[&str] = &[crate::connection::CLIENT_CONFIG, "CHRONIK_VECTORS"];
 
 /// The `CHRONIK_*` variables of this process, in the order of their names.
 pub(crate) fn of_process() -> Vec<(String, String)> {

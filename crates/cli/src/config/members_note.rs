@@ -9,6 +9,7 @@ use tokio::time::timeout;
 
 use super::Loaded;
 use super::value::Address;
+use crate::connection::node_login;
 
 /// The check runs before a node starts, so nodes that are down must not delay it for long.
 const NODE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -21,10 +22,12 @@ pub(crate) fn members_note(loaded: &Loaded) -> Option<String> {
     let listed: Vec<i32> = peers.iter().map(|peer| peer.id).collect();
     let own = peers.iter().position(|peer| peer.id == loaded.broker.node_id)?;
     peers.rotate_left(own);
+    let settings = node_login::client_settings(&loaded.settings)?;
     let first_answer = async {
         for peer in peers {
             let address = Address { host: Some(peer.kafka.host.clone()), port: Some(peer.kafka.port) };
-            if let Ok(Some(members)) = timeout(NODE_TIMEOUT, members(&address.to_string(), cluster_id)).await {
+            if let Ok(Some(members)) = timeout(NODE_TIMEOUT, members(&address.to_string(), &settings, cluster_id)).await
+            {
                 return Some(members);
             }
         }
@@ -45,8 +48,8 @@ pub(crate) fn members_note(loaded: &Loaded) -> Option<String> {
 }
 
 /// Returns the sorted IDs of all members, or none if no node of this cluster answers at `address`.
-async fn members(address: &str, cluster_id: &str) -> Option<Vec<i32>> {
-    let mut node = NodeClient::connect(address, &Settings::new([address])).await.ok()?;
+async fn members(address: &str, settings: &Settings, cluster_id: &str) -> Option<Vec<i32>> {
+    let mut node = NodeClient::connect(address, settings).await.ok()?;
     let request = message!(DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers: true });
     let answer = node.ask(&request, Versions::new(2, 2)).await.ok()?;
     let mut ids: Vec<i32> = answer.brokers.iter().map(|broker| broker.broker_id).collect();

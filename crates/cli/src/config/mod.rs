@@ -86,6 +86,7 @@ pub(crate) fn load(
 pub(crate) struct Whereabouts {
     /// Their numbers, where known, and addresses.
     pub(crate) nodes: Vec<(Option<i32>, Address)>,
+    pub(crate) settings: Settings,
     pub(crate) warnings: Vec<Problem>,
 }
 
@@ -108,7 +109,7 @@ pub(crate) fn whereabouts(
         }
         None => vec![(None, addresses::from_here(&settings))],
     };
-    Ok(Whereabouts { nodes, warnings: problems })
+    Ok(Whereabouts { nodes, settings, warnings: problems })
 }
 
 /// A value of a flag that is none of its kind.

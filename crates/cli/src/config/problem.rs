@@ -64,7 +64,6 @@ pub(crate) enum Code {
     Contradiction = 113,
     ExposedSecret = 114,
     Cluster = 201,
-    NotInThisBuild = 202,
     NodeNotListed = 203,
     DuplicateNode = 204,
     PortConflict = 205,
@@ -87,6 +86,7 @@ pub(crate) enum Code {
     Store = 601,
     Backup = 602,
     File = 509,
+    Login = 510,
 }
 
 #[cfg(test)]
@@ -107,7 +107,6 @@ impl Code {
         Code::Contradiction,
         Code::ExposedSecret,
         Code::Cluster,
-        Code::NotInThisBuild,
         Code::NodeNotListed,
         Code::DuplicateNode,
         Code::PortConflict,
@@ -130,6 +129,7 @@ impl Code {
         Code::Store,
         Code::Backup,
         Code::File,
+        Code::Login,
     ];
 
     /// What it is about, for the reference page.
@@ -150,7 +150,6 @@ impl Code {
             Code::Contradiction => "two settings contradict each other",
             Code::ExposedSecret => "every user of the machine can read a file with a secret",
             Code::Cluster => "a setting applies only to the nodes of a cluster, and no peers are listed",
-            Code::NotInThisBuild => "this build does not support the requested function",
             Code::NodeNotListed => "`node_id` is not in the peers list, or is not set and cannot be detected",
             Code::DuplicateNode => "two peers have the same ID",
             Code::PortConflict => "two services of a node use the same port",
@@ -169,10 +168,11 @@ impl Code {
             Code::Load => "the options of `bench` describe no possible load",
             Code::Unconfirmed => "a change that cannot be undone was not confirmed",
             Code::Data => "`produce` cannot read or use its input, or `consume` cannot write its output",
-            Code::Argument => "an argument of `topic` or `group`, or the file that it names, is malformed or missing",
+            Code::Argument => "an argument of a command, or the file that it names, is malformed or missing",
             Code::Store => "a request to the object store failed",
             Code::Backup => "a backup is missing or damaged, or cannot be created or restored as requested",
             Code::File => "`certs` or `user` cannot read or write a file, or would overwrite one",
+            Code::Login => "the TLS handshake or the login of a command failed",
         }
     }
 }

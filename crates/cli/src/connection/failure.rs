@@ -20,6 +20,21 @@ impl Failure {
         Failure { problem: Box::new(problem), exit }
     }
 
+    /// A broker answered with this error code. A missing ACL replaces the reason and the fix of `problem`.
+    pub(crate) fn refused(problem: Problem, code: Option<ErrorCode>) -> Failure {
+        let resource = match code {
+            Some(ErrorCode::TopicAuthorizationFailed) => "topic",
+            Some(ErrorCode::GroupAuthorizationFailed) => "group",
+            Some(ErrorCode::ClusterAuthorizationFailed) => "cluster",
+            Some(ErrorCode::TransactionalIdAuthorizationFailed) => "transactional id",
+            _ => return Failure::new(problem, exit_of(code)),
+        };
+        let problem = problem
+            .why(format!("the ACLs of the {resource} do not allow it; the broker's log names the principal and the operation"))
+            .fix("log in as another user with --client-config, or have an administrator allow it: chronik-server acl add");
+        Failure::new(problem, Exit::Denied)
+    }
+
     /// This machine refused what any command needs.
     pub(crate) fn machine(error: &io::Error) -> Failure {
         let what = format!("the operating system could not create an event queue: {error}");
@@ -43,6 +58,9 @@ impl From<ClusterError> for Failure {
 }
 
 fn explain(error: &ClusterError) -> Failure {
+    if let Some((address, error)) = error.access() {
+        return super::access::explain(address, error);
+    }
     let what = print::harmless(&error.to_string());
     let problem = |code| Problem::error(code, what.clone());
     match error.cause() {
@@ -58,8 +76,8 @@ fn explain(error: &ClusterError) -> Failure {
         ),
         ClusterError::Request { source, .. } if is_foreign(source) => Failure::new(
             problem(Code::Broken)
-                .why("the answer is not one of Kafka's protocol: another service, or a listener with TLS")
-                .fix("name a PLAINTEXT listener for clients: --bootstrap-server HOST:PORT"),
+                .why("the answer is not one of Kafka's protocol: another service listens there")
+                .fix("name a listener for clients: --bootstrap-server HOST:PORT"),
             Exit::Failed,
         ),
         ClusterError::Request { .. } | ClusterError::Silent => {
@@ -77,7 +95,7 @@ fn explain(error: &ClusterError) -> Failure {
             Exit::Unhealthy,
         ),
         ClusterError::Refused { .. } | ClusterError::TimedOut { .. } => {
-            Failure::new(problem(Code::Refused), exit_of(error.code()))
+            Failure::refused(problem(Code::Refused), error.code())
         }
     }
 }

@@ -4,11 +4,16 @@
 //! ConnectionArguments ── connect ──> Session { cluster, properties }
 //! ```
 
+mod access;
 mod dev;
 pub(crate) mod failure;
+pub(crate) mod jaas;
+pub(crate) mod node_login;
 pub(crate) mod properties;
+pub(crate) mod security;
 mod settings;
 pub(crate) mod targets;
+pub(crate) mod tls;
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -25,12 +30,15 @@ pub(crate) use failure::Failure;
 pub(crate) use properties::Properties;
 use targets::Target;
 
+/// The default of `--client-config`.
+pub(crate) const CLIENT_CONFIG: &str = "CHRONIK_CLIENT_CONFIG";
+
 /// The connection options of a command, flattened into its arguments.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct ConnectionArguments {
     #[command(flatten)]
     pub(crate) brokers: BrokerArguments,
-    /// Configuration file of a node. The command connects to its cluster, unless brokers are given [env: CHRONIK_CONFIG]
+    /// Configuration file of a node. The command connects to its cluster as its administrator, unless brokers are given [env: CHRONIK_CONFIG]
     #[arg(short, long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
 }
@@ -42,7 +50,7 @@ pub(crate) struct BrokerArguments {
     /// localhost:9092]
     #[arg(short, long, visible_alias = "brokers", value_name = "HOST:PORT,…", value_delimiter = ',')]
     pub(crate) bootstrap_server: Vec<String>,
-    /// File with Kafka's client properties
+    /// File with Kafka's client properties, also for TLS and SASL [env: CHRONIK_CLIENT_CONFIG]
     #[arg(long, visible_alias = "command-config", value_name = "FILE")]
     pub(crate) client_config: Option<PathBuf>,
     /// One client property, for example client.id=tool (repeatable). It overrides the file
@@ -115,13 +123,21 @@ impl BrokerArguments {
         config: Option<&PathBuf>,
         old: &OldFlags,
     ) -> Result<(Vec<Target>, Settings, Properties), Vec<Problem>> {
-        let properties = Properties::read(self.client_config.as_deref(), &self.property)?;
+        let from_environment = std::env::var_os(CLIENT_CONFIG).filter(|path| !path.is_empty()).map(PathBuf::from);
+        let file = self.client_config.clone().or(from_environment);
+        let mut properties = Properties::read(file.as_deref(), &self.property)?;
+        print::problems(&security::warnings(&properties, file.as_deref()));
         let given = match self.bootstrap_server.is_empty() {
             true => properties.list("bootstrap.servers"),
             false => self.bootstrap_server.clone(),
         };
-        let (targets, warnings) = targets::of(&given, config, old)?;
-        print::problems(&warnings);
+        let (targets, node) = targets::of(&given, config, old)?;
+        if let Some(node) = node {
+            print::problems(&node.warnings);
+            if !security::is_configured(&properties) {
+                node_login::complete(&mut properties, &node.settings).map_err(|problem| vec![problem])?;
+            }
+        }
         let mut settings = settings::of(&properties)?;
         settings.bootstrap_servers = targets.iter().map(|target| target.address.clone()).collect();
         settings.total_timeout = self.timeout.unwrap_or(settings.total_timeout);

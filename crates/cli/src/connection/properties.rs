@@ -10,11 +10,11 @@ use crate::config::file::encoding;
 use crate::config::problem::{Code, Place, Problem};
 use crate::exit::Exit;
 
-/// Properties by name. Each knows where it was given.
-#[derive(Clone, Debug, Default)]
+/// Properties by name. Each knows where it was given. No `Debug`, since values may be passwords.
+#[derive(Clone, Default)]
 pub(crate) struct Properties(BTreeMap<String, Given>);
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct Given {
     value: String,
     place: Place,
@@ -34,8 +34,7 @@ impl Properties {
                     .fix("write it as NAME=VALUE, e.g. -X client.id=tool");
                 return Err(vec![problem]);
             };
-            let place = Place::flag("-X", name.trim());
-            properties.0.insert(name.trim().to_owned(), Given { value: value.trim().to_owned(), place });
+            properties.set(name.trim(), value.trim(), Place::flag("-X", name.trim()));
         }
         Ok(properties)
     }
@@ -43,6 +42,30 @@ impl Properties {
     /// The value of a property; none where it is missing or empty.
     pub(crate) fn value(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(|given| given.value.as_str()).filter(|value| !value.is_empty())
+    }
+
+    /// Returns the name and value of a setting that has several names. `-X` overrides the file under any of them.
+    pub(super) fn first(&self, names: &[&'static str]) -> Option<(&'static str, &str)> {
+        let given = names.iter().filter_map(|name| Some((*name, self.value(name)?)));
+        given.min_by_key(|(name, _)| !self.is_argument(name))
+    }
+
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
+    /// Whether the property was given with `-X`.
+    pub(super) fn is_argument(&self, name: &str) -> bool {
+        self.place(name) == Some(&Place::flag("-X", name))
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: &str, place: Place) {
+        self.0.insert(name.to_owned(), Given { value: value.to_owned(), place });
+    }
+
+    /// Adds the place of a property to a problem.
+    pub(super) fn at(&self, name: &str, problem: Problem) -> Problem {
+        problem.at(self.place(name).cloned().unwrap_or_else(|| Place::Given(name.to_owned())))
     }
 
     /// The items of a property with commas between them.

@@ -3,21 +3,17 @@
 use std::time::Duration;
 
 use chronik_client::Settings;
-use chronik_lines::suggest::closest;
 
-use super::Properties;
-use crate::config::problem::{Code, Place, Problem};
+use super::{Properties, security};
+use crate::config::problem::{Code, Problem};
 use crate::config::value::{Kind, Value};
 
-const PROTOCOL: &str = "security.protocol";
-const PLAINTEXT: &str = "PLAINTEXT";
-const PROTOCOLS: [&str; 4] = [PLAINTEXT, "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 const TIMEOUT_MAX_MS: u64 = 24 * 3600 * 1000;
 
 /// Settings of a connection, without addresses.
 pub(super) fn of(properties: &Properties) -> Result<Settings, Vec<Problem>> {
-    check_protocol(properties).map_err(|problem| vec![problem])?;
     let mut settings = Settings::new(Vec::<String>::new());
+    settings.security = security::of(properties).map_err(|problem| vec![problem])?;
     settings.client_id = properties.value("client.id").unwrap_or("chronik-server").to_owned();
     let times = [
         ("default.api.timeout.ms", &mut settings.total_timeout),
@@ -32,39 +28,13 @@ pub(super) fn of(properties: &Properties) -> Result<Settings, Vec<Problem>> {
     Ok(settings)
 }
 
-/// Refuses what would need TLS or SASL, instead of connecting without.
-fn check_protocol(properties: &Properties) -> Result<(), Problem> {
-    let Some(given) = properties.value(PROTOCOL) else { return Ok(()) };
-    let wanted = given.to_uppercase();
-    if wanted == PLAINTEXT {
-        return Ok(());
-    }
-    let problem = match PROTOCOLS.contains(&wanted.as_str()) {
-        true => Problem::error(Code::NotInThisBuild, format!("{PROTOCOL}={wanted} is not in this build"))
-            .why("its commands connect without TLS and without SASL")
-            .fix(format!("name a listener of the cluster that takes {PLAINTEXT}, and set {PROTOCOL}={PLAINTEXT}")),
-        false => Problem::error(Code::OutOfRange, format!("`{}` is not a {PROTOCOL}", given.escape_debug())).fix(
-            match closest(&wanted, PROTOCOLS.into_iter()) {
-                Some(protocol) => format!("did you mean `{protocol}`?"),
-                None => format!("write one of {}", PROTOCOLS.join(", ")),
-            },
-        ),
-    };
-    Err(at(problem, PROTOCOL, properties))
-}
-
 fn milliseconds(name: &str, value: &str, properties: &Properties) -> Result<Duration, Problem> {
     let number = value.parse::<u64>().ok().filter(|ms| (1..=TIMEOUT_MAX_MS).contains(ms));
     number.map(Duration::from_millis).ok_or_else(|| {
         let what = format!("`{}` is not a value of {name}", value.escape_debug());
         let problem = Problem::error(Code::OutOfRange, what);
-        at(problem.fix(format!("write milliseconds from 1 to {TIMEOUT_MAX_MS}")), name, properties)
+        properties.at(name, problem.fix(format!("write milliseconds from 1 to {TIMEOUT_MAX_MS}")))
     })
-}
-
-fn at(problem: Problem, name: &str, properties: &Properties) -> Problem {
-    let place = properties.place(name).cloned();
-    problem.at(place.unwrap_or_else(|| Place::Given(name.to_owned())))
 }
 
 /// A time with its unit, as an argument.
@@ -93,16 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn protocols_with_tls_or_sasl_are_refused() {
-        for protocol in ["SSL", "sasl_ssl", "SASL_PLAINTEXT"] {
-            let problems = given(&[&format!("security.protocol={protocol}")]).expect_err("refused");
-            let text = problems[0].to_string();
-            assert!(
-                text.contains(&format!("security.protocol={} is not in this build", protocol.to_uppercase())),
-                "{text}"
-            );
-            assert!(text.contains("without TLS and without SASL"), "{text}");
-        }
+    fn a_misspelled_protocol_is_named() {
         let text = given(&["security.protocol=PLAINTXT"]).expect_err("refused")[0].to_string();
         assert!(text.contains("did you mean `PLAINTEXT`?"), "{text}");
     }

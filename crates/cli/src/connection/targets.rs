@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::arguments::{NodeArguments, OldFlags};
 use crate::config::problem::{Code, Place, Problem};
-use crate::config::{self, value::Address};
+use crate::config::{self, Whereabouts, value::Address};
 
 use super::dev;
 
@@ -17,7 +17,7 @@ pub(crate) struct Target {
     pub(crate) address: String,
 }
 
-/// Brokers to begin with, and the warnings of the configuration; or its errors.
+/// Brokers to begin with, and the configuration if they come from it; or its errors.
 ///
 /// The addresses that were given; else those of the configuration; else, where it names only one port of this machine and a
 /// cluster of `start --dev` has that port, all nodes of that cluster.
@@ -25,7 +25,7 @@ pub(crate) fn of(
     given: &[String],
     config: Option<&PathBuf>,
     old: &OldFlags,
-) -> Result<(Vec<Target>, Vec<Problem>), Vec<Problem>> {
+) -> Result<(Vec<Target>, Option<Whereabouts>), Vec<Problem>> {
     let is_given = !given.is_empty();
     let given: Vec<&str> = given.iter().map(|address| address.trim()).filter(|address| !address.is_empty()).collect();
     if is_given && given.is_empty() {
@@ -36,19 +36,19 @@ pub(crate) fn of(
         return Err(vec![problem]);
     }
     if is_given {
-        return Ok((given.into_iter().map(named).collect::<Result<_, _>>()?, Vec::new()));
+        return Ok((given.into_iter().map(named).collect::<Result<_, _>>()?, None));
     }
-    let (targets, warnings) = configured(config.cloned(), old)?;
+    let (targets, node) = configured(config.cloned(), old)?;
     let of_dev = || of_dev(&targets, || dev::files().into_iter().filter_map(nodes_of));
     let found = if config.is_none() { of_dev() } else { None };
-    Ok((found.unwrap_or(targets), warnings))
+    Ok((found.unwrap_or(targets), node))
 }
 
-fn configured(file: Option<PathBuf>, old: &OldFlags) -> Result<(Vec<Target>, Vec<Problem>), Vec<Problem>> {
+fn configured(file: Option<PathBuf>, old: &OldFlags) -> Result<(Vec<Target>, Option<Whereabouts>), Vec<Problem>> {
     let node = NodeArguments { config: file, ..NodeArguments::default() };
     let found = config::whereabouts(&node, old, &config::variables_of_process())?;
-    let targets = found.nodes.into_iter().map(|(id, address)| Target { id, address: address.to_string() }).collect();
-    Ok((targets, found.warnings))
+    let targets = found.nodes.iter().map(|(id, address)| Target { id: *id, address: address.to_string() }).collect();
+    Ok((targets, Some(found)))
 }
 
 fn nodes_of(file: PathBuf) -> Option<Vec<Target>> {
@@ -78,7 +78,7 @@ mod tests {
     fn an_empty_list_of_brokers_is_refused() {
         for given in [&[""][..], &[" ", ""]] {
             let given: Vec<String> = given.iter().map(|text| (*text).to_owned()).collect();
-            let problems = of(&given, None, &OldFlags::default()).expect_err("refused");
+            let problems = of(&given, None, &OldFlags::default()).map(drop).expect_err("refused");
             assert!(problems[0].to_string().contains("the list of brokers is empty"), "{problems:?}");
         }
         let given = ["a:1".to_owned(), String::new()];

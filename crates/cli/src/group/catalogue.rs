@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use chronik_client::messages::ListGroupsRequest;
-use chronik_client::{Cluster, ClusterError, To, Topics, Versions, message};
+use chronik_client::messages::{DescribeGroupsRequest, ListGroupsRequest};
+use chronik_client::{Cluster, ClusterError, ErrorCode, To, Topics, Versions, message};
 use chronik_lines::suggest::closest;
 use tokio::task::JoinSet;
 
@@ -97,6 +97,23 @@ impl Catalogue {
             missing: missing.collect(),
             groups: chosen.names.iter().map(|name| self.groups[name].clone()).collect(),
         }
+    }
+
+    /// The same, and asks about each missing name: brokers do not list the groups that ACLs hide.
+    pub(super) async fn find(&self, cluster: &Cluster, given: &[String]) -> Result<Selected, Failure> {
+        let (mut selected, denied) = (self.select(given), ErrorCode::GroupAuthorizationFailed.code());
+        for (name, failure) in selected.missing.iter_mut().filter(|(name, _)| !is_pattern(name)) {
+            let request = message!(DescribeGroupsRequest { groups: vec![name.as_str().into()] });
+            let response = cluster.ask(To::Any, &request, Versions::new(0, 5), |_| 0).await?;
+            if response.groups.iter().any(|group| group.error_code == denied) {
+                *failure = crate::topic::select::refusal(
+                    format!("group `{}` cannot be described", escaped(name)),
+                    denied,
+                    None,
+                );
+            }
+        }
+        Ok(selected)
     }
 
     fn unknown(&self, name: &str) -> Failure {

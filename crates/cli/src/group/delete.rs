@@ -18,8 +18,9 @@ const DELETE: Versions = Versions::new(0, 2);
 
 pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let catalogue = Catalogue::load(cluster).await?;
-    let selected = catalogue.select(&arguments.groups);
-    let (absent, refused): (Vec<_>, Vec<_>) = selected.missing.into_iter().partition(|_| arguments.if_exists);
+    let selected = catalogue.find(cluster, &arguments.groups).await?;
+    let (absent, refused): (Vec<_>, Vec<_>) =
+        selected.missing.into_iter().partition(|(_, failure)| arguments.if_exists && failure.exit == Exit::NotFound);
     if !refused.is_empty() {
         catalogue.completeness();
         let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(failure)));

@@ -15,7 +15,7 @@ use crate::text::{counted, escaped};
 
 pub(super) async fn run(arguments: &DescribeArguments, cluster: &Cluster) -> Result<Exit, Failure> {
     let catalogue = Catalogue::load(cluster).await?;
-    let selected = catalogue.select(&arguments.groups);
+    let selected = catalogue.find(cluster, &arguments.groups).await?;
     let groups = gather(cluster, selected.groups).await?;
     match arguments.output.output.document() {
         Some(output) => print::document(&groups.iter().map(json_of).collect(), output),

@@ -15,7 +15,7 @@ use super::plan::{Step, Target, plan};
 use super::{file, scope, share};
 use crate::arguments::Output;
 use crate::config::problem::{Code, Problem};
-use crate::connection::{Failure, failure};
+use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::{self, Column};
 use crate::text::{counted, escaped};
@@ -197,9 +197,12 @@ fn conclude(arguments: &ResetArguments, steps: &[Step], refused: &BTreeMap<(Stri
         )
     );
     let problem = Problem::error(Code::Refused, what);
-    let (problem, exit) = match has_members {
-        true => (problem.why("a consumer has joined the group meanwhile").fix("stop it, and try again"), Exit::Refused),
-        false => (problem, failure::exit_of(ErrorCode::from_code(code))),
+    let failure = match has_members {
+        true => Failure::new(
+            problem.why("a consumer has joined the group meanwhile").fix("stop it, and try again"),
+            Exit::Refused,
+        ),
+        false => Failure::refused(problem, ErrorCode::from_code(code)),
     };
-    Failure::new(problem, if refused.len() < steps.len() { Exit::Partly } else { exit }).print()
+    Failure { exit: if refused.len() < steps.len() { Exit::Partly } else { failure.exit }, ..failure }.print()
 }

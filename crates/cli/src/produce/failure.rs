@@ -10,7 +10,7 @@ use chronik_lines::produce::reader::ReadError;
 
 use super::summary::{Stopped, Summary};
 use crate::config::problem::{Code, Problem};
-use crate::connection::{Failure, failure::exit_of};
+use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::harmless;
 use crate::text::counted;
@@ -60,7 +60,7 @@ pub(super) fn of_producer(error: &ProduceError, files: &[PathBuf], bytes_max: Op
                     .fix("give keys: --key or --key-separator"),
                 _ => problem,
             };
-            Failure::new(problem, exit_of(code))
+            Failure::refused(problem, code)
         }
     }
 }

@@ -5,13 +5,14 @@ use std::time::Duration;
 use chronik_client::messages::{
     DescribeConfigsRequest, MetadataRequest, describe_configs_request::DescribeConfigsResource, metadata_request,
 };
-use chronik_client::{Cluster, ClusterError, To, Topic, Versions, message};
+use chronik_client::{Cluster, ClusterError, ErrorCode, To, Topic, Versions, message};
 use tokio::time::{Instant, sleep};
 
 use crate::connection::Failure;
 use crate::nearest;
 use crate::print;
 use crate::text::counted;
+use crate::topic::select::refusal;
 
 /// How long brokers may take to create a topic. They answer the same while they do and if they never will.
 const CREATION: Duration = Duration::from_secs(5);
@@ -43,10 +44,16 @@ pub(super) async fn find_or_create(cluster: &Cluster, name: &str) -> Result<Topi
     Err(nearest::unknown_topic(cluster, name, "and the cluster does not create topics automatically").await)
 }
 
-async fn ask_for_creation(cluster: &Cluster, name: &str) -> Result<(), ClusterError> {
+async fn ask_for_creation(cluster: &Cluster, name: &str) -> Result<(), Failure> {
     let topic = message!(metadata_request::MetadataRequestTopic { name: Some(name.into()) });
     let request = message!(MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: true });
-    cluster.ask(To::Any, &request, METADATA, |_| 0).await.map(drop)
+    let response = cluster.ask(To::Any, &request, METADATA, |_| 0).await?;
+    match response.topics.iter().find(|topic| topic.error_code == ErrorCode::TopicAuthorizationFailed.code()) {
+        Some(denied) => {
+            Err(refusal(format!("topic `{name}` does not exist and was not created"), denied.error_code, None))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Returns the length of the largest batch that the topic takes; none if the cluster does not tell.

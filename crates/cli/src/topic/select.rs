@@ -5,7 +5,7 @@ use chronik_lines::suggest::closest;
 use chronik_state::metadata::configs::TOPIC_CONFIGS;
 
 use crate::config::problem::{Code, Problem};
-use crate::connection::{Failure, failure};
+use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::Patterns;
 use crate::text::escaped;
@@ -65,7 +65,7 @@ pub(crate) fn refusal(what: String, code: i16, message: Option<&str>) -> Failure
     if let Some(nearest) = unknown.and_then(|name| closest(name, known())) {
         problem = problem.fix(format!("did you mean `{nearest}`?"));
     }
-    Failure::new(problem, failure::exit_of(ErrorCode::from_code(code)))
+    Failure::refused(problem, ErrorCode::from_code(code))
 }
 
 #[cfg(test)]

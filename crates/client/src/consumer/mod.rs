@@ -203,6 +203,6 @@ fn is_final(error: &ClusterError) -> bool {
     match error {
         ClusterError::Refused { code, .. } => ErrorCode::from_code(*code).is_none_or(|code| !code.is_retriable()),
         ClusterError::Version { .. } => true,
-        _ => false,
+        _ => error.is_locked_out(),
     }
 }

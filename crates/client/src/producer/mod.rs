@@ -201,6 +201,7 @@ impl Producer {
                         let first_place = self.queues[&partition].first_place().unwrap_or(self.handed_over);
                         return Err(ProduceError::Refused { partition, code, message, first_place });
                     }
+                    Err(burst::Failure::Retry(error)) if error.is_locked_out() => return Err(error.into()),
                     Err(burst::Failure::Retry(error)) => {
                         self.leaders.forget(&partition);
                         self.postpone(partition, error)?;

@@ -2,12 +2,14 @@
 
 mod keys;
 mod source;
+mod token_source;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub use keys::KeySet;
 pub use source::KeySource;
+pub use token_source::{ClientCredentials, TokenSource};
 use tokio::sync::{Notify, watch};
 
 use crate::sasl::LoginError;

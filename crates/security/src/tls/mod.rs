@@ -1,6 +1,7 @@
 //! TLS 1.2 and 1.3 by rustls, which has only AEAD ciphers with forward secrecy, and no renegotiation.
 
 mod certificates;
+mod client;
 pub mod pem;
 mod session;
 mod subject;
@@ -8,6 +9,7 @@ mod subject;
 use std::sync::Arc;
 
 pub use certificates::{Certificates, ClientCertificates, TlsFiles};
+pub use client::{ClientTls, ClientTlsError, certificate_pem};
 use rustls::crypto::CryptoProvider;
 use rustls::{ClientConfig, ConfigBuilder, RootCertStore, WantsVerifier};
 pub use session::TlsSession;

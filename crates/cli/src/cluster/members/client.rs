@@ -89,7 +89,13 @@ impl MemberClient {
             Failure::new(problem, Exit::Unreachable)
         };
         let connected = NodeClient::connect(&address, &self.settings).await;
-        let mut node = connected.map_err(|error| unreachable(&error.to_string()))?;
+        let mut node = connected.map_err(|error| {
+            let why = error.to_string();
+            let error = ClusterError::NoBroker { tried: vec![(address.clone(), error.into())] };
+            // An advertised address may lead to another cluster, which does not know the user.
+            let is_given = self.settings.bootstrap_servers.contains(&address);
+            if is_given && error.is_locked_out() { error.into() } else { unreachable(&why) }
+        })?;
         // From this machine, an advertised address such as localhost:9092 may lead to another cluster.
         let Some(cluster_id) = &self.cluster_id else { return Ok(node) };
         match self.exchange(&mut node, &MemberCommand::default()).await {

@@ -1,0 +1,75 @@
+//! The value of `sasl.jaas.config`: `LoginModule required name="value" …;`.
+
+use std::collections::BTreeMap;
+
+pub(super) const PROPERTY: &str = "sasl.jaas.config";
+
+/// Returns the options of the login module; none if the syntax is wrong. Unlike Java, it needs no final semicolon.
+pub(super) fn options(text: &str) -> Option<BTreeMap<String, String>> {
+    let mut rest = text.trim().trim_end_matches(';').trim_end();
+    let (_module, flag) = (word(&mut rest)?, word(&mut rest)?);
+    ["required", "requisite", "sufficient", "optional"].contains(&flag.to_lowercase().as_str()).then_some(())?;
+    let mut options = BTreeMap::new();
+    while !rest.is_empty() {
+        let name = word(&mut rest)?;
+        rest = rest.strip_prefix('=')?.trim_start();
+        options.insert(name, word(&mut rest)?);
+    }
+    Some(options)
+}
+
+/// Returns the property for a SCRAM user.
+pub(crate) fn scram(user: &str, password: &str) -> (&'static str, String) {
+    let [user, password] = [user, password].map(|text| text.replace('\\', r"\\").replace('"', "\\\""));
+    let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
+    (PROPERTY, format!("{module} required username=\"{user}\" password=\"{password}\";"))
+}
+
+/// Takes a bare or quoted word, and the white space after it.
+fn word(rest: &mut &str) -> Option<String> {
+    let mut letters = rest.chars();
+    let quote = letters.next()?;
+    if !matches!(quote, '"' | '\'') {
+        let is_end = |letter: char| letter.is_whitespace() || "=;\"'“”„‘’".contains(letter);
+        let (word, after) = rest.split_at(rest.find(is_end).unwrap_or(rest.len()));
+        *rest = after.trim_start();
+        return (!word.is_empty()).then(|| word.to_owned());
+    }
+    let mut word = String::new();
+    loop {
+        match letters.next()? {
+            letter if letter == quote => break,
+            '\\' => word.push(match letters.next()? {
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                escaped => escaped,
+            }),
+            letter => word.push(letter),
+        }
+    }
+    *rest = letters.as_str().trim_start();
+    Some(word)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_bare_or_quoted() {
+        let found = options("a.Module Required\n username = alice password='a \"b\";=' ;").unwrap();
+        assert_eq!([&found["username"], &found["password"]], ["alice", "a \"b\";="]);
+        let password = r#"\n"ü';\"#;
+        assert_eq!(options(&scram("alice", password).1).unwrap()["password"], password);
+    }
+
+    #[test]
+    fn wrong_syntax_is_refused() {
+        for text in
+            ["", "M", "M a=b;", "M required a;", "M required a=\"b;", "M required a=“b”;", "M required; N required;"]
+        {
+            assert_eq!(options(text), None, "{text}");
+        }
+    }
+}

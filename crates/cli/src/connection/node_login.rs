@@ -1,0 +1,51 @@
+//! The client properties that follow from the configuration of a node, for the administrator on its machine.
+
+use std::path::Path;
+
+use chronik_security::sasl::Mechanism;
+use chronik_security::{Protocol, Secret};
+
+use super::Properties;
+use super::security::{MECHANISM, PROTOCOL};
+use crate::config::problem::{Code, Place, Problem};
+use crate::config::schema::{Key, security as keys};
+use crate::config::security::unusable;
+use crate::config::settings::Settings;
+use crate::config::value::Value;
+
+/// Adds the properties for the node's `kafka` listener.
+pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(), Problem> {
+    let text = |key: &Key| node.entry(key).value.as_ref().map(Value::to_string);
+    let mut set = |name: &str, key: &Key, value: Option<String>| {
+        let place = Place::Given(format!("{}: {}", node.entry(key).origin, key.path()));
+        properties.set(name, &value.unwrap_or_default(), place);
+    };
+    set(PROTOCOL, &keys::PROTOCOL, text(&keys::PROTOCOL));
+    set("ssl.ca.location", &keys::CA_FILE, text(&keys::CA_FILE));
+    if node.text(&keys::CLIENT_CERTIFICATES) != "none" {
+        set("ssl.certificate.location", &keys::CERT_FILE, text(&keys::CERT_FILE));
+        set("ssl.key.location", &keys::KEY_FILE, text(&keys::KEY_FILE).or(text(&keys::CERT_FILE)));
+    }
+    if !Protocol::from_name(node.text(&keys::PROTOCOL)).is_some_and(Protocol::has_sasl) {
+        return Ok(());
+    }
+    let is_enabled = |name: &str| text(&keys::MECHANISMS).is_none_or(|enabled| enabled.contains(name));
+    let mechanism =
+        Mechanism::ALL.into_iter().find(|found| *found != Mechanism::OauthBearer && is_enabled(found.name()));
+    let (mechanism, file) = mechanism.zip(text(&keys::ADMIN_PASSWORD_FILE)).ok_or_else(|| {
+        Problem::error(Code::EmptyValue, "the node requires a login, and its configuration has no password for one")
+            .fix("give --client-config FILE, or set `admin_user` and `admin_password_file` in [sasl]")
+    })?;
+    let password = Secret::read(Path::new(&file)).map_err(|error| unusable(&error))?;
+    set(MECHANISM, &keys::MECHANISMS, Some(mechanism.name().to_owned()));
+    set("sasl.username", &keys::ADMIN_USER, text(&keys::ADMIN_USER));
+    set("sasl.password", &keys::ADMIN_PASSWORD_FILE, Some(password.expose().to_owned()));
+    Ok(())
+}
+
+/// Returns settings without addresses; none if the configuration allows no login.
+pub(crate) fn client_settings(node: &Settings) -> Option<chronik_client::Settings> {
+    let mut properties = Properties::default();
+    complete(&mut properties, node).ok()?;
+    super::settings::of(&properties).ok()
+}

@@ -1,0 +1,92 @@
+//! The SCRAM credentials of a cluster (KIP-554).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chronik_client::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use chronik_client::messages::{
+    AlterUserScramCredentialsRequest as AlterRequest, AlterUserScramCredentialsResponse as AlterResponse,
+    DescribeUserScramCredentialsRequest,
+};
+use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
+use chronik_security::Secret;
+use chronik_security::sasl::Mechanism;
+use chronik_security::scram::{Hash, new_salt};
+use tokio::time::{sleep, timeout};
+
+use crate::connection::Failure;
+use crate::text::escaped;
+use crate::topic::select::refusal;
+
+const VERSIONS: Versions = Versions::new(0, 0);
+const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The hash functions of a user with their iterations, in the order of [`Hash::ALL`].
+pub(super) type Credentials = Vec<(Hash, u32)>;
+
+pub(super) async fn list(cluster: &Cluster, to: To<'_>) -> Result<BTreeMap<String, Credentials>, Failure> {
+    let request = message!(DescribeUserScramCredentialsRequest { users: None });
+    let response = cluster.ask(to, &request, VERSIONS, |response| response.error_code).await?;
+    if response.error_code != 0 {
+        let what = "the users cannot be listed".to_owned();
+        return Err(refusal(what, response.error_code, response.error_message.as_deref()));
+    }
+    let users = response.results.iter().filter(|user| user.error_code == 0).map(|user| {
+        let find = |hash: Hash| user.credential_infos.iter().find(|info| info.mechanism == hash as i8);
+        let credentials = Hash::ALL.into_iter().filter_map(|hash| Some((hash, find(hash)?.iterations.unsigned_abs())));
+        (user.user.to_string(), credentials.collect())
+    });
+    Ok(users.collect())
+}
+
+/// Changes the credentials of a user from `old` to `new`. Kafka takes one change of a user per request.
+pub(super) async fn replace(
+    cluster: &Cluster,
+    user: &str,
+    old: &[(Hash, u32)],
+    new: &[(Hash, u32)],
+    password: &Secret,
+) -> Result<(), Failure> {
+    for &(hash, iterations) in new {
+        let salt = new_salt();
+        let upsertion = message!(ScramCredentialUpsertion {
+            name: user.into(),
+            mechanism: hash as i8,
+            iterations: iterations as i32,
+            salted_password: hash.salted_password(password, &salt, iterations).into(),
+            salt: salt.into(),
+        });
+        alter(cluster, user, hash, &message!(AlterRequest { upsertions: vec![upsertion] })).await?;
+    }
+    for &(hash, _) in old.iter().filter(|(hash, _)| new.iter().all(|(kept, _)| kept != hash)) {
+        let deletion = message!(ScramCredentialDeletion { name: user.into(), mechanism: hash as i8 });
+        alter(cluster, user, hash, &message!(AlterRequest { deletions: vec![deletion] })).await?;
+    }
+    // The change is committed. A broker that cannot be asked applies it later.
+    let _ = timeout(PROPAGATION_TIMEOUT, wait_for_brokers(cluster, user, new)).await;
+    Ok(())
+}
+
+async fn alter(cluster: &Cluster, user: &str, hash: Hash, request: &AlterRequest) -> Result<(), Failure> {
+    let code = |response: &AlterResponse| response.results.first().map_or(-1, |result| result.error_code);
+    let response = cluster.ask(To::Controller, request, VERSIONS, code).await?;
+    // A deletion is repeated if its answer was lost.
+    if code(&response) == 0 || (code(&response) == ErrorCode::ResourceNotFound.code() && request.upsertions.is_empty())
+    {
+        return Ok(());
+    }
+    let what = format!("{} of user `{}` was not changed", Mechanism::Scram(hash).name(), escaped(user));
+    Err(refusal(what, code(&response), response.results.first().and_then(|result| result.error_message.as_deref())))
+}
+
+/// Clients do not retry a failed login, so a new user has to be known to every broker.
+async fn wait_for_brokers(cluster: &Cluster, user: &str, expected: &[(Hash, u32)]) -> Result<(), Failure> {
+    for id in cluster.metadata(Topics::None).await?.brokers.into_keys() {
+        while list(cluster, To::Broker(id)).await?.remove(user).unwrap_or_default() != expected {
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+    Ok(())
+}
