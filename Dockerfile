@@ -17,6 +17,8 @@ ARG SOURCE_COMMIT
 RUN cargo ship --locked --package chronik-cli
 
 FROM debian:bookworm-slim
+# For HTTPS to an object store or a token issuer.
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 9092 --home-dir /var/lib/chronik chronik \
     && install --directory --owner chronik --group chronik --mode 0750 /var/lib/chronik
 COPY --from=build /src/target/dist/chronik-server /usr/bin/chronik-server

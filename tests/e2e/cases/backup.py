@@ -2,6 +2,7 @@
 
 import os
 import time
+from pathlib import Path
 
 import kafka
 from confluent_kafka import TopicPartition
@@ -18,6 +19,7 @@ from cases.compaction import COMPACT, compact
 
 UNFINISHED = "chronik.restore.unfinished"
 CORRUPT_MESSAGE, LEADER_NOT_AVAILABLE, OFFSET_NOT_AVAILABLE, INVALID_RECORD = 2, 5, 78, 87
+VERSION_1 = Path(__file__).resolve().parents[3] / "crates/tier/testdata/version-1"
 DAY_MS = 86_400_000
 
 
@@ -249,3 +251,10 @@ def a_leader_checks_restored_batches(cx):
     cx.broker.stop()
     cx.broker.start()
     equal([(record.offset, record.value) for record in records(cx, "copy")], [(3 << 31, b"far")])
+
+
+@case(fresh=True, only_chronik=True)
+def a_backup_of_format_version_1_is_restored(cx):
+    commands.run(cx, "backup", "restore", "--store", VERSION_1)
+    equal(commands.run(cx, "consume", "orders", "--exit").out.split(), ["first", "last"])
+    equal(committed(cx, "billing", "orders")[0], 2)

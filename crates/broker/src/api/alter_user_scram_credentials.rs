@@ -12,6 +12,7 @@ use chronik_wire::message;
 use chronik_wire::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
 use chronik_wire::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
 use chronik_wire::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use chronik_wire::stored_users::StoredUsers;
 
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
@@ -23,6 +24,9 @@ serves!(AlterUserScramCredentials);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterUserScramCredentialsRequest = request.decode_large().await?;
+    if let Some(users) = StoredUsers::from_fields(&body.unknown_tagged_fields) {
+        return super::stored_users::import(&request, users).await;
+    }
     let (mut changes, mut turns) = (Vec::new(), Turns::default());
     for deletion in &body.deletions {
         changes.push(UserChange { name: deletion.name.to_string(), mechanism: deletion.mechanism, credential: None });

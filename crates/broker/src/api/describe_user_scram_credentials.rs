@@ -11,6 +11,7 @@ use chronik_wire::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
 use chronik_wire::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
+use chronik_wire::stored_users::StoredUsers;
 use chronik_wire::{ErrorCode, message};
 
 use crate::dispatch::table::serves;
@@ -20,6 +21,9 @@ serves!(DescribeUserScramCredentials);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeUserScramCredentialsRequest = request.decode_large().await?;
+    if StoredUsers::from_fields(&body.unknown_tagged_fields).is_some() {
+        return super::stored_users::export(&request);
+    }
     let image = request.node().metadata.image();
     let mut mentions: BTreeMap<&str, usize> = BTreeMap::new();
     body.users.iter().flatten().for_each(|user| *mentions.entry(&user.name).or_default() += 1);

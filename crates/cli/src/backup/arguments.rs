@@ -63,7 +63,7 @@ pub(crate) struct TransferArguments {
     /// Estimate the requests and bytes, and change nothing
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Partitions to copy at the same time. Each takes up to about 24 MiB of memory
+    /// Partitions to copy at the same time. Each takes about 25 MiB of memory
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..))]
     pub(super) parallel: u8,
     #[command(flatten)]

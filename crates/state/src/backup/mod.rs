@@ -2,6 +2,7 @@
 
 #[cfg(test)]
 mod tests;
+mod users;
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -1,6 +1,9 @@
 #![cfg(test)]
 
 use super::*;
+use crate::access::users::{Credential, Key, UserChange};
+use crate::metadata::Controller;
+use crate::metadata::record::{FeatureLevelRecord, Record};
 
 #[test]
 fn restored_batches_continue_the_log_or_are_refused() {
@@ -52,4 +55,24 @@ fn a_restore_waits_for_level_5() {
     let refusal = |topic| check_restore_config(&Image::default(), topic, &configs).unwrap_err().to_string();
     assert!(refusal("orders").contains("chronik.version 5"));
     assert!(refusal(topic_name::CONSUMER_OFFSETS).contains("Only a restore"));
+}
+
+#[test]
+fn a_restore_gives_an_existing_user_no_old_password() {
+    let mut controller = Controller::default();
+    controller.apply(&Record::FeatureLevel(FeatureLevelRecord { name: "chronik.version".into(), level: 5 }));
+    let mut restore = |users: &[(&str, i8, usize)]| {
+        let changes = users.iter().map(|&(name, mechanism, bytes)| {
+            let key = || Key(vec![0; bytes]);
+            let credential = Some(Credential { salt: vec![1], iterations: 4096, stored_key: key(), server_key: key() });
+            UserChange { name: name.into(), mechanism, credential }
+        });
+        let decision = controller.restore_users(&changes.collect::<Vec<_>>(), &Key::default());
+        decision.records.iter().for_each(|record| controller.apply(record));
+        (decision.reply.is_ok(), decision.records.len())
+    };
+    assert_eq!(restore(&[("a", 1, 32)]), (true, 1));
+    assert_eq!(restore(&[("a", 2, 64), ("b", 1, 32), ("b", 2, 64)]), (true, 2));
+    assert_eq!(restore(&[("c", 1, 32), ("d", 1, 0)]), (false, 0));
+    assert_eq!(restore(&[("c", 1, 32), ("d", 9, 64)]), (false, 0));
 }

@@ -1,0 +1,36 @@
+"""Backups of a secured cluster: users, ACLs and quotas, and the permissions of the commands."""
+
+from harness import commands
+from harness.backups import destroy
+from harness.context import eventually
+from harness.identities import write_private
+from harness.registry import case
+from harness.security import ADMIN, start_secured
+
+DENIED = 5
+
+
+def run_as(cx, security, user, line, **options):
+    lines = "".join(f"{name}={value}\n" for name, value in security.librdkafka(user).items())
+    properties = write_private(cx.directory / f"{user}.properties", lines.encode())
+    store = ["--store", cx.directory / "store"] if line.startswith("backup") else []
+    return commands.run(cx, *line.split(), *store, "--client-config", properties, bootstrap=False, **options)
+
+
+@case(nodes=3, only_chronik=True)
+def only_a_super_user_moves_credentials(cx):
+    security = start_secured(cx)
+    security.add_user("alice")
+    error = run_as(cx, security, "alice", "backup create", code=DENIED).error
+    assert "Only a super user" in error and "--skip users" in error, error
+    run_as(cx, security, "alice", "backup create --skip users")
+    run_as(cx, security, ADMIN, "backup create")
+    destroy(cx, security.nodes)
+    cx.cluster.start()
+    security.add_user("bob")
+    run_as(cx, security, "bob", "backup restore", code=DENIED)
+    run_as(cx, security, ADMIN, "backup restore --prefix other.")
+    assert not security.accepts("alice")
+    run_as(cx, security, ADMIN, "backup restore")
+    logins = [(mechanism, node) for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512") for node in security.nodes]
+    eventually(lambda: all(security.accepts("alice", *login) for login in logins), "alice can log in")
