@@ -164,6 +164,14 @@ groups:
           summary: "{{ $labels.instance }}: clients cannot reach the advertised address"
           description: Clients request metadata, and then make no further connection. Correct --advertise, or make that address reachable for the clients.
 
+      - alert: ChronikAclsNotEnforced
+        expr: chronik_acl_rules > 0 and chronik_acl_enforced == 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: the cluster has ACLs, but this node does not enforce them"
+          description: Set acl.enabled, and remove acl.log_only.
+
       - alert: ChronikProduceFails
         expr: sum by (cluster, instance) (rate(chronik_kafka_request_duration_seconds_count{api="Produce", result!="ok"}[5m])) > 1
         for: 5m

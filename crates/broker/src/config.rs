@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{PathBuf, absolute};
 
+use chronik_state::access::acl::AclSettings;
+
 use crate::metrics::Detail;
 use crate::security::config::SecurityConfig;
 
@@ -42,6 +44,8 @@ pub struct Config {
     pub segment_descriptors_max: usize,
     /// Memory that requests may hold while they arrive, over all connections.
     pub request_memory_bytes: usize,
+    /// Access control.
+    pub acl: AclSettings,
     /// Threads that serve sockets; 0 for one per core.
     pub reactors: usize,
     /// The cluster that this node is part of; none for a node on its own.
@@ -288,6 +292,7 @@ impl Default for Config {
             connections_max: 20_000,
             segment_descriptors_max: 1_536,
             request_memory_bytes: 512 << 20,
+            acl: AclSettings::default(),
             reactors: 0,
             cluster: None,
             stops_on_hangup: false,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
+use chronik_state::access::acl::AclSettings;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::{
     BROKER_CONFIGS, BrokerLayers, ConfigMap, ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings,
@@ -28,6 +29,7 @@ pub(crate) struct Live(ArcSwap<LiveSettings>);
 /// One version of them.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct LiveSettings {
+    pub(crate) acl: AclSettings,
     pub(crate) metrics: MetricsConfig,
     pub(crate) connections_max: usize,
     /// Settings by Kafka's names, as [`Config::kafka`] has them.
@@ -35,6 +37,19 @@ pub(crate) struct LiveSettings {
 }
 
 impl LiveSettings {
+    /// Adds `acl` under Kafka's names. Tools look at `authorizer.class.name` to decide whether they show ACLs.
+    fn describing_acls(mut self) -> Self {
+        if self.acl.enabled {
+            let described = [
+                ("authorizer.class.name", AclSettings::KAFKA_AUTHORIZER.to_owned()),
+                ("super.users", Vec::from_iter(self.acl.super_users.iter().map(String::as_str)).join(";")),
+                ("allow.everyone.if.no.acl.found", self.acl.allow_everyone_if_no_acl_found.to_string()),
+            ];
+            self.kafka.extend(described.map(|(name, value)| (name.to_owned(), value)));
+        }
+        self
+    }
+
     /// The layers below a topic on this node, whose name among the brokers is `broker`.
     pub(crate) fn layers<'a>(&'a self, image: &'a Image, broker: &str) -> BrokerLayers<'a> {
         BrokerLayers { broker: image.broker_configs(broker), cluster: image.broker_configs(""), node: &self.kafka }
@@ -44,7 +59,9 @@ impl LiveSettings {
 impl Live {
     pub(crate) fn new(config: &Config) -> Self {
         let (metrics, connections_max, kafka) = (config.metrics, config.connections_max, config.kafka.clone());
-        Live(ArcSwap::from_pointee(LiveSettings { metrics, connections_max, kafka }))
+        Live(ArcSwap::from_pointee(
+            LiveSettings { acl: config.acl.clone(), metrics, connections_max, kafka }.describing_acls(),
+        ))
     }
 
     pub(crate) fn load(&self) -> Guard<Arc<LiveSettings>> {
@@ -65,11 +82,15 @@ impl Live {
         if let Some(told) = kafka.get_mut("max.connections") {
             *told = config.connections_max.to_string();
         }
-        self.0.store(Arc::new(LiveSettings {
-            metrics: config.metrics,
-            connections_max: config.connections_max,
-            kafka,
-        }));
+        if config.acl.enabled != before.acl.enabled {
+            tracing::warn!(
+                "ACLs stay {} until the node restarts",
+                if before.acl.enabled { "enabled" } else { "disabled" }
+            );
+        }
+        let acl = AclSettings { enabled: before.acl.enabled, ..config.acl.clone() };
+        let after = LiveSettings { acl, metrics: config.metrics, connections_max: config.connections_max, kafka };
+        self.0.store(Arc::new(after.describing_acls()));
         topics_change
     }
 }

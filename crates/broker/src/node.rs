@@ -61,6 +61,7 @@ pub(crate) struct Node {
     pub(crate) fetch_sessions: FetchSessions,
     pub(crate) shares: Shares,
     pub(crate) request_memory: RequestMemory,
+    pub(crate) denials: crate::dispatch::authorize::Denials,
     pub(crate) tallies: Tallies,
     pub(crate) signals: Vec<Signal>,
     /// Writes large groups in a reactor's place.

@@ -186,6 +186,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
         .collect();
     drop(dealt);
     observer.enter(Phase::Serving);
+    crate::dispatch::authorize::warn_if_unenforced(&node);
     crate::coordinator::begin(&node);
     // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
     runtime.block_on(async {
@@ -471,6 +472,7 @@ impl Prepared {
             fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
             shares: Default::default(),
             request_memory: RequestMemory::new(config.request_memory_bytes),
+            denials: Default::default(),
             tallies: Tallies::default(),
             signals: (0..threads).map(|_| ReactorSignal::default()).collect(),
             committer: Committer::default(),

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 
+use crate::acl::arguments::AclCommand;
 use crate::backup::arguments::BackupCommand;
 use crate::bench::arguments::BenchCommand;
 use crate::certs::arguments::CertsArguments;
@@ -46,6 +47,9 @@ pub(crate) enum Command {
     /// List consumer groups, describe, reset and delete them
     #[command(subcommand, visible_alias = "groups")]
     Group(GroupCommand),
+    /// List, add and remove ACLs: the operations that users may perform
+    #[command(subcommand, visible_alias = "acls")]
+    Acl(AclCommand),
     /// Write records to a topic: lines, files or JSON, from files or standard input
     Produce(Box<ProduceArguments>),
     /// Read records of topics, from any position, alone or as a member of a group
@@ -305,6 +309,7 @@ impl Command {
             Command::Produce(arguments) => arguments.connection.complete(before),
             Command::Consume(arguments) => arguments.connection.complete(before),
             Command::User(command) => command.complete(before),
+            Command::Acl(command) => command.complete(before),
             Command::Topic(command) => command.complete(before),
             Command::Group(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),

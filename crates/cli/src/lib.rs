@@ -1,6 +1,7 @@
 //! `chronik-server`: reads arguments, environment and configuration files, and composes the process. It holds no logic
 //! of the broker.
 
+mod acl;
 mod arguments;
 mod backup;
 mod bench;
@@ -63,6 +64,7 @@ pub fn main() -> ExitCode {
         Command::User(command) => user::run(&command, &old),
         Command::Certs(arguments) => certs::run(&arguments),
         Command::Compact(arguments) => compact::run(&arguments, &old),
+        Command::Acl(command) => acl::run(&command, &old),
         Command::Topic(command) => topic::run(&command, &old),
         Command::Group(command) => group::run(&command, &old),
         Command::Produce(arguments) => produce::run(&arguments, &old),

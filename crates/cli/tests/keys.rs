@@ -144,6 +144,9 @@ fn what_kafka_calls_by_name_is_told_to_clients_as_it_was_set() {
     let set = [
         ("auto.create.topics.enable", "false"),
         ("delete.topic.enable", "false"),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
+        ("allow.everyone.if.no.acl.found", "true"),
         ("num.partitions", "3"),
         ("unclean.leader.election.enable", "true"),
         ("message.max.bytes", "2000000"),

@@ -46,6 +46,7 @@ const SHOWN: &[(&str, &[&str])] = &[
     ("crates/state/src/group/consumer/tests/requests.rs::timeouts_restart_on_failover_and_survive_a_refused_append", &["group.consumer.session.timeout.ms"]),
     ("tests/e2e/cases/consumer_groups.py::settings_and_group_configs_limit_a_group", &["group.consumer.assignors", "group.consumer.max.size", "group.consumer.migration.policy"]),
     ("crates/state/tests/transcripts/main.rs::metadata", &["unclean.leader.election.enable"]),
+    ("tests/e2e/cases/acls.py::the_settings_work_under_both_names", &["allow.everyone.if.no.acl.found", "authorizer.class.name", "super.users"]),
     ("tests/e2e/cases/cluster_moves.py::a_move_is_throttled", &["leader.replication.throttled.rate", "leader.replication.throttled.replicas"]),
     ("tests/e2e/cases/cluster_operator.py::settings_of_a_cluster_are_kept_to", &["default.replication.factor", "request.timeout.ms"]),
     ("tests/e2e/cases/compaction.py::a_grown_offsets_topic_shrinks_to_its_groups", &["log.cleaner.enable"]),

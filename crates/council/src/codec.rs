@@ -7,6 +7,7 @@
 //! New kinds and fields are written only at a level of `chronik.version` that every node understands ([`Record::level`]). The record that finalizes
 //! such a level has a version that the released program does not know: it stops there, and never comes to what follows.
 
+mod acl;
 mod members;
 mod users;
 
@@ -81,7 +82,7 @@ fn moves(record: &Record) -> bool {
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 30")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 30, 40, 41")]
     kind: Option<Kind>,
 }
 
@@ -115,6 +116,10 @@ enum Kind {
     MoveOrigin(members::MoveOrigin),
     #[prost(message, tag = "30")]
     User(users::User),
+    #[prost(message, tag = "40")]
+    Acl(acl::Acl),
+    #[prost(message, tag = "41")]
+    RemoveAcl(acl::Acl),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -310,6 +315,8 @@ impl From<&state::LeaderStart> for LeaderStart {
 impl From<&Record> for Kind {
     fn from(record: &Record) -> Self {
         match record {
+            Record::Acl(acl) => Kind::Acl(acl.into()),
+            Record::RemoveAcl(acl) => Kind::RemoveAcl(acl.into()),
             Record::Cluster(record) => Kind::Cluster(Cluster { cluster_id: record.cluster_id.clone() }),
             Record::FeatureLevel(record) => {
                 Kind::FeatureLevel(FeatureLevel { name: record.name.clone(), level: record.level.into() })
@@ -418,6 +425,8 @@ impl TryFrom<Kind> for Record {
 
     fn try_from(kind: Kind) -> Result<Self, CodecError> {
         Ok(match kind {
+            Kind::Acl(acl) => Record::Acl(acl.try_into()?),
+            Kind::RemoveAcl(acl) => Record::RemoveAcl(acl.try_into()?),
             Kind::Cluster(Cluster { cluster_id }) => Record::Cluster(state::ClusterRecord { cluster_id }),
             Kind::FeatureLevel(FeatureLevel { name, level }) => {
                 Record::FeatureLevel(state::FeatureLevelRecord { name, level: narrow(level)? })

@@ -100,6 +100,9 @@ apis! {
     ApiVersions ApiVersionsRequest ApiVersionsResponse;
     ConsumerGroupDescribe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse;
     ConsumerGroupHeartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
+    CreateAcls CreateAclsRequest CreateAclsResponse;
+    DeleteAcls DeleteAclsRequest DeleteAclsResponse;
+    DescribeAcls DescribeAclsRequest DescribeAclsResponse;
     CreatePartitions CreatePartitionsRequest CreatePartitionsResponse;
     CreateTopics CreateTopicsRequest CreateTopicsResponse;
     DeleteGroups DeleteGroupsRequest DeleteGroupsResponse;

@@ -130,6 +130,9 @@ pub(super) fn everything() -> Vec<u8> {
             UpdateFeatures: update_features();
             SaslHandshake: message!(SaslHandshakeRequest { mechanism: "PLAIN".into() });
             SaslAuthenticate: message!(SaslAuthenticateRequest { auth_bytes: Bytes::from_static(b"\0user\0secret") });
+            CreateAcls: message!(CreateAclsRequest { creations: vec![Default::default()] });
+            DeleteAcls: message!(DeleteAclsRequest { filters: vec![Default::default()] });
+            DescribeAcls: message!(DescribeAclsRequest {});
             OffsetCommit: commit_of(newest);
             OffsetFetch: fetch_offsets(newest);
             ListGroups: message!(ListGroupsRequest {});

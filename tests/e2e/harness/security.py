@@ -31,6 +31,7 @@ class Security:
         defaults = {
             "tls": {**files, "principal_mapping_rules": "RULE:^CN=([^,]+)$/$1/"},
             "sasl": {"admin_user": ADMIN, "admin_password_file": self.password_file},
+            "acl": {"enabled": False},
             "oauth": {"jwks": self.jwks_file, "issuer": ISSUER, "audience": AUDIENCE},
         }
         for node in nodes:

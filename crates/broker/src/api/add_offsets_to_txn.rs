@@ -4,17 +4,22 @@ use chronik_state::transaction::Producer;
 use chronik_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::txn_offset_commit::check_access;
 use crate::coordinator::OFFSETS;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::transaction;
 
-serves!(AddOffsetsToTxn);
+serves!(AddOffsetsToTxn, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 2;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let code = add(&request, &request.decode()?).await.unwrap_or(ErrorCode::CoordinatorNotAvailable);
+    let body: AddOffsetsToTxnRequest = request.decode()?;
+    let code = match check_access(&request, &body.transactional_id, &body.group_id) {
+        Ok(()) => add(&request, &body).await.unwrap_or(ErrorCode::CoordinatorNotAvailable),
+        Err(code) => code,
+    };
     let error_code = transaction::code_for(code, request.version() >= PRODUCER_FENCED_VERSION).code();
     request.reply(&message!(AddOffsetsToTxnResponse { error_code }))
 }

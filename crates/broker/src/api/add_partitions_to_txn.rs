@@ -2,20 +2,22 @@
 //!
 //! Clients of transaction version 1 send versions up to 3. From version 4 on the leader of a partition sends it (KIP-890).
 
+use chronik_state::metadata::topic_name;
 use chronik_state::transaction::Producer;
-use chronik_wire::message;
 use chronik_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTransaction;
 use chronik_wire::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResult, AddPartitionsToTxnTopicResult,
 };
 use chronik_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
+use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 use crate::transaction;
 
-serves!(AddPartitionsToTxn);
+serves!(AddPartitionsToTxn, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 2;
 const SEVERAL_TRANSACTIONS_VERSION: i16 = 4;
@@ -31,6 +33,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
             topics: body.v3_and_below_topics,
         });
         response.results_by_topic_v3_and_below = add(&request, &only).await;
+    } else if let Err(error) = request.check(Operation::ClusterAction, Resource::Cluster) {
+        return request.reply(&message!(AddPartitionsToTxnResponse { error_code: error.code() }));
     }
     let mut turns = Turns::default();
     for asked in body.transactions {
@@ -50,9 +54,19 @@ async fn add(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Ve
         .iter()
         .flat_map(|topic| topic.partitions.iter().map(|index| (topic.name.as_str(), *index)))
         .collect();
-    let codes =
-        transaction::add_partitions(request.reactor, &asked.transactional_id, producer, &partitions, asked.verify_only)
-            .await;
+    let codes = match denials(request, asked) {
+        Some(codes) => codes,
+        None => {
+            transaction::add_partitions(
+                request.reactor,
+                &asked.transactional_id,
+                producer,
+                &partitions,
+                asked.verify_only,
+            )
+            .await
+        }
+    };
     let mut results = partitions.iter().zip(codes).map(|((_, index), code)| {
         let partition_error_code = transaction::code_for(code, request.version() >= PRODUCER_FENCED_VERSION).code();
         message!(AddPartitionsToTxnPartitionResult { partition_index: *index, partition_error_code })
@@ -62,4 +76,21 @@ async fn add(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Ve
         message!(AddPartitionsToTxnTopicResult { name: topic.name.clone(), results_by_partition })
     });
     topics.collect()
+}
+
+/// Returns one code for each partition if a producer lacks a right. It never has one for an internal topic.
+fn denials(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Option<Vec<ErrorCode>> {
+    if request.version() >= SEVERAL_TRANSACTIONS_VERSION {
+        return None;
+    }
+    let of_id = request.check(Operation::Write, Resource::TransactionalId(&asked.transactional_id));
+    let mut codes = Vec::new();
+    for topic in &asked.topics {
+        let checked = of_id.and_then(|()| match topic_name::is_internal(&topic.name) {
+            true => Err(ErrorCode::TopicAuthorizationFailed),
+            false => request.check(Operation::Write, Resource::Topic(&topic.name)),
+        });
+        codes.resize(codes.len() + topic.partitions.len(), checked.err().unwrap_or(ErrorCode::OperationNotAttempted));
+    }
+    (of_id.is_err() || codes.contains(&ErrorCode::TopicAuthorizationFailed)).then_some(codes)
 }

@@ -18,14 +18,14 @@ use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(AlterConfigs);
+serves!(AlterConfigs, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterConfigsRequest = request.decode()?;
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
     for item in &body.resources {
         let values = item.configs.iter().map(|config| (&config.name, &config.value));
-        let resource = alterable(request.node(), item.resource_type, &item.resource_name, values).await;
+        let resource = alterable(&request, item.resource_type, &item.resource_name, values).await;
         match resource.map(|resource| configs(item, resource)) {
             Ok(accepted) => {
                 resources.push(accepted);

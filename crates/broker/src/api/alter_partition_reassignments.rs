@@ -16,14 +16,14 @@ use chronik_wire::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
 use chronik_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
-use chronik_wire::{StrBytes, message};
+use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::cluster::members::commands;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(AlterPartitionReassignments);
+serves!(AlterPartitionReassignments, Cluster(Alter));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterPartitionReassignmentsRequest = request.decode()?;
@@ -57,6 +57,17 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         allow_replication_factor_change: body.allow_replication_factor_change,
         responses,
     }))
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let (body, error) =
+        (request.decode::<AlterPartitionReassignmentsRequest>()?, ErrorCode::ClusterAuthorizationFailed);
+    let topics = body.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|asked| response(asked.partition_index, Err(error.into())));
+        message!(ReassignableTopicResponse { name: topic.name, partitions: partitions.collect() })
+    });
+    let (error_code, responses) = (error.code(), topics.collect());
+    request.reply(&message!(AlterPartitionReassignmentsResponse { error_code, error_message: None, responses }))
 }
 
 async fn reassign(request: &Request<'_>, wanted: &[Reassignment]) -> Vec<Result<(), Failure>> {

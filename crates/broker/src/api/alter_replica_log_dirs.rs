@@ -16,20 +16,22 @@ use chronik_wire::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResp
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::describe_log_dirs::directory;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::node::Node;
 use crate::partition::find::led_here;
 
-serves!(AlterReplicaLogDirs);
+serves!(AlterReplicaLogDirs, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterReplicaLogDirsRequest = request.decode()?;
     let (node, own) = (request.node(), directory(request.node()));
     let image = node.metadata.image();
+    let allowed = request.check(Operation::Alter, Resource::Cluster);
     let results = moves(&body).into_iter().map(|(topic, partitions)| {
         let partitions = partitions.into_iter().map(|(partition_index, path)| {
-            let moved = moved(node, &image, *path == own, topic, partition_index);
+            let moved = allowed.err().unwrap_or_else(|| moved(node, &image, *path == own, topic, partition_index));
             message!(AlterReplicaLogDirPartitionResult { partition_index, error_code: moved.code() })
         });
         message!(AlterReplicaLogDirTopicResult { topic_name: topic.clone(), partitions: partitions.collect() })

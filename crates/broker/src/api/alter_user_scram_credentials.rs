@@ -20,7 +20,7 @@ use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 use crate::node::random_id;
 
-serves!(AlterUserScramCredentials);
+serves!(AlterUserScramCredentials, Cluster(Alter));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterUserScramCredentialsRequest = request.decode_large().await?;
@@ -42,6 +42,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         Ok(results) => results[user].err().map(Failure::from),
         Err(failure) => Some(failure.clone()),
     }))
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    request.reply(&response(&request.decode()?, |_| Some(chronik_wire::ErrorCode::ClusterAuthorizationFailed.into())))
 }
 
 /// Returns one result for each user of the request.

@@ -17,7 +17,7 @@ use super::telemetry;
 use crate::dispatch::table::{self, serves};
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(ApiVersions);
+serves!(ApiVersions, Open);
 
 /// The first version with features.
 const FEATURES: i16 = 3;

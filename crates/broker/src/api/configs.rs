@@ -9,6 +9,8 @@ use chronik_wire::{ErrorCode, StrBytes};
 use tracing::warn;
 
 use super::matching::on_pattern_thread;
+use crate::dispatch::Request;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::metadata::SubmitError;
 use crate::node::Node;
@@ -31,16 +33,26 @@ pub(crate) fn topic_configs(node: &Node, image: &Image, configs: &ConfigMap) -> 
     describe_topic(configs, node.live.load().layers(image, &name))
 }
 
+/// Returns the resource whose ACLs protect these configs.
+pub(crate) fn acl_resource(kind: i8, name: &str) -> Resource<'_> {
+    match kind {
+        resource::TOPIC => Resource::Topic(name),
+        resource::GROUP => Resource::Group(name),
+        _ => Resource::Cluster,
+    }
+}
+
 /// The resource whose configs a request wants to change. `configs` are the names and values in the request.
 pub(crate) async fn alterable<'a>(
-    node: &Node,
+    request: &Request<'_>,
     kind: i8,
     name: &str,
     mut configs: impl Iterator<Item = (&'a StrBytes, &'a Option<StrBytes>)>,
 ) -> Result<ConfigResource, Failure> {
+    request.check(Operation::AlterConfigs, acl_resource(kind, name))?;
     let kind = match kind {
         resource::TOPIC => check_topic_name(name).map(|()| ConfigResourceKind::Topic),
-        resource::BROKER => check_broker_name(node, name).map(|()| ConfigResourceKind::Broker),
+        resource::BROKER => check_broker_name(request.node(), name).map(|()| ConfigResourceKind::Broker),
         resource::CLIENT_METRICS => {
             let conditions = configs.find(|(name, _)| name.as_str() == "match").and_then(|(_, value)| value.clone());
             check_patterns(conditions.unwrap_or_default()).await.map(|()| ConfigResourceKind::ClientMetrics)

@@ -14,13 +14,13 @@ use chronik_wire::messages::consumer_group_describe_response::{Assignment, Descr
 use chronik_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use super::describe_groups::ALL_OPERATIONS;
 use crate::coordinator::consumer;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(ConsumerGroupDescribe);
+serves!(ConsumerGroupDescribe, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ConsumerGroupDescribeRequest = request.decode()?;
@@ -36,7 +36,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         });
         group.group_id = group_id.clone();
         if body.include_authorized_operations && group.error_code == ErrorCode::None.code() {
-            group.authorized_operations = ALL_OPERATIONS;
+            group.authorized_operations = request.access().operations(Resource::Group(group_id));
         }
         groups.push(group);
     }
@@ -46,6 +46,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn describe(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, Failure> {
     let node = request.node();
     consumer::check_enabled(node)?;
+    request.check(Operation::Describe, Resource::Group(group_id))?;
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
@@ -55,12 +56,16 @@ async fn describe(request: &Request<'_>, group_id: &str) -> Result<DescribedGrou
         .look(request.reactor, group_id, |groups| groups.describe_consumer_group(group_id, &settings))
         .await??;
     let image = node.metadata.image();
+    let members: Vec<_> = group.members.into_iter().map(|described| member(described, &image)).collect();
+    let assignments = members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
+    let topics = assignments.flat_map(|assignment| &assignment.topic_partitions);
+    request.access().check_describe_topics(topics.map(|topic| topic.topic_name.as_str()))?;
     Ok(message!(DescribedGroup {
         group_state: group.state.name().into(),
         group_epoch: group.group_epoch,
         assignment_epoch: group.assignment_epoch,
         assignor_name: group.assignor.into(),
-        members: group.members.into_iter().map(|described| member(described, &image)).collect(),
+        members,
     }))
 }
 

@@ -13,12 +13,13 @@ use chronik_wire::messages::{
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use crate::coordinator::consumer;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::node::random_id;
 
-serves!(ConsumerGroupHeartbeat);
+serves!(ConsumerGroupHeartbeat, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ConsumerGroupHeartbeatRequest = request.decode()?;
@@ -34,6 +35,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn ask(request: &Request<'_>, mut heartbeat: Heartbeat) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
     let node = request.node();
     consumer::check_enabled(node)?;
+    request.check(Operation::Read, Resource::Group(&heartbeat.group_id))?;
+    request.access().check_describe_topics(heartbeat.topics.iter().flatten().map(String::as_str))?;
     loop {
         let asked = node.coordinator.ask(request.reactor, &heartbeat.group_id, |groups, ticket, now| {
             groups.on_consumer_heartbeat(ticket, &heartbeat, &consumer::context(node, &heartbeat.group_id), now)
@@ -42,7 +45,11 @@ async fn ask(request: &Request<'_>, mut heartbeat: Heartbeat) -> Result<Consumer
             return Err(ErrorCode::UnknownServerError.into());
         };
         match outcome? {
-            Outcome::Evaluate(pattern) => heartbeat.matched = Some(consumer::evaluate(node, pattern).await?),
+            Outcome::Evaluate(pattern) => {
+                let mut matched = consumer::evaluate(node, pattern).await?;
+                matched.hidden = matched.topics.extract_if(.., |name| !request.access().sees_topic(name)).collect();
+                heartbeat.matched = Some(matched);
+            }
             Outcome::Accepted { member_epoch, heartbeat_interval_ms, assignment } => {
                 return Ok(message!(ConsumerGroupHeartbeatResponse {
                     member_id: Some(heartbeat.member_id.into()),

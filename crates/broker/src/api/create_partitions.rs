@@ -11,16 +11,18 @@ use std::collections::BTreeSet;
 use chronik_state::metadata::{CreatePartitions, TopicPartitions};
 use chronik_wire::messages::create_partitions_response::CreatePartitionsTopicResult;
 use chronik_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
-use chronik_wire::{StrBytes, message};
+use chronik_wire::{ErrorCode, StrBytes, message};
 
+use crate::dispatch::authorize::Operation;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(CreatePartitions);
+serves!(CreatePartitions, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let body: CreatePartitionsRequest = request.decode()?;
+    let mut body: CreatePartitionsRequest = request.decode()?;
+    let denied = request.access().take_denied(Operation::Alter, &mut body.topics, |topic| &topic.name);
     let topics = body.topics.iter().map(|topic| TopicPartitions {
         name: topic.name.as_str().to_owned(),
         count: topic.count,
@@ -40,7 +42,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     };
     let mut answered = BTreeSet::new();
-    let once = body.topics.iter().zip(results).filter(|(topic, _)| answered.insert(topic.name.clone()));
+    let denied = denied.iter().map(|topic| (topic, Err(ErrorCode::TopicAuthorizationFailed.into())));
+    let once = body.topics.iter().zip(results).chain(denied).filter(|(topic, _)| answered.insert(topic.name.clone()));
     let results = once.map(|(topic, result)| response(&topic.name, result)).collect();
     request.reply(&message!(CreatePartitionsResponse { results }))
 }

@@ -11,32 +11,38 @@
 use std::collections::BTreeSet;
 
 use chronik_state::ids::TopicId;
-use chronik_state::metadata::{CreatableTopic, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation};
+use chronik_state::metadata::{
+    CreatableTopic, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation, topic_name,
+};
 use chronik_wire::messages::create_topics_request::CreatableTopic as Asked;
 use chronik_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use chronik_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
-use chronik_wire::{StrBytes, Uuid, message};
+use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::configs::topic_configs;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::{DECIDED_TOGETHER, Turns};
 use crate::node::random_id;
 
-serves!(CreateTopics);
+serves!(CreateTopics, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let body: CreateTopicsRequest = request.decode_large().await?;
+    let mut body: CreateTopicsRequest = request.decode_large().await?;
+    let denied: Vec<_> =
+        body.topics.extract_if(.., |topic| request.access().check_create_topic(&topic.name).is_err()).collect();
     let command = CreateTopics { topics: body.topics.iter().map(wanted).collect(), validate_only: body.validate_only };
     let mut turns = Turns::default();
     let results = create(&request, &command, &mut turns).await;
     let (mut answered, mut topics) = (BTreeSet::new(), Vec::new());
-    for (topic, result) in body.topics.iter().zip(results) {
+    let denied = denied.iter().map(|topic| (topic, Err(ErrorCode::TopicAuthorizationFailed.into())));
+    for (topic, result) in body.topics.iter().zip(results).chain(denied) {
         if answered.insert(topic.name.clone()) {
             topics.push(match result {
                 Ok(created) => success(&request, &topic.name, created),
-                Err(failure) => refused(&topic.name, failure),
+                Err(failure) => refused(&topic.name, hide_collision(&request, &topic.name, failure)),
             });
         }
         turns.step().await;
@@ -99,7 +105,9 @@ fn wanted(topic: &Asked) -> CreatableTopic {
 fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> CreatableTopicResult {
     let mut result =
         message!(CreatableTopicResult { name: name.clone(), error_message: None, configs: Some(Vec::new()) });
-    if request.version() >= 5 {
+    if !request.access().allows(Operation::DescribeConfigs, Resource::Topic(name)) {
+        result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+    } else if request.version() >= 5 {
         result.num_partitions = created.partitions;
         result.replication_factor = created.replication_factor;
         let configs = topic_configs(request.node(), &request.node().metadata.image(), &created.configs);
@@ -122,6 +130,17 @@ fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> Cre
         result.topic_id = Uuid::from_bytes(created.topic_id.0);
     }
     result
+}
+
+/// Removes the name of a colliding topic from the message if the client may not describe that topic.
+pub(super) fn hide_collision(request: &Request<'_>, name: &str, mut failure: Failure) -> Failure {
+    let collision = failure.message.as_deref().and_then(|message| message.split_once(topic_name::COLLIDES_WITH));
+    if failure.code == ErrorCode::InvalidTopicException
+        && collision.is_some_and(|(_, other)| !request.access().sees_topic(other))
+    {
+        failure.message = Some(format!("The topic name '{name:.255}' is not available. Choose another name."));
+    }
+    failure
 }
 
 fn refused(name: &StrBytes, failure: Failure) -> CreatableTopicResult {

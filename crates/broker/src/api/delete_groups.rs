@@ -7,10 +7,11 @@ use chronik_wire::messages::delete_groups_response::DeletableGroupResult;
 use chronik_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 
-serves!(DeleteGroups);
+serves!(DeleteGroups, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DeleteGroupsRequest = request.decode()?;
@@ -26,6 +27,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn delete(request: &Request<'_>, group_id: &str) -> ErrorCode {
+    if let Err(error) = request.check(Operation::Delete, Resource::Group(group_id)) {
+        return error;
+    }
     if let Err(error) = crate::share::offsets::delete_before_group(request.reactor, group_id).await {
         return error;
     }

@@ -14,6 +14,7 @@ use chronik_wire::messages::delete_records_response::{DeleteRecordsPartitionResu
 use chronik_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::reactor::Position;
@@ -22,7 +23,7 @@ use crate::node::Node;
 use crate::partition::Partition;
 use crate::partition::find::led_here;
 
-serves!(DeleteRecords);
+serves!(DeleteRecords, InHandler);
 
 /// Everything up to the high watermark.
 const HIGH_WATERMARK: i64 = -1;
@@ -37,8 +38,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let mut topics = Vec::with_capacity(body.topics.len());
     for topic in &body.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
+        let allowed = request.check(Operation::Delete, Resource::Topic(&topic.name));
         for asked in &topic.partitions {
-            let deleted = delete(request.node(), &image, &topic.name, asked.partition_index, asked.offset);
+            let deleted =
+                allowed.and_then(|()| delete(request.node(), &image, &topic.name, asked.partition_index, asked.offset));
             if let Ok((_, lsn)) = &deleted {
                 wait_for = wait_for.max(Some(*lsn));
             }

@@ -16,19 +16,24 @@ use chronik_wire::messages::delete_topics_response::DeletableTopicResult;
 use chronik_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(DeleteTopics);
+serves!(DeleteTopics, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DeleteTopicsRequest = request.decode()?;
-    let asked = asked(&body, request.version());
+    let mut asked = asked(&body, request.version());
+    let (mut answered, mut responses) = (BTreeSet::new(), Vec::with_capacity(asked.len()));
+    asked.retain(|topic| {
+        let Some(response) = topic.denial(&request) else { return true };
+        responses.extend(answered.insert((topic.name.clone(), topic.id)).then_some(response));
+        false
+    });
     let keys: Vec<TopicKey> = asked.iter().filter_map(|topic| topic.key().ok()).collect();
     let mut deleted = delete(&request, &keys).await.into_iter();
-    let mut answered = BTreeSet::new();
-    let mut responses = Vec::with_capacity(asked.len());
     for topic in &asked {
         let result = topic.key().and_then(|_| deleted.next().expect("one result a key"));
         if topic.key().is_err() || answered.insert((topic.name.clone(), topic.id)) {
@@ -53,6 +58,32 @@ impl Asked {
             Some(name) if self.id.is_zero() => Ok(TopicKey::Name(name.as_str().to_owned())),
             Some(_) => refused("You may not specify both topic name and topic id."),
         }
+    }
+
+    /// Returns the response if the client may not delete the topic. Only a client that may describe the topic learns its name,
+    /// or that it does not exist.
+    fn denial(&self, request: &Request<'_>) -> Option<DeletableTopicResult> {
+        let (access, image) = (request.access(), request.node().metadata.image());
+        access.principal()?;
+        let refused = |error: ErrorCode| self.response(Err(error.into()), request.version());
+        let name = match self.key().ok()? {
+            TopicKey::Name(name) => name,
+            TopicKey::Id(id) => match image.topic_by_id(id) {
+                Some(topic) => topic.name.to_string(),
+                // The controller may know the id a moment earlier, and must not get it unchecked.
+                None => return Some(refused(ErrorCode::UnknownTopicId)),
+            },
+        };
+        let check = |operation| access.check_unless_on_cluster(Operation::Delete, operation, Resource::Topic(&name));
+        let error = check(Operation::Delete)
+            .err()
+            .or_else(|| self.name.as_ref().and_then(|_| check(Operation::Describe).err()))?;
+        if !access.sees_topic(&name) {
+            return Some(refused(error));
+        }
+        let mut response = refused(image.topic(&name).map_or(ErrorCode::UnknownTopicOrPartition, |_| error));
+        response.name = Some(name.into());
+        Some(response)
     }
 
     fn response(&self, result: Result<Arc<Topic>, Failure>, version: i16) -> DeletableTopicResult {

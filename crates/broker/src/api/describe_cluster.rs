@@ -16,12 +16,12 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers::{self, Reachable};
 use crate::cluster::members::report;
-use crate::dispatch::authorize::{CLUSTER_OPERATIONS, NOT_ASKED};
+use crate::dispatch::authorize::{NOT_ASKED, Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::examiner::on_another_thread;
 
-serves!(DescribeCluster);
+serves!(DescribeCluster, InHandler);
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
@@ -33,6 +33,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
             let (node, image) = (request.node(), request.node().metadata.image());
             let mut response = describe(&request, &body, &image);
             let is_asked = MemberCommand::from_fields(&body.unknown_tagged_fields).is_some();
+            if is_asked && let Err(error) = request.check(Operation::Describe, Resource::Cluster) {
+                return request.reply(&refused(error, "The state of the nodes needs Describe on the cluster.".into()));
+            }
             if let (true, Some(cluster), Some(config)) = (is_asked, &node.cluster, &node.config.cluster) {
                 let (image, quorum, voters_max) = (Image::clone(&image), cluster.quorum(), config.voters_max);
                 let nodes = on_another_thread(move || report::nodes(&image, &quorum, voters_max)).await;
@@ -61,7 +64,7 @@ fn describe(request: &Request<'_>, body: &DescribeClusterRequest, image: &Image)
         controller_id: request.node().config.node_id,
         brokers: brokers.into_iter().map(broker).collect(),
         cluster_authorized_operations: match body.include_cluster_authorized_operations {
-            true => CLUSTER_OPERATIONS,
+            true => request.access().operations(Resource::Cluster),
             false => NOT_ASKED,
         },
     })

@@ -24,14 +24,15 @@ use chronik_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
-use super::configs::{resource, topic_configs};
+use super::configs::{acl_resource, resource, topic_configs};
+use crate::dispatch::authorize::Operation;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 use crate::node::Node;
 
-serves!(DescribeConfigs);
+serves!(DescribeConfigs, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeConfigsRequest = request.decode()?;
@@ -45,7 +46,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let (mut results, mut turns) = (Vec::new(), Turns::default());
     for resource in &body.resources {
         if seen.insert((resource.resource_type, resource.resource_name.as_str())) {
-            results.push(match configs(request.node(), &image, resource) {
+            let protected = acl_resource(resource.resource_type, &resource.resource_name);
+            let allowed = request.check(Operation::DescribeConfigs, protected).map_err(Failure::from);
+            results.push(match allowed.and_then(|()| configs(request.node(), &image, resource)) {
                 Ok(mut configs) => {
                     configs.extend(disk_reserve(request.node(), resource));
                     described(&body, request.version(), resource, configs)

@@ -3,7 +3,7 @@
 //! Members' metadata and assignments are told only of a stable group. A group that does not exist is "Dead" without
 //! an error, and from version 6 on GROUP_ID_NOT_FOUND (KIP-1043).
 //!
-//! KIP-345 (instance ids, v4), KIP-430 (allowed operations, v3: without access control, all of them).
+//! KIP-345 (instance ids, v4), KIP-430 (allowed operations, v3).
 
 use std::collections::BTreeSet;
 
@@ -12,14 +12,12 @@ use chronik_wire::messages::describe_groups_response::{DescribedGroup, Described
 use chronik_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(DescribeGroups);
+serves!(DescribeGroups, InHandler);
 
-/// One bit for each operation that exists for groups: READ (3), DELETE (6), DESCRIBE (8), DESCRIBE_CONFIGS (10),
-/// ALTER_CONFIGS (11).
-pub(super) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;
 /// Nobody asked which.
 const NO_OPERATIONS: i32 = i32::MIN;
 
@@ -32,14 +30,17 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let coordinator = &request.node().coordinator;
         let find =
             |groups: &Groups| groups.describe(group_id).ok_or_else(|| groups.not_found(group_id, GroupType::Classic));
-        let looked = coordinator.look(request.reactor, group_id, find).await;
+        let looked = match request.check(Operation::Describe, Resource::Group(group_id)) {
+            Ok(()) => coordinator.look(request.reactor, group_id, find).await,
+            Err(error) => Err(error),
+        };
         let mut described = match looked {
             Ok(Ok(description)) => describe(group_id, description),
             Ok(Err(refusal)) => missing(group_id, refusal.message, request.version()),
             Err(error) => failed(group_id, error),
         };
         if body.include_authorized_operations && described.error_code == ErrorCode::None.code() {
-            described.authorized_operations = ALL_OPERATIONS;
+            described.authorized_operations = request.access().operations(Resource::Group(group_id));
         }
         groups.push(described);
     }

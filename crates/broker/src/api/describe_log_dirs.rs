@@ -11,14 +11,14 @@ use chronik_wire::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use chronik_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use chronik_wire::{StrBytes, message};
+use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 use crate::node::Node;
 
-serves!(DescribeLogDirs);
+serves!(DescribeLogDirs, Cluster(Describe));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeLogDirsRequest = request.decode()?;
@@ -35,6 +35,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     }
     request.reply(&message!(DescribeLogDirsResponse { results: vec![result] }))
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+    request.reply(&message!(DescribeLogDirsResponse { error_code }))
 }
 
 /// The one directory, as clients are told of it.

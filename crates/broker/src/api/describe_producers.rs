@@ -15,14 +15,14 @@ use chronik_wire::messages::{DescribeProducersRequest, DescribeProducersResponse
 use chronik_wire::{StrBytes, message};
 use rustc_hash::FxHashSet;
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
-use crate::node::Node;
 use crate::partition::find::held_here;
 
-serves!(DescribeProducers);
+serves!(DescribeProducers, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeProducersRequest = request.decode()?;
@@ -33,7 +33,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     for topic in &body.topics {
         let mut partitions = Vec::new();
         for index in topic.partition_indexes.iter().filter(|index| seen.insert((topic.name.as_str(), **index))) {
-            partitions.push(response(*index, producers_of(request.node(), &image, &topic.name, *index)));
+            partitions.push(response(*index, producers_of(&request, &image, &topic.name, *index)));
             turns.step().await;
         }
         topics.push(message!(TopicResponse { name: topic.name.clone(), partitions }));
@@ -41,12 +41,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(DescribeProducersResponse { topics }))
 }
 
-fn producers_of(node: &Node, image: &Image, topic: &str, index: i32) -> Result<Vec<ProducerState>, Failure> {
+fn producers_of(request: &Request<'_>, image: &Image, topic: &str, index: i32) -> Result<Vec<ProducerState>, Failure> {
     topic_name::validate(topic)?;
+    request.check(Operation::Read, Resource::Topic(topic))?;
     if image.topic(topic).is_none() {
         return Err(MetadataError::unknown_topic().into());
     }
-    let partition = held_here(node, image, topic, index)?;
+    let partition = held_here(request.node(), image, topic, index)?;
     Ok(partition.log.with_producers(|producers| producers.iter().map(described).collect()))
 }
 

@@ -24,7 +24,7 @@ use crate::dispatch::{BadRequest, Reply, Request};
 use crate::node::now_ms;
 use crate::observe::report;
 
-serves!(DescribeQuorum);
+serves!(DescribeQuorum, Cluster(Describe));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeQuorumRequest = request.decode()?;
@@ -45,6 +45,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         response.unknown_tagged_fields = commands::execute(request.node(), MemberCommand::default()).await.to_fields();
     }
     request.reply(&response)
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+    request.reply(&message!(DescribeQuorumResponse { error_code, error_message: no_text() }))
 }
 
 async fn described(request: &Request<'_>) -> DescribeQuorumResponse {

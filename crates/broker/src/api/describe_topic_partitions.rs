@@ -19,11 +19,11 @@ use chronik_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartit
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
-use crate::dispatch::authorize::{NOT_ASKED, TOPIC_OPERATIONS};
+use crate::dispatch::authorize::{Access, NOT_ASKED, Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(DescribeTopicPartitions);
+serves!(DescribeTopicPartitions, InHandler);
 
 /// Kafka's `max.request.partition.size.limit`.
 const PARTITIONS_PER_PAGE_MAX: i32 = 2000;
@@ -31,7 +31,7 @@ const PARTITIONS_PER_PAGE_MAX: i32 = 2000;
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeTopicPartitionsRequest = request.decode()?;
     let image = request.node().metadata.image();
-    let mut response = match describe(&body, &image) {
+    let mut response = match describe(request.access(), &body, &image) {
         Ok(page) => message!(DescribeTopicPartitionsResponse { topics: page.topics, next_cursor: page.next_cursor }),
         Err(InvalidCursor) => refusal(&body),
     };
@@ -46,28 +46,37 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 struct InvalidCursor;
 
-fn describe<'a>(body: &'a DescribeTopicPartitionsRequest, image: &'a Image) -> Result<Page<'a>, InvalidCursor> {
+fn describe<'a>(
+    access: Access<'a>,
+    body: &'a DescribeTopicPartitionsRequest,
+    image: &'a Image,
+) -> Result<Page<'a>, InvalidCursor> {
     let limit = body.response_partition_limit.clamp(1, PARTITIONS_PER_PAGE_MAX) as usize;
     let (from, from_partition) = match &body.cursor {
         Some(cursor) if cursor.partition_index < 0 => return Err(InvalidCursor),
         Some(cursor) => (cursor.topic_name.as_str(), cursor.partition_index),
         None => ("", 0),
     };
-    let mut page = Page { image, from, from_partition, room: limit, topics: Vec::new(), next_cursor: None };
+    let mut page = Page { access, image, from, from_partition, room: limit, topics: Vec::new(), next_cursor: None };
     if body.topics.is_empty() {
-        image.topics_from(from).all(|topic| page.add(&topic.name, Some(topic)));
+        let mut visible = image.topics_from(from).filter(|topic| access.sees_topic(&topic.name));
+        visible.all(|topic| page.add(&topic.name, Some(topic)));
         return Ok(page);
     }
     let names: BTreeSet<&str> = body.topics.iter().map(|topic| topic.name.as_str()).collect();
     if body.cursor.is_some() && !names.contains(from) {
         return Err(InvalidCursor);
     }
-    names.range(from..).all(|name| page.add(name, image.topic(name)));
+    let is_allowed = |name: &&str| access.check(Operation::Describe, Resource::Topic(name)).is_ok();
+    let (allowed, denied): (Vec<&str>, Vec<&str>) = names.range(from..).copied().partition(is_allowed);
+    allowed.iter().all(|name| page.add(name, image.topic(name)));
+    page.topics.extend(denied.iter().map(|name| refused(name, ErrorCode::TopicAuthorizationFailed)));
     Ok(page)
 }
 
 /// One answer as it fills.
 struct Page<'a> {
+    access: Access<'a>,
     image: &'a Image,
     from: &'a str,
     from_partition: i32,
@@ -85,8 +94,9 @@ impl Page<'_> {
             self.next_cursor = Some(cursor(name, first));
             return false;
         }
+        let operations = self.access.operations(Resource::Topic(name));
         let Some(topic) = topic else {
-            self.topics.push(unknown_topic(name));
+            self.topics.push(unknown_topic(name, operations));
             return true;
         };
         let all = topic.partitions.iter().filter(|(index, _)| **index >= first);
@@ -95,7 +105,7 @@ impl Page<'_> {
         partitions.truncate(self.room);
         self.room -= partitions.len();
         self.next_cursor = next.map(|index| cursor(name, index));
-        self.topics.push(known_topic(topic, &partitions, self.image));
+        self.topics.push(known_topic(topic, &partitions, self.image, operations));
         next.is_none()
     }
 }
@@ -108,13 +118,14 @@ fn known_topic(
     topic: &Topic,
     partitions: &[(&i32, &Partition)],
     image: &Image,
+    operations: i32,
 ) -> DescribeTopicPartitionsResponseTopic {
     message!(DescribeTopicPartitionsResponseTopic {
         name: Some(StrBytes::from(&*topic.name)),
         topic_id: Uuid::from_bytes(topic.id.0),
         is_internal: topic_name::is_internal(&topic.name),
         partitions: partitions.iter().map(|(index, partition)| known_partition(**index, partition, image)).collect(),
-        topic_authorized_operations: TOPIC_OPERATIONS,
+        topic_authorized_operations: operations,
     })
 }
 
@@ -133,7 +144,7 @@ fn known_partition(index: i32, partition: &Partition, image: &Image) -> Describe
     })
 }
 
-fn unknown_topic(name: &str) -> DescribeTopicPartitionsResponseTopic {
+fn unknown_topic(name: &str, operations: i32) -> DescribeTopicPartitionsResponseTopic {
     let error = match topic_name::validate(name) {
         Ok(()) => ErrorCode::UnknownTopicOrPartition,
         Err(_) => ErrorCode::InvalidTopicException,
@@ -142,17 +153,19 @@ fn unknown_topic(name: &str) -> DescribeTopicPartitionsResponseTopic {
         error_code: error.code(),
         name: Some(name.into()),
         is_internal: topic_name::is_internal(name),
-        topic_authorized_operations: TOPIC_OPERATIONS,
+        topic_authorized_operations: operations,
     })
 }
 
 fn refusal(body: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsResponse {
-    let refused = body.topics.iter().map(|topic| {
-        message!(DescribeTopicPartitionsResponseTopic {
-            error_code: ErrorCode::InvalidRequest.code(),
-            name: Some(topic.name.clone()),
-            topic_authorized_operations: NOT_ASKED,
-        })
-    });
-    message!(DescribeTopicPartitionsResponse { topics: refused.collect() })
+    let topics = body.topics.iter().map(|topic| refused(&topic.name, ErrorCode::InvalidRequest));
+    message!(DescribeTopicPartitionsResponse { topics: topics.collect() })
+}
+
+fn refused(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic {
+    message!(DescribeTopicPartitionsResponseTopic {
+        error_code: error.code(),
+        name: Some(name.into()),
+        topic_authorized_operations: NOT_ASKED,
+    })
 }

@@ -6,12 +6,13 @@ use chronik_wire::messages::describe_transactions_response::{TopicData, Transact
 use chronik_wire::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 use crate::transaction;
 
-serves!(DescribeTransactions);
+serves!(DescribeTransactions, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeTransactionsRequest = request.decode_large().await?;
@@ -28,11 +29,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn describe(request: &Request<'_>, id: &str) -> Result<TransactionState, ErrorCode> {
+    request.check(Operation::Describe, Resource::TransactionalId(id))?;
     transaction::check_id(id)?;
     let found =
         request.node().transactions.look(request.reactor, id, |machine| machine.transactions.get(id).cloned()).await?;
     let found = found.ok_or(ErrorCode::TransactionalIdNotFound)?;
-    let topics = found.partitions.into_iter().map(|(topic, partitions)| {
+    let visible = found.partitions.into_iter().filter(|(topic, _)| request.access().sees_topic(topic));
+    let topics = visible.map(|(topic, partitions)| {
         message!(TopicData { topic: topic.into(), partitions: partitions.into_iter().collect() })
     });
     Ok(message!(TransactionState {

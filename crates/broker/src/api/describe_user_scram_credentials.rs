@@ -17,7 +17,7 @@ use chronik_wire::{ErrorCode, message};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(DescribeUserScramCredentials);
+serves!(DescribeUserScramCredentials, Cluster(Describe));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeUserScramCredentialsRequest = request.decode_large().await?;
@@ -33,6 +33,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
     let results = mentions.iter().map(|(name, count)| describe(image.users(), name, *count)).collect();
     request.reply_large(message!(DescribeUserScramCredentialsResponse { results }), mentions.len()).await
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+    request.reply(&message!(DescribeUserScramCredentialsResponse { error_code, error_message: None }))
 }
 
 fn describe(users: &Users, name: &str, mentions: usize) -> DescribeUserScramCredentialsResult {

@@ -20,7 +20,7 @@ use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::{DECIDED_TOGETHER, Turns};
 
-serves!(ElectLeaders);
+serves!(ElectLeaders, Cluster(Alter));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ElectLeadersRequest = request.decode_large().await?;
@@ -28,9 +28,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let mut turns = Turns::default();
     let topics = asked(&body, &request.node().metadata.image());
     let Some(election) = election(body.election_type) else {
-        // All partitions are nobody's in particular.
-        let named = if all { &[][..] } else { &topics };
-        return request.reply(&unknown_election(body.election_type, named));
+        let message = Some(format!("Unknown election type {}", body.election_type));
+        return refuse(&request, &body, &Failure { code: ErrorCode::InvalidRequest, message });
     };
     let mut partitions: Vec<(Arc<str>, PartitionIndex)> = Vec::new();
     for (topic, indexes) in &topics {
@@ -52,6 +51,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         turns.steps(partitions.len()).await;
     }
     request.reply_large(response, partitions.len()).await
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    refuse(request, &request.decode()?, &ErrorCode::ClusterAuthorizationFailed.into())
 }
 
 /// One result for each partition. An error of the metadata ends the request: the rest fails for the same reason.
@@ -97,13 +100,14 @@ fn election(code: i8) -> Option<ElectionType> {
     }
 }
 
-fn unknown_election(code: i8, topics: &[TopicPartitions]) -> ElectLeadersResponse {
-    let failure = Failure { code: ErrorCode::InvalidRequest, message: Some(format!("Unknown election type {code}")) };
-    let topics = topics.iter().map(|(topic, partitions)| {
-        let partition_result = partitions.iter().map(|index| partition(*index, Err(failure.clone()))).collect();
-        message!(ReplicaElectionResult { topic: topic.clone(), partition_result })
+/// Fails the whole request. The response has only the partitions that the request names.
+fn refuse(request: &Request<'_>, body: &ElectLeadersRequest, failure: &Failure) -> Result<Reply, BadRequest> {
+    let topics = body.topic_partitions.iter().flatten().map(|asked| {
+        let partition_result = asked.partitions.iter().map(|index| partition(*index, Err(failure.clone()))).collect();
+        message!(ReplicaElectionResult { topic: asked.topic.clone(), partition_result })
     });
-    message!(ElectLeadersResponse { error_code: failure.code.code(), replica_election_results: topics.collect() })
+    let error_code = if request.version() >= 1 { failure.code.code() } else { 0 };
+    request.reply(&message!(ElectLeadersResponse { error_code, replica_election_results: topics.collect() }))
 }
 
 fn partition(partition_id: PartitionIndex, result: Result<(), Failure>) -> PartitionResult {

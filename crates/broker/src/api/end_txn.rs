@@ -6,17 +6,21 @@ use chronik_state::transaction::{EndRequest, Producer};
 use chronik_wire::message;
 use chronik_wire::messages::{EndTxnRequest, EndTxnResponse};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::transaction;
 
-serves!(EndTxn);
+serves!(EndTxn, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 2;
 const EPOCH_BUMP_VERSION: i16 = 5;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: EndTxnRequest = request.decode()?;
+    if let Err(error) = request.check(Operation::Write, Resource::TransactionalId(&body.transactional_id)) {
+        return request.reply(&message!(EndTxnResponse { error_code: error.code() }));
+    }
     let bumps_epoch = request.version() >= EPOCH_BUMP_VERSION;
     let end = |unused_producer_id| EndRequest {
         transactional_id: body.transactional_id.to_string(),

@@ -9,16 +9,18 @@
 //! KIP-699 (several keys at once, v4).
 
 use chronik_state::ids::BrokerId;
+use chronik_state::metadata::topic_name;
 use chronik_wire::messages::find_coordinator_response::Coordinator;
 use chronik_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers;
 use crate::coordinator::InternalTopic;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
-use crate::dispatch::{BadRequest, Reply, Request};
+use crate::dispatch::{BadRequest, Reply, Request, errors};
 
-serves!(FindCoordinator);
+serves!(FindCoordinator, InHandler);
 
 /// Node id and port of no node.
 const NO_NODE: i32 = -1;
@@ -43,6 +45,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn locate(request: &Request<'_>, key_type: i8, key: &str) -> Located {
     let topic = usize::try_from(key_type).ok().and_then(|index| InternalTopic::ALL.get(index));
     let topic = topic.ok_or((ErrorCode::InvalidRequest, "the key type is unknown"))?;
+    let allowed = match topic.name {
+        topic_name::CONSUMER_OFFSETS => request.check(Operation::Describe, Resource::Group(key)),
+        topic_name::TRANSACTION_STATE => request.check(Operation::Describe, Resource::TransactionalId(key)),
+        _ => request.check(Operation::ClusterAction, Resource::Cluster),
+    };
+    allowed.map_err(|error| (error, errors::denial(error).unwrap_or_default()))?;
     if !(topic.is_allowed)(&request.node().metadata.image()) {
         return Err((
             ErrorCode::InvalidRequest,

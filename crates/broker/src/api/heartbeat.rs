@@ -9,13 +9,17 @@ use chronik_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 use chronik_wire::{ErrorCode, message};
 
 use crate::coordinator::consumer::mixed_context;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 
-serves!(Heartbeat);
+serves!(Heartbeat, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: HeartbeatRequest = request.decode()?;
+    if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
+        return request.reply(&message!(HeartbeatResponse { error_code: error.code() }));
+    }
     let heartbeat = group::HeartbeatRequest {
         group_id: body.group_id.to_string(),
         generation_id: body.generation_id,

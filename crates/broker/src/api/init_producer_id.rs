@@ -10,12 +10,13 @@ use chronik_state::transaction::{InitRequest, Producer};
 use chronik_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::transaction;
 
-serves!(InitProducerId);
+serves!(InitProducerId, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 4;
 
@@ -29,6 +30,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn producer(request: &Request<'_>, body: &InitProducerIdRequest) -> Result<Producer, ErrorCode> {
     let (node, named) = (request.node(), Producer { id: body.producer_id, epoch: body.producer_epoch });
+    match &body.transactional_id {
+        Some(id) => request.check(Operation::Write, Resource::TransactionalId(id))?,
+        None => request.access().check_idempotent_write()?,
+    }
     if (named.id == Producer::NONE.id) != (named.epoch == Producer::NONE.epoch) {
         return Err(ErrorCode::InvalidRequest);
     }

@@ -12,14 +12,18 @@ use chronik_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::coordinator::consumer::mixed_context;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::node::random_id;
 
-serves!(JoinGroup);
+serves!(JoinGroup, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: JoinGroupRequest = request.decode()?;
+    if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
+        return request.reply(&refused(error, &StrBytes::default(), request.version()));
+    }
     let join = join_request(&request, &body);
     if let Some(reason) = body.reason.as_deref().filter(|reason| !reason.is_empty()) {
         tracing::debug!(group = %join.group_id, member = %join.member_id, reason, "member joins the group");

@@ -9,13 +9,17 @@ use chronik_wire::messages::leave_group_response::MemberResponse;
 use chronik_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 
-serves!(LeaveGroup);
+serves!(LeaveGroup, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: LeaveGroupRequest = request.decode()?;
+    if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
+        return request.reply(&refused(error));
+    }
     let members = leaving(&body, request.version());
     let group_id = body.group_id.as_str();
     let asked = request

@@ -12,7 +12,7 @@ use super::configs::resource::{self, KINDS};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(ListConfigResources);
+serves!(ListConfigResources, Cluster(DescribeConfigs));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ListConfigResourcesRequest = request.decode()?;
@@ -33,6 +33,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         config_resources.iter_mut().for_each(|found| found.resource_type = resource::CLIENT_METRICS);
     }
     request.reply(&message!(ListConfigResourcesResponse { config_resources }))
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+    request.reply(&message!(ListConfigResourcesResponse { error_code }))
 }
 
 fn resources(image: &Image, kind: i8) -> Vec<ConfigResource> {

@@ -7,10 +7,11 @@ use chronik_wire::message;
 use chronik_wire::messages::list_groups_response::ListedGroup;
 use chronik_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(ListGroups);
+serves!(ListGroups, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ListGroupsRequest = request.decode()?;
@@ -18,8 +19,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let types: Vec<String> = body.types_filter.iter().map(ToString::to_string).collect();
     let coordinator = &request.node().coordinator;
     let looked = coordinator.look_everywhere(request.reactor, |groups| groups.list(&states, &types));
+    let may_describe = |resource: Resource<'_>| request.access().allows(Operation::Describe, resource);
+    let sees_all = may_describe(Resource::Cluster);
+    let is_visible = |group: &group::ListedGroup| sees_all || may_describe(Resource::Group(&group.group_id));
     let response = match looked.await {
-        Ok(groups) => message!(ListGroupsResponse { groups: groups.into_iter().flatten().map(listed).collect() }),
+        Ok(groups) => message!(ListGroupsResponse {
+            groups: groups.into_iter().flatten().filter(is_visible).map(listed).collect()
+        }),
         Err(error) => message!(ListGroupsResponse { error_code: error.code() }),
     };
     request.reply(&response)

@@ -23,6 +23,7 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
 use crate::cleaner::CLEAN_OFFSET;
+use crate::dispatch::authorize::{Access, Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::turn::Turns;
@@ -30,7 +31,7 @@ use crate::node::Node;
 use crate::partition::Partition;
 use crate::partition::find::{held_here, read_here};
 
-serves!(ListOffsets);
+serves!(ListOffsets, InHandler);
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -53,6 +54,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let image = request.node().metadata.image();
     let lookup = Lookup {
         node: request.node(),
+        access: request.access(),
         image: &image,
         version: request.version(),
         isolation_known: matches!(body.isolation_level, 0 | 1),
@@ -91,6 +93,7 @@ struct Found {
 
 struct Lookup<'a> {
     node: &'a Node,
+    access: Access<'a>,
     image: &'a Image,
     version: i16,
     isolation_known: bool,
@@ -101,10 +104,14 @@ struct Lookup<'a> {
 
 impl Lookup<'_> {
     async fn topic(&self, topic: &ListOffsetsTopic, turns: &mut Turns) -> ListOffsetsTopicResponse {
+        let allowed = self.access.check(Operation::Describe, Resource::Topic(&topic.name));
         let mut answered = BTreeSet::new();
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         for partition in topic.partitions.iter().filter(|partition| answered.insert(partition.partition_index)) {
-            let found = self.partition(&topic.name, partition).await;
+            let found = match allowed {
+                Ok(()) => self.partition(&topic.name, partition).await,
+                Err(error) => Err(error),
+            };
             partitions.push(self.response(partition, found));
             turns.step().await;
         }

@@ -11,12 +11,12 @@ use chronik_state::ids::PartitionIndex;
 use chronik_state::metadata::{Partition, Topic};
 use chronik_wire::messages::list_partition_reassignments_response::{OngoingPartitionReassignment, OngoingTopicReassignment};
 use chronik_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
-use chronik_wire::{StrBytes, message};
+use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(ListPartitionReassignments);
+serves!(ListPartitionReassignments, Cluster(Describe));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ListPartitionReassignmentsRequest = request.decode()?;
@@ -29,6 +29,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     };
     request.reply(&message!(ListPartitionReassignmentsResponse { error_message: None, topics }))
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+    request.reply(&message!(ListPartitionReassignmentsResponse { error_code, error_message: None }))
 }
 
 /// The topic, if any of these partitions moves.

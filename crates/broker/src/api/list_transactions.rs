@@ -11,12 +11,13 @@ use chronik_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
 use super::matching::on_pattern_thread;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::pattern::Pattern;
 use crate::transaction::TransactionMachine;
 
-serves!(ListTransactions);
+serves!(ListTransactions, InHandler);
 
 /// Valid filters that match nothing, because no record has these states.
 const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
@@ -50,6 +51,9 @@ async fn list(request: &Request<'_>, body: &ListTransactionsRequest) -> Result<V
     let of_shard =
         |machine: &TransactionMachine| machine.transactions.iter().filter(is_wanted).map(listing).collect::<Vec<_>>();
     let listed = runtime.look_everywhere(request.reactor, of_shard).await?.into_iter().flatten();
+    let listed = listed.filter(|state| {
+        request.access().allows(Operation::Describe, Resource::TransactionalId(&state.transactional_id))
+    });
     let Some(pattern) = body.transactional_id_pattern.clone().filter(|pattern| !pattern.is_empty()) else {
         return Ok(listed.collect());
     };

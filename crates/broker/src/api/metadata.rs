@@ -22,14 +22,14 @@ use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
 use crate::coordinator::InternalTopic;
-use crate::dispatch::authorize::{CLUSTER_OPERATIONS, NOT_ASKED, TOPIC_OPERATIONS};
 use crate::cluster::forward::create_topics;
+use crate::dispatch::authorize::{Access, NOT_ASKED, Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 use crate::node::random_id;
 
-serves!(Metadata);
+serves!(Metadata, InHandler);
 
 const NO_CONTROLLER: BrokerId = -1;
 
@@ -40,7 +40,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     };
     let refused = create_missing(&request, &wanted, body.allow_auto_topic_creation).await;
     let image = request.node().metadata.image();
-    let topics = wanted.topics(&image, &refused).await;
+    let topics = wanted.topics(request.access(), &image, &refused).await;
     let (brokers, controller_id) = listed_brokers(&request, &image, &topics);
     let mut response = message!(MetadataResponse {
         brokers: brokers.into_iter().map(broker).collect(),
@@ -58,11 +58,14 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     }
     if request.version() >= 8 && body.include_topic_authorized_operations {
-        let known = response.topics.iter_mut().filter(|topic| topic.error_code != ErrorCode::UnknownTopicId.code());
-        known.for_each(|topic| topic.topic_authorized_operations = TOPIC_OPERATIONS);
+        let hidden = [ErrorCode::UnknownTopicId.code(), ErrorCode::TopicAuthorizationFailed.code()];
+        for topic in response.topics.iter_mut().filter(|topic| !hidden.contains(&topic.error_code)) {
+            let resource = Resource::Topic(topic.name.as_deref().unwrap_or_default());
+            topic.topic_authorized_operations = request.access().operations(resource);
+        }
     }
     if (8..=10).contains(&request.version()) && body.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = CLUSTER_OPERATIONS;
+        response.cluster_authorized_operations = request.access().operations(Resource::Cluster);
     }
     let partitions = response.topics.iter().map(|topic| topic.partitions.len()).sum();
     request.reply_large(response, partitions).await
@@ -125,27 +128,33 @@ impl Wanted {
         }
     }
 
-    async fn topics(&self, image: &Image, refused: &BTreeMap<StrBytes, ErrorCode>) -> Vec<MetadataResponseTopic> {
+    async fn topics(
+        &self,
+        access: Access<'_>,
+        image: &Image,
+        refused: &BTreeMap<StrBytes, ErrorCode>,
+    ) -> Vec<MetadataResponseTopic> {
         let (mut topics, mut turns) = (Vec::new(), Turns::default());
         match self {
             Self::All => {
-                for topic in image.topics() {
+                for topic in image.topics().filter(|topic| access.sees_topic(&topic.name)) {
                     topics.push(known_topic(topic, image, &mut turns).await);
                 }
             }
             Self::Named(names) => {
                 for name in names {
-                    topics.push(match image.topic(name) {
-                        Some(topic) => known_topic(topic, image, &mut turns).await,
-                        None => unknown_name(name, refused.get(name).copied()),
+                    topics.push(match access.topic(Operation::Describe, image, name) {
+                        Ok(topic) => known_topic(topic, image, &mut turns).await,
+                        Err(ErrorCode::UnknownTopicOrPartition) => unknown_name(name, refused.get(name).copied()),
+                        Err(error) => message!(MetadataResponseTopic { error_code: error.code(), name: Some(name.clone()) }),
                     });
                 }
             }
             Self::WithId(ids) => {
                 for id in ids {
-                    topics.push(match image.topic_by_id(*id) {
-                        Some(topic) => known_topic(topic, image, &mut turns).await,
-                        None => unknown_id(*id),
+                    topics.push(match access.topic_by_id(Operation::Describe, image, *id) {
+                        Ok(topic) => known_topic(topic, image, &mut turns).await,
+                        Err(error) => refused_id(*id, error),
                     });
                 }
             }
@@ -160,6 +169,15 @@ async fn create_missing(request: &Request<'_>, wanted: &Wanted, allowed: bool) -
     if !(allowed && request.node().settings.auto_create_topics) || request.node().config.follows() {
         return BTreeMap::new();
     }
+    let (access, image) = (request.access(), request.node().metadata.image());
+    let missing = names.iter().filter(|name| image.topic(name).is_none() && access.sees_topic(name));
+    let (allowed, denied): (Vec<_>, Vec<_>) = missing.cloned().partition(|name| access.check_create_topic(name).is_ok());
+    let mut refused = create(request, &allowed).await;
+    refused.extend(denied.into_iter().map(|name| (name, ErrorCode::TopicAuthorizationFailed)));
+    refused
+}
+
+async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes, ErrorCode> {
     for topic in InternalTopic::ALL.iter().filter(|topic| names.iter().any(|name| **name == *topic.name)) {
         // After a failure the response names the topic as unknown.
         let _ = topic.ensure(request.reactor).await;
@@ -238,9 +256,9 @@ fn unknown_name(name: &StrBytes, refused: Option<ErrorCode>) -> MetadataResponse
     })
 }
 
-fn unknown_id(id: TopicId) -> MetadataResponseTopic {
+fn refused_id(id: TopicId, error: ErrorCode) -> MetadataResponseTopic {
     message!(MetadataResponseTopic {
-        error_code: ErrorCode::UnknownTopicId.code(),
+        error_code: error.code(),
         name: None,
         topic_id: Uuid::from_bytes(id.0),
     })

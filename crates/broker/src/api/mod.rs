@@ -1,5 +1,6 @@
 //! One file per Kafka API: decode, ask, encode. Each opens with its contract.
 
+pub(crate) mod acls;
 pub(crate) mod add_offsets_to_txn;
 pub(crate) mod add_partitions_to_txn;
 pub(crate) mod alter_configs;

@@ -8,17 +8,18 @@
 
 use chronik_state::group::{CommitPartition, CommitRequest, PartitionResults, Reply as GroupReply};
 use chronik_state::ids::TopicId;
-use chronik_state::metadata::Image;
+use chronik_state::metadata::Topic;
 use chronik_wire::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use chronik_wire::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use chronik_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::turn::Turns;
 
-serves!(OffsetCommit);
+serves!(OffsetCommit, InHandler);
 
 /// From here on topics go by their ids.
 const TOPIC_IDS_VERSION: i16 = 10;
@@ -29,8 +30,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let mut commit = commit_request(&body, request.version());
     let image = request.node().metadata.image();
     let (mut places, mut turns) = (Vec::new(), Turns::default());
+    let allowed = request.check(Operation::Read, Resource::Group(&body.group_id));
     for topic in &body.topics {
-        let (answer, committed) = examine(&image, topic, request.version(), &mut turns).await;
+        let found = allowed.and_then(|()| match request.version() {
+            TOPIC_IDS_VERSION.. => {
+                request.access().topic_by_id(Operation::Read, &image, TopicId(*topic.topic_id.as_bytes()))
+            }
+            _ => request.access().topic(Operation::Read, &image, &topic.name),
+        });
+        let (answer, committed) = examine(found.map(|found| &**found), topic, &mut turns).await;
         if let Some(committed) = committed {
             places.push(response.topics.len());
             commit.topic_ids.extend(image.topic(&committed.0).map(|topic| topic.id));
@@ -67,16 +75,11 @@ fn commit_request(body: &OffsetCommitRequest, version: i16) -> CommitRequest {
 
 /// The answer as far as it is known without the group, and what of the topic can be committed.
 async fn examine(
-    image: &Image,
+    found: Result<&Topic, ErrorCode>,
     topic: &OffsetCommitRequestTopic,
-    version: i16,
     turns: &mut Turns,
 ) -> (OffsetCommitResponseTopic, Option<(String, Vec<CommitPartition>)>) {
-    let (found, error) = match version {
-        TOPIC_IDS_VERSION.. => (image.topic_by_id(TopicId(*topic.topic_id.as_bytes())), ErrorCode::UnknownTopicId),
-        _ => (image.topic(&topic.name), ErrorCode::UnknownTopicOrPartition),
-    };
-    let error = if found.is_some() { ErrorCode::UnknownTopicOrPartition } else { error };
+    let (found, error) = (found.ok(), found.err().unwrap_or(ErrorCode::UnknownTopicOrPartition));
     let (mut known, mut unknown) = (Vec::new(), Vec::new());
     for partition in &topic.partitions {
         match found.is_some_and(|found| found.partitions.contains_key(&partition.partition_index)) {

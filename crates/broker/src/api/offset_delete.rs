@@ -10,13 +10,17 @@ use chronik_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use chronik_wire::{ErrorCode, message};
 use rustc_hash::FxHashMap;
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 
-serves!(OffsetDelete);
+serves!(OffsetDelete, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: OffsetDeleteRequest = request.decode()?;
+    if let Err(error) = request.check(Operation::Delete, Resource::Group(&body.group_id)) {
+        return request.reply(&message!(OffsetDeleteResponse { error_code: error.code() }));
+    }
     let group_id = body.group_id.as_str();
     let (existing, mut answers) = examine(&request, &body.topics);
     let asked = request
@@ -50,14 +54,15 @@ fn examine(request: &Request<'_>, topics: &[OffsetDeleteRequestTopic]) -> (Vec<(
     let mut existing = Vec::new();
     let mut answers = Vec::new();
     for topic in topics {
-        let found = image.topic(&topic.name);
+        let found = request.access().topic(Operation::Read, &image, &topic.name);
+        let error = found.err().unwrap_or(ErrorCode::UnknownTopicOrPartition);
         let partitions = topic.partitions.iter().map(|partition| partition.partition_index);
         let (known, unknown): (Vec<i32>, Vec<i32>) =
-            partitions.partition(|index| found.is_some_and(|found| found.partitions.contains_key(index)));
+            partitions.partition(|index| found.is_ok_and(|found| found.partitions.contains_key(index)));
         if !known.is_empty() {
             existing.push((topic.name.to_string(), known));
         }
-        let refused = unknown.into_iter().map(|partition| (partition, ErrorCode::UnknownTopicOrPartition)).collect();
+        let refused = unknown.into_iter().map(|partition| (partition, error)).collect();
         answers.push((topic.name.to_string(), refused));
     }
     (existing, answers)

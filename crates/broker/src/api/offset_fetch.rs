@@ -22,11 +22,12 @@ use chronik_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
 use rustc_hash::FxHashSet;
 
+use crate::dispatch::authorize::{Access, Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::turn::{STEPS_MAX, Turns};
 
-serves!(OffsetFetch);
+serves!(OffsetFetch, InHandler);
 
 /// From here on there is an error for the whole answer.
 const TOP_LEVEL_ERROR_VERSION: i16 = 2;
@@ -56,10 +57,18 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 /// The older form, where the group stands in the request itself.
 async fn one_group(request: &Request<'_>, body: &OffsetFetchRequest, turns: &mut Turns) -> OffsetFetchResponse {
-    let topics = body.topics.as_ref().map(|topics| -> Vec<Named> {
+    let mut topics = body.topics.as_ref().map(|topics| -> Vec<Named> {
         topics.iter().map(|topic| (topic.name.to_string(), topic.partition_indexes.clone())).collect()
     });
-    match fetch(request, &body.group_id, topics.as_deref(), turns).await {
+    let mut denied = Vec::new();
+    let fetched = async {
+        request.check(Operation::Describe, Resource::Group(&body.group_id))?;
+        if let Some(topics) = &mut topics {
+            denied = request.access().take_denied(Operation::Describe, topics, |(name, _)| name);
+        }
+        fetch(request, &body.group_id, topics.as_deref(), turns).await
+    };
+    match fetched.await {
         Ok(found) => {
             let mut response = message!(OffsetFetchResponse {});
             for topic in hide_unstable(found, body.require_stable) {
@@ -67,13 +76,17 @@ async fn one_group(request: &Request<'_>, body: &OffsetFetchRequest, turns: &mut
                 response.topics.push(topic_response(topic));
                 turns.steps(partitions).await;
             }
+            response.topics.extend(
+                denied.into_iter().map(|topic| failed_topic_response(topic, ErrorCode::TopicAuthorizationFailed)),
+            );
             response
         }
         Err(error) if request.version() >= TOP_LEVEL_ERROR_VERSION => {
             message!(OffsetFetchResponse { error_code: error.code() })
         }
         Err(error) => {
-            let failed = topics.unwrap_or_default().into_iter().map(|topic| failed_topic_response(topic, error));
+            let failed =
+                topics.unwrap_or_default().into_iter().chain(denied).map(|topic| failed_topic_response(topic, error));
             message!(OffsetFetchResponse { topics: failed.collect() })
         }
     }
@@ -85,12 +98,18 @@ async fn fetch_group(
     require_stable: bool,
     turns: &mut Turns,
 ) -> OffsetFetchResponseGroup {
+    let failed = |error: ErrorCode| {
+        message!(OffsetFetchResponseGroup { group_id: group.group_id.clone(), error_code: error.code() })
+    };
+    if let Err(error) = request.check(Operation::Describe, Resource::Group(&group.group_id)) {
+        return failed(error);
+    }
     let image = request.node().metadata.image();
     let by_id = request.version() >= TOPIC_IDS_VERSION;
     let names = group
         .topics
         .as_ref()
-        .map(|topics| -> Vec<Option<Named>> { topics.iter().map(|topic| named(&image, topic, by_id)).collect() });
+        .map(|topics| -> Vec<_> { topics.iter().map(|topic| named(request.access(), &image, topic, by_id)).collect() });
     let known: Option<Vec<Named>> = names.as_ref().map(|names| names.iter().flatten().cloned().collect());
     let fetched = async {
         check_member(request, group).await?;
@@ -98,9 +117,7 @@ async fn fetch_group(
     };
     let found = match fetched.await {
         Ok(found) => hide_unstable(found, require_stable),
-        Err(error) => {
-            return message!(OffsetFetchResponseGroup { group_id: group.group_id.clone(), error_code: error.code() });
-        }
+        Err(error) => return failed(error),
     };
     let mut response = message!(OffsetFetchResponseGroup { group_id: group.group_id.clone() });
     let mut found = found.into_iter();
@@ -115,8 +132,8 @@ async fn fetch_group(
         Some((asked, names)) => {
             for (topic, name) in asked.iter().zip(names) {
                 response.topics.push(match name {
-                    Some(_) => topics_response(topic, found.next().map(|(_, offsets)| offsets).unwrap_or_default()),
-                    None => unknown_topics_response(topic),
+                    Ok(_) => topics_response(topic, found.next().map(|(_, offsets)| offsets).unwrap_or_default()),
+                    Err(error) => refused_topics_response(topic, error),
                 });
                 turns.steps(topic.partition_indexes.len()).await;
             }
@@ -161,7 +178,9 @@ async fn fetch(
     turns: &mut Turns,
 ) -> Result<Vec<Found>, ErrorCode> {
     let Some(topics) = topics else {
-        return look(request, group_id, |groups| groups.fetch_all_offsets(group_id)).await;
+        let mut all = look(request, group_id, |groups| groups.fetch_all_offsets(group_id)).await?;
+        all.retain(|(topic, _)| request.access().sees_topic(topic));
+        return Ok(all);
     };
     let mut found: Vec<Found> = topics.iter().map(|(topic, _)| (topic.clone(), Vec::new())).collect();
     for Part { places, topics, partitions } in parts(topics) {
@@ -209,13 +228,16 @@ fn parts(topics: &[Named]) -> Vec<Part> {
     parts
 }
 
-/// None if the topic's id is nobody's.
-fn named(image: &Image, topic: &OffsetFetchRequestTopics, by_id: bool) -> Option<Named> {
+/// Fails for an unknown topic id, and for a topic that the client may not describe.
+fn named(access: Access<'_>, image: &Image, topic: &OffsetFetchRequestTopics, by_id: bool) -> Result<Named, ErrorCode> {
     let name = match by_id {
-        true => image.topic_by_id(TopicId(*topic.topic_id.as_bytes()))?.name.to_string(),
+        true => {
+            image.topic_by_id(TopicId(*topic.topic_id.as_bytes())).ok_or(ErrorCode::UnknownTopicId)?.name.to_string()
+        }
         false => topic.name.to_string(),
     };
-    Some((name, topic.partition_indexes.clone()))
+    access.check(Operation::Describe, Resource::Topic(&name))?;
+    Ok((name, topic.partition_indexes.clone()))
 }
 
 fn topics_response(asked: &OffsetFetchRequestTopics, offsets: Vec<FetchedOffset>) -> OffsetFetchResponseTopics {
@@ -226,20 +248,20 @@ fn topics_response(asked: &OffsetFetchRequestTopics, offsets: Vec<FetchedOffset>
     })
 }
 
-fn unknown_topics_response(asked: &OffsetFetchRequestTopics) -> OffsetFetchResponseTopics {
-    let unknown = |partition: &i32| {
+fn refused_topics_response(asked: &OffsetFetchRequestTopics, error: ErrorCode) -> OffsetFetchResponseTopics {
+    let refused = |partition: &i32| {
         message!(OffsetFetchResponsePartitions {
             partition_index: *partition,
             committed_offset: -1,
             committed_leader_epoch: -1,
             metadata: Some("".into()),
-            error_code: ErrorCode::UnknownTopicId.code(),
+            error_code: error.code(),
         })
     };
     message!(OffsetFetchResponseTopics {
         name: asked.name.clone(),
         topic_id: asked.topic_id,
-        partitions: asked.partition_indexes.iter().map(unknown).collect(),
+        partitions: asked.partition_indexes.iter().map(refused).collect(),
     })
 }
 

@@ -13,13 +13,14 @@ use chronik_wire::messages::offset_for_leader_epoch_response::{EpochEndOffset, O
 use chronik_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::turn::Turns;
 use crate::node::Node;
 use crate::partition::find::read_here;
 
-serves!(OffsetForLeaderEpoch);
+serves!(OffsetForLeaderEpoch, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: OffsetForLeaderEpochRequest = request.decode()?;
@@ -27,8 +28,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let (mut topics, mut turns) = (Vec::with_capacity(body.topics.len()), Turns::default());
     for topic in &body.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
+        let resource = Resource::Topic(&topic.topic);
+        let allowed = request.access().check_unless_on_cluster(Operation::ClusterAction, Operation::Describe, resource);
         for asked in &topic.partitions {
-            partitions.push(response(asked, end(request.node(), &image, &topic.topic, asked)));
+            partitions.push(response(asked, allowed.and_then(|()| end(request.node(), &image, &topic.topic, asked))));
             turns.step().await;
         }
         topics.push(message!(OffsetForLeaderTopicResult { topic: topic.topic.clone(), partitions }));

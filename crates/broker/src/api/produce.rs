@@ -22,13 +22,15 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use chronik_log::Admission;
+use chronik_log::batch::BatchView;
 use chronik_state::ids::{LogId, TopicId};
-use chronik_state::metadata::{Image, topic_name};
+use chronik_state::metadata::{self, Image, topic_name};
 use chronik_wire::produce::{PartitionResponse, ProduceRequest, RecordError, Topic, TopicRef};
 use chronik_wire::{DecodeError, ErrorCode, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::committing::{self, Committing, Open, Waits};
+use crate::dispatch::authorize::{Access, Operation, Resource};
 use crate::dispatch::{BadRequest, Connection, errors};
 use crate::metadata::SubmitError;
 use crate::net::connection::Closed;
@@ -138,9 +140,11 @@ pub(crate) async fn serve(
     }
     // The verification and the appends must see the same partitions.
     let image = reactor.node.metadata.image();
+    let access = Access::of(&reactor.node, connection);
+    let refusal = refusal(access, &request, &image);
     let verified = match request.transactional_id() {
-        Some(id) if begun.is_none() && refusal(&request, &image).is_none() => {
-            Some(Box::pin(Verified::ask(reactor, &image, &request, id, header.api_version)).await)
+        Some(id) if begun.is_none() && refusal.is_none() => {
+            Some(Box::pin(Verified::ask(reactor, access, &image, &request, id, header.api_version)).await)
         }
         _ => None,
     };
@@ -173,7 +177,7 @@ pub(crate) async fn serve(
             (work.position, work.open, work.partitions) = (begun.position, begun.open, begun.partitions);
         }
     }
-    if !work.take_all(&request).await {
+    if !work.take_all(access, &request, refusal).await {
         let Work { examined, verified, position, open, partitions, .. } = work;
         let since = since.unwrap_or_else(Instant::now);
         return Ok(Produced::TakesLong(Box::new(Begun { since, examined, verified, position, open, partitions })));
@@ -214,11 +218,29 @@ impl From<Refused> for NotTaken {
 }
 
 /// The error for all partitions of a request, if there is one.
-fn refusal(request: &ProduceRequest<'_>, image: &Image) -> Option<ErrorCode> {
+fn refusal(access: Access<'_>, request: &ProduceRequest<'_>, image: &Image) -> Option<ErrorCode> {
+    if let Some(id) = request.transactional_id().filter(|_| access.principal().is_some() && is_transactional(request))
+        && let Err(error) = access.check(Operation::Write, Resource::TransactionalId(id))
+    {
+        return Some(error);
+    }
     if !matches!(request.acks(), -1..=1) {
         return Some(ErrorCode::InvalidRequiredAcks);
     }
     (request.transactional_id().is_some() && !image.allows_transactions()).then_some(ErrorCode::InvalidTxnState)
+}
+
+fn is_transactional(request: &ProduceRequest<'_>) -> bool {
+    let mut batches = request.topics().flat_map(|topic| topic.partitions()).filter_map(|sent| sent.records);
+    batches.any(|records| BatchView::parse(records).is_ok_and(|batch| batch.is_transactional()))
+}
+
+/// Returns the id of the topic if this client may write to it.
+fn writable_topic(access: Access<'_>, image: &Image, topic: &Topic<'_>) -> Result<TopicId, ErrorCode> {
+    unless_internal(match topic.key() {
+        TopicRef::Name(name) => access.topic(Operation::Write, image, name)?,
+        TopicRef::Id(id) => access.topic_by_id(Operation::Write, image, TopicId(id))?,
+    })
 }
 
 /// The topic that is meant, if clients may write to it.
@@ -227,6 +249,10 @@ fn topic_id(image: &Image, topic: &Topic<'_>) -> Result<TopicId, ErrorCode> {
         TopicRef::Name(name) => image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?,
         TopicRef::Id(id) => image.topic_by_id(TopicId(id)).ok_or(ErrorCode::UnknownTopicId)?,
     };
+    unless_internal(found)
+}
+
+fn unless_internal(found: &metadata::Topic) -> Result<TopicId, ErrorCode> {
     // Kafka lets in every client that calls itself `__admin_client`; what it wrote could keep groups from being read again.
     match topic_name::is_internal(&found.name) {
         true => Err(ErrorCode::InvalidTopicException),
@@ -264,11 +290,10 @@ struct Work<'a> {
 
 impl Work<'_> {
     /// Takes the batches of all partitions that have no answer yet; false if it stopped at one that takes long.
-    async fn take_all(&mut self, request: &ProduceRequest<'_>) -> bool {
+    async fn take_all(&mut self, access: Access<'_>, request: &ProduceRequest<'_>, refusal: Option<ErrorCode>) -> bool {
         let mut answered = self.partitions.len();
-        let refusal = refusal(request, &self.image);
         for topic in request.topics() {
-            match refusal.map_or_else(|| topic_id(&self.image, &topic), Err) {
+            match refusal.map_or_else(|| writable_topic(access, &self.image, &topic), Err) {
                 Ok(id) => {
                     if !self.take_topic(&topic, id, &mut answered).await {
                         return false;

@@ -15,7 +15,7 @@ pub(crate) mod handshake {
     use crate::net::tally::{self, Event};
     use crate::security::sasl;
 
-    serves!(SaslHandshake);
+    serves!(SaslHandshake, Open);
 
     async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let body: SaslHandshakeRequest = request.decode()?;
@@ -47,7 +47,7 @@ pub(crate) mod authenticate {
     use crate::dispatch::{BadRequest, Reply, Request};
     use crate::security::sasl;
 
-    serves!(SaslAuthenticate);
+    serves!(SaslAuthenticate, Open);
 
     async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let body: SaslAuthenticateRequest = request.decode()?;

@@ -9,7 +9,7 @@ use chronik_wire::stored_users::{StoredCredential, StoredUsers};
 use chronik_wire::{ErrorCode, message};
 
 use crate::dispatch::errors::Failure;
-use crate::dispatch::{BadRequest, Caller, Reply, Request};
+use crate::dispatch::{BadRequest, Caller, Reply, Request, authorize};
 use crate::node::random_id;
 
 pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
@@ -63,9 +63,8 @@ async fn create(request: &Request<'_>, users: StoredUsers) -> Result<(), Failure
 }
 
 fn check_super_user(request: &Request<'_>, action: &str) -> Result<(), Failure> {
-    let admin = request.node().config.security.admin.as_ref().map(|(name, _)| format!("User:{name}"));
     match &request.connection.caller {
-        Caller::Client(principal) if admin.as_deref() == Some(principal.as_str()) => {
+        Caller::Client(principal) if authorize::is_super_user(request.node(), principal) => {
             tracing::info!(principal = principal.as_str(), peer = %request.connection.peer, "{action} of the stored SCRAM credentials");
             Ok(())
         }

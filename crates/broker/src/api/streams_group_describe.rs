@@ -14,23 +14,26 @@ use chronik_wire::messages::streams_group_describe_response::{
 use chronik_wire::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use super::describe_groups::ALL_OPERATIONS;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(StreamsGroupDescribe);
+serves!(StreamsGroupDescribe, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: StreamsGroupDescribeRequest = request.decode()?;
     let (mut groups, mut seen) = (Vec::new(), BTreeSet::new());
     for group_id in body.group_ids.iter().filter(|group_id| seen.insert(group_id.as_str())) {
         let mut described = match describe(&request, group_id).await {
-            Ok(description) => group(description, body.include_authorized_operations),
+            Ok(description) => group(description),
             Err(Failure { code, message }) => {
                 message!(DescribedGroup { error_code: code.code(), error_message: message.map(StrBytes::from) })
             }
         };
+        if body.include_authorized_operations && described.error_code == ErrorCode::None.code() {
+            described.authorized_operations = request.access().operations(Resource::Group(group_id));
+        }
         described.group_id = group_id.clone();
         groups.push(described);
     }
@@ -42,29 +45,29 @@ async fn describe(request: &Request<'_>, group_id: &str) -> Result<Description, 
     if image.feature_level(STREAMS_VERSION) == 0 {
         return Err(ErrorCode::UnsupportedVersion.into());
     }
+    request.check(Operation::Describe, Resource::Group(group_id))?;
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
     let coordinator = &request.node().coordinator;
-    Ok(coordinator.look(request.reactor, group_id, |groups| groups.describe_streams_group(group_id, &image)).await??)
+    let description =
+        coordinator.look(request.reactor, group_id, |groups| groups.describe_streams_group(group_id, &image)).await??;
+    request.access().check_describe_topics(description.topology.iter().flat_map(streams::Topology::topics))?;
+    Ok(description)
 }
 
-fn group(description: Description, with_operations: bool) -> DescribedGroup {
+fn group(description: Description) -> DescribedGroup {
     let topology = description.topology.map(|topology| {
         let subtopologies = topology.subtopologies.into_iter().map(subtopology).collect();
         message!(Topology { epoch: topology.epoch, subtopologies: Some(subtopologies) })
     });
-    let mut group = message!(DescribedGroup {
+    message!(DescribedGroup {
         group_state: description.state.name().into(),
         group_epoch: description.group_epoch,
         assignment_epoch: description.assignment_epoch,
         topology,
         members: description.members.into_iter().map(member).collect(),
-    });
-    if with_operations {
-        group.authorized_operations = ALL_OPERATIONS;
-    }
-    group
+    })
 }
 
 fn subtopology(subtopology: streams::Subtopology) -> Subtopology {

@@ -20,13 +20,15 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::create_topics::hide_collision;
 use crate::cluster::forward::create_topics;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::node::random_id;
 
-serves!(StreamsGroupHeartbeat);
+serves!(StreamsGroupHeartbeat, InHandler);
 
 /// The limit of one CreateTopics request. Later heartbeats create the remaining topics.
 const CREATED_PARTITIONS_MAX: i64 = 10_000;
@@ -47,8 +49,10 @@ async fn serve(request: &Request<'_>, body: &StreamsGroupHeartbeatRequest) -> Re
     if node.metadata.image().feature_level(STREAMS_VERSION) == 0 {
         return Err(ErrorCode::UnsupportedVersion.into());
     }
+    request.check(Operation::Read, Resource::Group(&body.group_id))?;
     let heartbeat = heartbeat(request, body)?;
     heartbeat.validate()?;
+    request.access().check_describe_topics(heartbeat.topology.iter().flat_map(Topology::topics))?;
     let settings = node.streams_group_settings(&body.group_id);
     let asked = node.coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
         groups.on_streams_heartbeat(ticket, &heartbeat, &node.metadata.image(), &settings, now)
@@ -65,6 +69,11 @@ async fn serve(request: &Request<'_>, body: &StreamsGroupHeartbeatRequest) -> Re
 }
 
 async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), Failure> {
+    for InternalTopic { name, .. } in missing {
+        let denied =
+            |code| Failure { code, message: Some(format!("the client has no ACL for Create on topic {name}.")) };
+        request.access().check_create_topic(name).map_err(denied)?;
+    }
     let mut partitions = 0;
     let fitting = missing.iter().take_while(|topic| {
         partitions += i64::from(topic.partitions);
@@ -81,7 +90,10 @@ async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), 
     let results =
         create_topics(request.reactor, &CreateTopics { topics: topics.collect(), validate_only: false }).await?;
     // The heartbeat of another member may have been faster.
-    let mut failures = results.into_iter().filter_map(Result::err);
+    let mut failures = missing
+        .iter()
+        .zip(results)
+        .filter_map(|(topic, result)| Some(hide_collision(request, &topic.name, result.err()?)));
     failures.find(|failure| failure.code != ErrorCode::TopicAlreadyExists).map_or(Ok(()), Err)
 }
 

@@ -9,15 +9,19 @@ use chronik_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::coordinator::consumer::mixed_context;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 
-serves!(SyncGroup);
+serves!(SyncGroup, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: SyncGroupRequest = request.decode()?;
     if request.version() >= 5 && (body.protocol_type.is_none() || body.protocol_name.is_none()) {
         return request.reply(&refused(ErrorCode::InconsistentGroupProtocol));
+    }
+    if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
+        return request.reply(&refused(error));
     }
     let sync = sync_request(&body);
     let group_id = body.group_id.as_str();

@@ -17,14 +17,15 @@ use chronik_wire::{ApiKey, ErrorCode, StrBytes, Uuid, message};
 use tracing::debug;
 
 use super::matching::on_pattern_thread;
-use crate::dispatch::table::Api;
+use crate::dispatch::table::{Api, Rule};
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::node::{format_id, random_id};
 use crate::pattern::Pattern;
 
 pub(crate) const SUBSCRIBE: Api =
-    Api { key: ApiKey::GetTelemetrySubscriptions, serve: |request| Box::pin(subscribe(request)) };
-pub(crate) const PUSH: Api = Api { key: ApiKey::PushTelemetry, serve: |request| Box::pin(push(request)) };
+    Api { key: ApiKey::GetTelemetrySubscriptions, rule: Rule::Open, serve: |request| Box::pin(subscribe(request)) };
+pub(crate) const PUSH: Api =
+    Api { key: ApiKey::PushTelemetry, rule: Rule::Open, serve: |request| Box::pin(push(request)) };
 
 /// Kafka's default of `telemetry.max.bytes`.
 const PUSH_BYTES_MAX: usize = 1 << 20;

@@ -11,27 +11,35 @@ use chronik_wire::messages::txn_offset_commit_response::{
 use chronik_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(TxnOffsetCommit);
+serves!(TxnOffsetCommit, InHandler);
 
 const LOAD_IN_PROGRESS_VERSION: i16 = 2;
 const ABORTABLE_VERSION: i16 = 4;
 const ADDS_PARTITION_VERSION: i16 = 5;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let body: TxnOffsetCommitRequest = request.decode_large().await?;
+    let mut body: TxnOffsetCommitRequest = request.decode_large().await?;
+    let (denied, denial) = match check_access(&request, &body.transactional_id, &body.group_id) {
+        Ok(()) => (
+            request.access().take_denied(Operation::Read, &mut body.topics, |topic| &topic.name),
+            ErrorCode::TopicAuthorizationFailed,
+        ),
+        Err(code) => (std::mem::take(&mut body.topics), code),
+    };
     let image = request.node().metadata.image();
     let mut codes = commit(&request, &body, &commit_request(&body, &image)).await.into_iter();
     let mut response = message!(TxnOffsetCommitResponse {});
-    for topic in &body.topics {
-        let found = image.topic(&topic.name);
+    let allowed = body.topics.iter().map(|topic| (topic, image.topic(&topic.name), ErrorCode::UnknownTopicOrPartition));
+    for (topic, found, refusal) in allowed.chain(denied.iter().map(|topic| (topic, None, denial))) {
         let partitions = topic.partitions.iter().map(|partition| {
             let partition_index = partition.partition_index;
             let code = found.filter(|found| found.partitions.contains_key(&partition_index)).and_then(|_| codes.next());
-            let error_code = code.unwrap_or(ErrorCode::UnknownTopicOrPartition).code();
+            let error_code = code.unwrap_or(refusal).code();
             message!(TxnOffsetCommitResponsePartition { partition_index, error_code })
         });
         response.topics.push(message!(TxnOffsetCommitResponseTopic {
@@ -40,6 +48,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }));
     }
     request.reply_large(response, body.topics.iter().map(|topic| topic.partitions.len()).sum()).await
+}
+
+/// Checks that the client may commit offsets of the group in this transaction.
+pub(super) fn check_access(request: &Request<'_>, transactional_id: &str, group_id: &str) -> Result<(), ErrorCode> {
+    request.check(Operation::Write, Resource::TransactionalId(transactional_id))?;
+    request.check(Operation::Read, Resource::Group(group_id))
 }
 
 /// Leaves out the partitions that do not exist.

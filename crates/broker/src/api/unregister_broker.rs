@@ -13,7 +13,7 @@ use crate::cluster::members::commands;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(UnregisterBroker);
+serves!(UnregisterBroker, Cluster(Alter));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let node_id = request.decode::<UnregisterBrokerRequest>()?.broker_id;
@@ -30,4 +30,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         _ => (ErrorCode::BrokerIdNotRegistered, format!("Broker ID {node_id} is not currently registered")),
     };
     request.reply(&message!(UnregisterBrokerResponse { error_code: error.code(), error_message: Some(text.into()) }))
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+    request.reply(&message!(UnregisterBrokerResponse { error_code, error_message: None }))
 }

@@ -20,7 +20,7 @@ use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(UpdateFeatures);
+serves!(UpdateFeatures, Cluster(Alter));
 
 /// From this version on, the whole request has one error and no feature one of its own.
 const ONE_RESULT: i16 = 2;
@@ -67,6 +67,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     }
     request.reply(&response)
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let error_code = ErrorCode::ClusterAuthorizationFailed.code();
+    request.reply(&message!(UpdateFeaturesResponse { error_code, error_message: None }))
 }
 
 /// A program below level 4 skips the records of consumer and streams groups. It would expire their offsets early, and

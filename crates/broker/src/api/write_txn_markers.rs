@@ -18,6 +18,7 @@ use chronik_wire::{ErrorCode, message};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -29,7 +30,7 @@ use crate::partition::find::led_here;
 use crate::partition::{Partition, Waiting};
 use crate::task;
 
-serves!(WriteTxnMarkers);
+serves!(WriteTxnMarkers, InHandler);
 
 /// Kafka's `request.timeout.ms`.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,8 +46,13 @@ enum Pending {
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: WriteTxnMarkersRequest = request.decode_large().await?;
-    let mut codes = write_all(request.reactor, &body.markers).await.into_iter();
-    let count = codes.len();
+    let count = body.markers.iter().flat_map(|marker| &marker.topics).map(|topic| topic.partition_indexes.len()).sum();
+    let codes =
+        match request.access().check_unless_on_cluster(Operation::ClusterAction, Operation::Alter, Resource::Cluster) {
+            Ok(()) => write_all(request.reactor, &body.markers).await,
+            Err(error) => vec![error; count],
+        };
+    let mut codes = codes.into_iter();
     let markers = body.markers.iter().map(|marker| {
         let topics = marker.topics.iter().map(|topic| {
             let partitions = topic.partition_indexes.iter().zip(&mut codes).map(|(index, code)| {

@@ -31,8 +31,10 @@ pub(crate) fn is_for_leader(api: ApiKey) -> bool {
         ApiKey::AlterConfigs
             | ApiKey::AlterPartitionReassignments
             | ApiKey::AlterUserScramCredentials
+            | ApiKey::CreateAcls
             | ApiKey::CreatePartitions
             | ApiKey::CreateTopics
+            | ApiKey::DeleteAcls
             | ApiKey::DeleteTopics
             | ApiKey::DescribeQuorum
             | ApiKey::ElectLeaders

@@ -36,7 +36,12 @@ pub(crate) fn check_enabled(node: &Node) -> Result<(), Refusal> {
 
 /// Returns the current metadata. Call it while the shard is locked, so that a group never sees an older image.
 pub(crate) fn context(node: &Node, group_id: &str) -> Context {
-    Context { image: node.metadata.image(), settings: node.consumer_group_settings(group_id) }
+    let image = node.metadata.image();
+    Context { acl_fingerprint: acl_fingerprint(node, &image), image, settings: node.consumer_group_settings(group_id) }
+}
+
+fn acl_fingerprint(node: &Node, image: &Image) -> i64 {
+    node.live.load().acl.fingerprint(image.acls()).cast_signed()
 }
 
 /// Returns the context for a classic request if it goes to a consumer group.
@@ -50,10 +55,11 @@ pub(crate) async fn evaluate(node: &Node, pattern: String) -> Result<Matched, Re
         return Ok(Matched::postponed(pattern));
     };
     let image = node.metadata.image();
+    let topic_set_hash = image.topic_set_hash() ^ acl_fingerprint(node, &image);
     on_another_thread(move || {
         let _permit = permit;
         match matching_topics(&pattern, &image) {
-            Ok(topics) => Ok(Matched { pattern, topics, topic_set_hash: image.topic_set_hash() }),
+            Ok(topics) => Ok(Matched { pattern, topics, hidden: BTreeSet::new(), topic_set_hash }),
             Err(why) => {
                 let message =
                     format!("SubscribedTopicRegex `{pattern:.500}` is not a valid regular expression: {why}.");

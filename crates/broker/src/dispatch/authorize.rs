@@ -1,39 +1,241 @@
-//! Who may do what. There are no access rules: everyone may do everything, and clients that ask are told so (KIP-430).
+//! Checks requests against the ACLs in the metadata (ADR 0035). `chronik_state::access::acl` takes the decisions.
+//!
+//! A handler checks a name before it looks the name up, so that a denied client cannot tell whether the resource exists.
 
-/// Bit of an operation in a set of operations: Kafka's number of it (`AclOperation`).
-const fn operation(code: u32) -> i32 {
-    1 << code
+mod denials;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_state::access::Principal;
+use chronik_state::access::acl::{Client, Verdict};
+pub(crate) use chronik_state::access::acl::{Operation, Resource};
+use chronik_state::ids::TopicId;
+use chronik_state::metadata::{Image, Topic};
+use chronik_wire::ErrorCode;
+pub(crate) use denials::Denials;
+
+use super::{BadRequest, Caller, Connection, Request};
+use crate::node::Node;
+
+/// Stands for the authorized operations if the client did not ask for them.
+pub(crate) const NOT_ASKED: i32 = i32::MIN;
+/// How long a request waits for the first metadata of a node that has just started.
+const METADATA_WAIT: Duration = Duration::from_secs(3);
+
+/// The rights of a caller. Each check reads the newest ACLs; one that succeeds takes no lock and allocates nothing.
+#[derive(Clone, Copy)]
+pub(crate) struct Access<'a> {
+    node: &'a Node,
+    /// None if nothing is checked: ACLs are disabled, or the caller is a node.
+    client: Option<Client<'a>>,
+    connection: Option<&'a Connection>,
 }
 
-const READ: i32 = operation(3);
-const WRITE: i32 = operation(4);
-const CREATE: i32 = operation(5);
-const DELETE: i32 = operation(6);
-const ALTER: i32 = operation(7);
-const DESCRIBE: i32 = operation(8);
-const CLUSTER_ACTION: i32 = operation(9);
-const DESCRIBE_CONFIGS: i32 = operation(10);
-const ALTER_CONFIGS: i32 = operation(11);
-const IDEMPOTENT_WRITE: i32 = operation(12);
+/// Checks an operation of the caller on `connection`. Logs and counts a denial.
+pub(crate) fn may(node: &Node, connection: &Connection, operation: Operation, resource: Resource<'_>) -> bool {
+    Access::of(node, connection).check(operation, resource).is_ok()
+}
 
-/// Stands where a client did not ask.
-pub(crate) const NOT_ASKED: i32 = i32::MIN;
+/// Like [`may`], for a caller without a Kafka connection.
+pub(crate) fn principal_may(
+    node: &Node,
+    principal: &Principal,
+    address: IpAddr,
+    operation: Operation,
+    resource: Resource<'_>,
+) -> bool {
+    let client = node.config.acl.enabled.then_some(Client { principal: principal.as_str(), address });
+    Access { node, client, connection: None }.check(operation, resource).is_ok()
+}
 
-/// What there is to be done with a topic.
-pub(crate) const TOPIC_OPERATIONS: i32 =
-    READ | WRITE | CREATE | DELETE | ALTER | DESCRIBE | DESCRIBE_CONFIGS | ALTER_CONFIGS;
+/// Tells whether this node refuses the requests that the ACLs do not allow.
+pub(crate) fn is_enforced(node: &Node) -> bool {
+    node.config.acl.enabled && !node.live.load().acl.log_only
+}
 
-/// What there is to be done with the cluster.
-pub(crate) const CLUSTER_OPERATIONS: i32 =
-    CREATE | ALTER | DESCRIBE | CLUSTER_ACTION | DESCRIBE_CONFIGS | ALTER_CONFIGS | IDEMPOTENT_WRITE;
+pub(crate) fn is_super_user(node: &Node, principal: &Principal) -> bool {
+    node.live.load().acl.super_users.contains(principal.as_str())
+}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Holds back a request while the ACLs of this node may be out of date. Clients retry after a closed connection, but give up
+/// after an authorization error. Only the follower of a configured leader accepts connections in that state.
+pub(super) async fn until_current(node: &Node, connection: &Connection) -> Result<(), BadRequest> {
+    match &connection.caller {
+        Caller::Client(principal)
+            if !node.metadata.is_current() && is_enforced(node) && !is_super_user(node, principal) =>
+        {
+            let current = Box::pin(tokio::time::timeout(METADATA_WAIT, node.metadata.until_current()));
+            current.await.map_err(|_| BadRequest::StaleAcls)
+        }
+        _ => Ok(()),
+    }
+}
 
-    #[test]
-    fn sets_are_those_of_kafka() {
-        // As Apache Kafka 4.3 without an authorizer answers.
-        assert_eq!((TOPIC_OPERATIONS, CLUSTER_OPERATIONS), (3576, 8096));
+/// Warns once the node serves clients if its settings leave ACLs without effect.
+pub(crate) fn warn_if_unenforced(node: &Node) {
+    let acls = node.metadata.image().acls().len();
+    if node.config.acl.enabled && node.config.acl.log_only {
+        tracing::warn!(
+            "ACLs are not enforced: denied requests are logged and served. Fix: remove `log_only` from [acl]"
+        );
+    } else if !node.config.acl.enabled && acls > 0 {
+        tracing::warn!(
+            acls,
+            "the cluster has ACLs, but this node allows all requests. Fix: set `enabled = true` in [acl]"
+        );
+    }
+}
+
+impl Request<'_> {
+    pub(crate) fn access(&self) -> Access<'_> {
+        Access::of(self.node(), self.connection)
+    }
+
+    /// See [`Access::check`].
+    pub(crate) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
+        self.access().check(operation, resource)
+    }
+}
+
+impl<'a> Access<'a> {
+    pub(crate) fn of(node: &'a Node, connection: &'a Connection) -> Self {
+        let client = match &connection.caller {
+            Caller::Client(principal) if node.config.acl.enabled || connection.enforces_acls => {
+                Some(Client { principal: principal.as_str(), address: connection.peer.ip() })
+            }
+            _ => None,
+        };
+        Access { node, client, connection: Some(connection) }
+    }
+
+    /// Returns the caller's principal if its requests are checked.
+    pub(crate) fn principal(&self) -> Option<&'a str> {
+        self.client.map(|client| client.principal)
+    }
+
+    /// Fails with Kafka's error for the type of the resource. Logs and counts a denial.
+    #[inline]
+    pub(crate) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
+        let Some(client) = self.client else { return Ok(()) };
+        match self.verdict(operation, resource) {
+            Verdict::Allowed => Ok(()),
+            verdict => self.deny(client, operation, resource, verdict),
+        }
+    }
+
+    /// Like [`Access::check`] without a log line or a count. Use it to filter what the client did not name.
+    pub(crate) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.verdict(operation, resource) == Verdict::Allowed || self.only_logs()
+    }
+
+    /// Tells whether the client may learn that the topic exists.
+    pub(crate) fn sees_topic(&self, name: &str) -> bool {
+        self.allows(Operation::Describe, Resource::Topic(name))
+    }
+
+    /// Like [`Access::check`], but the right `on_cluster` suffices too.
+    pub(crate) fn check_unless_on_cluster(
+        &self,
+        on_cluster: Operation,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Result<(), ErrorCode> {
+        match self.verdict(on_cluster, Resource::Cluster) {
+            Verdict::Allowed => Ok(()),
+            _ => self.check(operation, resource),
+        }
+    }
+
+    pub(crate) fn check_create_topic(&self, name: &str) -> Result<(), ErrorCode> {
+        self.check_unless_on_cluster(Operation::Create, Operation::Create, Resource::Topic(name))
+    }
+
+    /// Fails unless the client may describe all these topics.
+    pub(crate) fn check_describe_topics<'n>(&self, names: impl IntoIterator<Item = &'n str>) -> Result<(), ErrorCode> {
+        let mut names = names.into_iter().take_while(|_| self.client.is_some());
+        names.try_for_each(|name| self.check(Operation::Describe, Resource::Topic(name)))
+    }
+
+    /// A producer gets an id if it may write to any topic (KIP-679).
+    pub(crate) fn check_idempotent_write(&self) -> Result<(), ErrorCode> {
+        let Node { live, metadata, .. } = self.node;
+        match self.client.is_none_or(|client| live.load().acl.may_write_any_topic(metadata.image().acls(), client)) {
+            true => Ok(()),
+            false => self.check(Operation::IdempotentWrite, Resource::Cluster),
+        }
+    }
+
+    /// Checks the operation, then finds the topic.
+    pub(crate) fn topic<'i>(
+        &self,
+        operation: Operation,
+        image: &'i Image,
+        name: &str,
+    ) -> Result<&'i Arc<Topic>, ErrorCode> {
+        self.check(operation, Resource::Topic(name))?;
+        image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)
+    }
+
+    /// Finds the topic, then checks the operation on its name.
+    pub(crate) fn topic_by_id<'i>(
+        &self,
+        operation: Operation,
+        image: &'i Image,
+        id: TopicId,
+    ) -> Result<&'i Arc<Topic>, ErrorCode> {
+        let topic = image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
+        self.check(operation, Resource::Topic(&topic.name)).map(|()| topic)
+    }
+
+    /// Removes the topics on which the operation is denied, and returns them.
+    pub(crate) fn take_denied<T>(&self, operation: Operation, topics: &mut Vec<T>, name: fn(&T) -> &str) -> Vec<T> {
+        topics.extract_if(.., |topic| self.check(operation, Resource::Topic(name(topic))).is_err()).collect()
+    }
+
+    /// Returns the authorized operations, one bit each (KIP-430). For the cluster that takes the right to describe it.
+    pub(crate) fn operations(&self, resource: Resource<'_>) -> i32 {
+        if resource == Resource::Cluster && !self.allows(Operation::Describe, resource) {
+            return 0;
+        }
+        let allowed =
+            resource.resource_type().operations().iter().filter(|operation| self.allows(**operation, resource));
+        allowed.fold(0, |bits, operation| bits | 1 << operation.code())
+    }
+
+    fn verdict(&self, operation: Operation, resource: Resource<'_>) -> Verdict {
+        let Some(client) = self.client else { return Verdict::Allowed };
+        let (live, metadata) = (self.node.live.load(), &self.node.metadata);
+        if !metadata.is_current() && !live.acl.super_users.contains(client.principal) {
+            return Verdict::NotAllowed;
+        }
+        live.acl.evaluate(metadata.borrow_image().acls(), client, operation, resource)
+    }
+
+    fn only_logs(&self) -> bool {
+        self.node.live.load().acl.log_only && !self.connection.is_some_and(|connection| connection.enforces_acls)
+    }
+
+    #[cold]
+    fn deny(
+        &self,
+        client: Client<'_>,
+        operation: Operation,
+        resource: Resource<'_>,
+        verdict: Verdict,
+    ) -> Result<(), ErrorCode> {
+        let is_served = self.only_logs();
+        denials::Denial { client, operation, resource, verdict, is_served }.report(self.node);
+        if is_served {
+            return Ok(());
+        }
+        self.connection.into_iter().for_each(Connection::note_failure);
+        Err(match resource {
+            Resource::Cluster => ErrorCode::ClusterAuthorizationFailed,
+            Resource::Topic(_) => ErrorCode::TopicAuthorizationFailed,
+            Resource::Group(_) => ErrorCode::GroupAuthorizationFailed,
+            Resource::TransactionalId(_) => ErrorCode::TransactionalIdAuthorizationFailed,
+        })
     }
 }

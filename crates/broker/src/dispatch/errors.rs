@@ -36,7 +36,18 @@ impl std::fmt::Display for Failure {
 
 impl From<ErrorCode> for Failure {
     fn from(code: ErrorCode) -> Self {
-        Failure { code, message: None }
+        Failure { code, message: denial(code).map(str::to_owned) }
+    }
+}
+
+/// Returns the message of an authorization error. It names no resource: the client may have sent only an id.
+pub(crate) fn denial(code: ErrorCode) -> Option<&'static str> {
+    match code {
+        ErrorCode::ClusterAuthorizationFailed => Some("Cluster authorization failed."),
+        ErrorCode::TopicAuthorizationFailed => Some("Topic authorization failed."),
+        ErrorCode::GroupAuthorizationFailed => Some("Group authorization failed."),
+        ErrorCode::TransactionalIdAuthorizationFailed => Some("Transactional Id authorization failed."),
+        _ => None,
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Connection {
     /// The host name in the client's TLS handshake. Unlike the local address, it fits the node's certificate.
     pub(crate) server_name: Option<Box<str>>,
     pub(crate) caller: Caller,
+    /// The request was forwarded by a node that enforces ACLs. This node then does too, whatever its own settings.
+    pub(crate) enforces_acls: bool,
     /// Present on a listener with SASL.
     pub(crate) sasl: Option<Box<Sasl>>,
     /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
@@ -89,6 +91,8 @@ pub(crate) enum BadRequest {
     Frame(#[from] FrameError),
     #[error("{0}")]
     Body(#[from] DecodeError),
+    #[error("this follower has not copied the ACLs of its leader since it started, and serves only super users")]
+    StaleAcls,
     /// A bug of ours: the client did nothing wrong.
     #[error("the response could not be encoded: {0}")]
     Encode(#[from] EncodeError),
@@ -102,6 +106,7 @@ impl Connection {
             listener: 0,
             server_name: None,
             caller: Caller::Client(Principal::anonymous()),
+            enforces_acls: false,
             sasl: None,
             software: Box::default(),
             gone: Rc::default(),
@@ -246,5 +251,13 @@ pub(crate) async fn serve_here(
     let api = table::api(api_key).filter(|_| is_allowed).ok_or(FrameError::UnsupportedVersion { api_key, api_version })?;
     let request = Request { reactor, connection, inner };
     tracing::trace!(api = ?api_key, version = api_version, client = request.client_id(), "request");
+    if !matches!(api.rule, table::Rule::Open) {
+        authorize::until_current(request.node(), request.connection).await?;
+    }
+    if let table::Rule::Cluster { operation, denied } = api.rule
+        && !authorize::may(request.node(), request.connection, operation, authorize::Resource::Cluster)
+    {
+        return denied(&request);
+    }
     (api.serve)(request).await
 }

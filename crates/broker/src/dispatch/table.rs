@@ -5,6 +5,7 @@ use std::pin::Pin;
 
 use chronik_wire::ApiKey;
 
+use super::authorize::Operation;
 use super::{BadRequest, Reply, Request};
 use crate::api;
 
@@ -14,14 +15,29 @@ pub(crate) type Serving<'a> = Pin<Box<dyn Future<Output = Result<Reply, BadReque
 /// One Kafka API.
 pub(crate) struct Api {
     pub(crate) key: ApiKey,
+    pub(crate) rule: Rule,
     pub(crate) serve: for<'a> fn(Request<'a>) -> Serving<'a>,
 }
 
-/// Declares the [`Api`] of a file from its `handle` function.
+/// The rights that an API needs. `tests/e2e/harness/acl_steps.py` must have a step for every API that is not open.
+#[derive(Clone, Copy)]
+pub(crate) enum Rule {
+    Open,
+    /// Without this right on the cluster, `denied` answers instead of the handler.
+    Cluster {
+        operation: Operation,
+        denied: fn(&Request<'_>) -> Result<Reply, BadRequest>,
+    },
+    /// The handler checks each resource of the request.
+    InHandler,
+}
+
+/// Declares the [`Api`] of a file from its [`Rule`] and its functions `handle` and, for `Cluster(…)`, `denied`.
 macro_rules! serves {
-    ($key:ident) => {
+    ($key:ident, $rule:ident $(($operation:ident))?) => {
         pub(crate) const API: $crate::dispatch::table::Api = $crate::dispatch::table::Api {
             key: chronik_wire::ApiKey::$key,
+            rule: $crate::dispatch::table::Rule::$rule $({ operation: $crate::dispatch::authorize::Operation::$operation, denied })?,
             serve: |request| Box::pin(handle(request)),
         };
     };
@@ -30,6 +46,9 @@ pub(crate) use serves;
 
 /// All that is served, Produce apart: its requests never become messages (`api/produce.rs`).
 const TABLE: &[&Api] = &[
+    &api::acls::create::API,
+    &api::acls::delete::API,
+    &api::acls::describe::API,
     &api::add_offsets_to_txn::API,
     &api::add_partitions_to_txn::API,
     &api::alter_configs::API,

@@ -162,6 +162,7 @@ impl Metadata {
             follows: config.follows(),
             published: watch::Sender::default(),
             is_published: AtomicBool::new(alone),
+            is_current: AtomicBool::new(alone && !config.follows()),
             snapshots: Snapshots::new(snapshot_index, entries_between, bytes_between),
             producer_ids: super::producer_ids::ProducerIds::default(),
             commit_timeout: Duration::from_millis(commit_timeout),

@@ -61,6 +61,8 @@ pub(crate) struct Metadata {
     /// Whether others on this node are told of changes: on one of several nodes only once it has been registered, for until
     /// then what it knows may be old.
     is_published: AtomicBool,
+    /// See [`Metadata::is_current`].
+    is_current: AtomicBool,
     snapshots: snapshot::Snapshots,
     producer_ids: producer_ids::ProducerIds,
     commit_timeout: Duration,
@@ -112,6 +114,27 @@ impl Metadata {
     /// All that is committed and applied. It never changes; ask again for a newer one.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.image.load_full()
+    }
+
+    /// Like [`Metadata::image`], without a write to memory that other threads use. Do not hold it across an `await`.
+    pub(crate) fn borrow_image(&self) -> arc_swap::Guard<Arc<Image>> {
+        self.image.load()
+    }
+
+    /// Tells whether the image has all changes from before the start of this process.
+    pub(crate) fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::Acquire)
+    }
+
+    pub(crate) async fn until_current(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.published().wait_for(|()| self.is_current()).await;
+    }
+
+    fn set_current(&self) {
+        if !self.is_current.swap(true, Ordering::AcqRel) {
+            self.published.send_replace(());
+        }
     }
 
     /// Changes whenever there is another image.
@@ -214,7 +237,8 @@ impl Metadata {
     /// On a follower: what it knows becomes what its leader knows. On its disk when this returns, and its partitions are in their roles.
     pub(crate) async fn copy(&self, reactor: &Reactor, leader: &Image) -> Result<Result<(), NotFollowed>, SubmitError> {
         let (own, directory_id) = (reactor.node.config.node_id, reactor.node.directory_id);
-        self.decide(reactor, |controller, _| controller.copy(own, directory_id, leader)).await
+        let copied = self.decide(reactor, |controller, _| controller.copy(own, directory_id, leader)).await?;
+        Ok(copied.map(|()| self.set_current()))
     }
 
     async fn decide<R>(
@@ -352,6 +376,7 @@ impl Metadata {
         self.broker_epoch.store(epoch, Ordering::Release);
         self.is_published.store(true, Ordering::Release);
         self.publish_whole(node, image);
+        self.set_current();
         cluster.has_joined();
     }
 

@@ -249,6 +249,16 @@ pub(crate) const STORE_FAILURES: Metric = Metric {
     help: "Operations on the object store that failed in spite of retries.",
     ..counter("chronik_store_failures_total")
 };
+pub(crate) const ACLS: Metric = Metric { help: "ACLs in the metadata.", ..gauge("chronik_acl_rules") };
+pub(crate) const ACL_ENFORCED: Metric = Metric {
+    help: "1 if this node refuses the requests that ACLs do not allow; 0 if ACLs are disabled or only logged.",
+    ..gauge("chronik_acl_enforced")
+};
+pub(crate) const ACL_DENIALS: Metric = Metric {
+    labels: &["type"],
+    help: "Operations that ACLs denied, or with `acl.log_only` would have denied, by type of resource.",
+    ..counter("chronik_acl_denials_total")
+};
 pub(crate) const SHARE_RECORDS: Metric = Metric {
     labels: &["event"],
     help: "Records of share groups in the partitions that this node leads: delivered, accepted, released, rejected, \
@@ -660,6 +670,9 @@ pub static METRICS: &[&Metric] = &[
     &STORE_REQUESTS,
     &STORE_BYTES,
     &STORE_FAILURES,
+    &ACLS,
+    &ACL_ENFORCED,
+    &ACL_DENIALS,
     &SHARE_RECORDS,
     &SHARE_SESSIONS,
     &SHARE_LOCKED_RECORDS,

@@ -4,6 +4,7 @@
 //! changes; a partition's are made when its first record comes. Everything that can be read off the node's state is counted nowhere,
 //! and looked up when somebody asks ([`scrape`]).
 
+mod acls;
 mod catalogue;
 mod compaction;
 mod disk;

@@ -40,6 +40,7 @@ pub(crate) async fn scrape(node: &Node, restart_required: bool, usage: Option<&P
     health(&mut text, node, &image);
     kafka(&mut text, node);
     super::store::write(&mut text, node);
+    super::acls::write(&mut text, node);
     super::shares::shares(&mut text, node);
     replication(&mut text, node);
     raft(&mut text, node, &image);

@@ -248,10 +248,10 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
             }
             kind.parse(text, false)
         }
-        (Kind::Number { .. } | Kind::Choices(_), DeValue::String(text)) => kind.parse(text, false),
-        (Kind::Choices(_), DeValue::Array(items)) => {
+        (Kind::Number { .. } | Kind::Choices(_) | Kind::Principals, DeValue::String(text)) => kind.parse(text, false),
+        (Kind::Choices(_) | Kind::Principals, DeValue::Array(items)) => {
             let words = items.iter().map(|item| item.get_ref().as_str().ok_or_else(|| wrong_type(kind, item.get_ref())));
-            kind.parse(&words.collect::<Result<Vec<_>, _>>()?.join(","), false)
+            kind.parse(&words.collect::<Result<Vec<_>, _>>()?.join(if kind == Kind::Principals { ";" } else { "," }), false)
         }
         (Kind::Number { .. }, DeValue::Float(number)) => kind.parse(number.as_str(), false),
         (Kind::Number { .. }, DeValue::Integer(number)) => kind.parse(&number.to_string(), false),
@@ -288,6 +288,7 @@ fn wrong_type(kind: Kind, value: &DeValue<'_>) -> Mismatch {
         (Kind::Duration { .. }, _) => "write a time with its unit in quotes, for example \"10s\"".to_owned(),
         (Kind::Delay, _) => "write \"never\", or a time with its unit in quotes, for example \"30m\"".to_owned(),
         (Kind::Address, _) => "write host:port in quotes, for example \"0.0.0.0:9092\"".to_owned(),
+        (Kind::Principals, _) => "write them as a list, for example [\"User:ops\"]".to_owned(),
         (Kind::Addresses, _) => "write them as a list, for example [\"node2.example.com:9291\"]".to_owned(),
         (Kind::Path | Kind::Text | Kind::Choice(_) | Kind::Choices(_), _) => "write it in quotes".to_owned(),
     };

@@ -48,6 +48,7 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         segment_descriptors_max: Config::default().segment_descriptors_max,
         request_memory_bytes: number(settings.bytes(&schema::REQUEST_MEMORY)),
         reactors: number(settings.integer(&schema::THREADS)),
+        acl: super::acl::config(settings, problems),
         cluster,
         one_leader,
         stops_on_hangup: false,

@@ -5,6 +5,7 @@ pub(crate) mod security;
 
 use chronik_state::metadata::configs::{ConfigType, Rule, known_broker_config};
 
+use super::acl;
 use super::value::Kind;
 
 /// A key of the configuration.
@@ -472,6 +473,10 @@ pub(crate) static KEYS: &[&Key] = &[
     &security::AUDIENCE,
     &security::SUBJECT_CLAIM,
     &HTTP_ENABLED,
+    &acl::ENABLED,
+    &acl::SUPER_USERS,
+    &acl::ALLOW_EVERYONE,
+    &acl::LOG_ONLY,
     &METRICS_DETAIL,
     &METRICS_EXPORTERS,
     &METRICS_SERIES,
@@ -480,6 +485,9 @@ pub(crate) static KEYS: &[&Key] = &[
         "true",
         "Whether a topic is created when a client requests it and it does not exist.",
     ),
+    &acl::KAFKA_AUTHORIZER,
+    &acl::KAFKA_SUPER_USERS,
+    &acl::KAFKA_ALLOW_EVERYONE,
     &kafka_boolean("delete.topic.enable", "true", "Whether topics can be deleted."),
     &kafka_integer(
         "num.partitions",
@@ -806,7 +814,8 @@ impl Key {
     /// Whether a running node takes over a change of the key on SIGHUP.
     pub(crate) fn is_live(&self) -> bool {
         let own = [&LOG_LEVEL, &METRICS_DETAIL, &METRICS_EXPORTERS, &METRICS_SERIES, &MAX_CONNECTIONS];
-        own.iter().any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_broker::is_live(self.name))
+        let of_acls = [&acl::SUPER_USERS, &acl::ALLOW_EVERYONE, &acl::LOG_ONLY, &acl::KAFKA_SUPER_USERS, &acl::KAFKA_ALLOW_EVERYONE];
+        own.iter().chain(&of_acls).any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_broker::is_live(self.name))
     }
 
     /// Whether the key carries Kafka's name and unit.
@@ -929,7 +938,8 @@ mod tests {
             // The state crate tests that each of these reaches the settings of a group.
             let of_groups = ["group.consumer.", "group.share.", "group.streams."].iter().any(|kind| key.name.starts_with(kind));
             let heard = settings::NAMES.contains(&key.name) || of_topics.contains(&key.name) || of_groups;
-            assert!(heard, "nobody reads {}", key.name);
+            let of_acls = [acl::KAFKA_AUTHORIZER.name, acl::KAFKA_SUPER_USERS.name, acl::KAFKA_ALLOW_EVERYONE.name];
+            assert!(heard || of_acls.contains(&key.name), "nobody reads {}", key.name);
             match broker_config(key.name) {
                 Some(described) => assert_eq!(key.default, described.default, "{}", key.name),
                 None => assert!(INTERNAL.contains(&key.name), "{} is not described", key.name),

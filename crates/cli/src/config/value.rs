@@ -42,6 +42,8 @@ pub(crate) enum Kind {
     Choice(&'static [&'static str]),
     /// One or more of these words, separated by commas.
     Choices(&'static [&'static str]),
+    /// `User:NAME`: a list in the file, or a text with semicolons between them.
+    Principals,
     /// `host:port`; flags and short variables may leave out the port.
     Address,
     /// Several of them: a list in the file, with commas between them elsewhere.
@@ -139,6 +141,7 @@ impl Kind {
                 )),
             },
             Kind::Address => Address::parse(text, port_optional).map(Value::Address),
+            Kind::Principals => super::acl::principals(text),
             Kind::Addresses => Kind::addresses(listed(text)),
         }
     }
@@ -188,6 +191,7 @@ impl Kind {
             Kind::Number { min, max: f64::MAX } => format!("number of at least {min}"),
             Kind::Number { min, max } => format!("number from {min} to {max}"),
             Kind::Address => "host:port".to_owned(),
+            Kind::Principals => "list of User:NAME".to_owned(),
             Kind::Addresses => "list of host:port".to_owned(),
         }
     }

@@ -46,7 +46,7 @@ impl Default for GroupCoordinator {
     fn default() -> Self {
         let settings =
             ConsumerGroupSettings { session_timeout_ms: SESSION_MS, assignment_interval_ms: 30, ..Default::default() };
-        let context = Context { image: Arc::new(image()), settings };
+        let context = Context { image: Arc::new(image()), settings, acl_fingerprint: 0 };
         GroupCoordinator {
             leader: None,
             machine: empty_machine(),

@@ -1,5 +1,6 @@
 //! Principals, their credentials and sessions, and their rights.
 
+pub mod acl;
 mod principal;
 pub mod session;
 pub mod users;

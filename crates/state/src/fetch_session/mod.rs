@@ -76,6 +76,8 @@ pub struct FetchPosition {
 /// The session part of a Fetch request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FetchSessionRequest {
+    /// Identifies the principal. Another one can neither continue nor close its sessions.
+    pub owner: u64,
     /// The session, or [`NO_SESSION`]. Versions before 7 have none.
     pub session_id: i32,
     /// Counts the requests of a session; 0 opens one, −1 wants none. Versions before 7 count as −1.
@@ -130,7 +132,7 @@ enum Kind {
     /// All is asked, all is told, nothing is remembered.
     Sessionless,
     /// All is asked, all is told, and remembered if there is a slot.
-    Full { uses_topic_ids: bool },
+    Full { owner: u64, uses_topic_ids: bool },
     /// What changed is told.
     Incremental { session_id: i32, epoch: i32 },
 }
@@ -184,6 +186,7 @@ pub struct FetchSessions {
 
 #[derive(Debug)]
 struct Session {
+    owner: u64,
     uses_topic_ids: bool,
     created_ms: TimestampMs,
     last_used_ms: TimestampMs,
@@ -213,13 +216,21 @@ impl FetchSessions {
         request: FetchSessionRequest,
         now_ms: TimestampMs,
     ) -> Result<FetchContext, FetchSessionError> {
+        let session_id = request.session_id;
+        let is_own = self.sessions.get(&session_id).is_some_and(|session| session.owner == request.owner);
         if !matches!(request.epoch, INITIAL_EPOCH | FINAL_EPOCH) {
-            return self.go_on(request, now_ms);
+            return if is_own {
+                self.go_on(request, now_ms)
+            } else {
+                Err(FetchSessionError::IdNotFound { session_id })
+            };
         }
-        self.remove(request.session_id);
+        if is_own {
+            self.remove(session_id);
+        }
         let kind = match request.epoch {
             FINAL_EPOCH => Kind::Sessionless,
-            _ => Kind::Full { uses_topic_ids: request.uses_topic_ids },
+            _ => Kind::Full { owner: request.owner, uses_topic_ids: request.uses_topic_ids },
         };
         Ok(FetchContext { kind, partitions: request.partitions })
     }
@@ -229,7 +240,7 @@ impl FetchSessions {
     pub fn complete(&mut self, context: FetchContext, now_ms: TimestampMs, seed: u32) -> i32 {
         match context.kind {
             Kind::Sessionless => NO_SESSION,
-            Kind::Full { uses_topic_ids } => self.open(uses_topic_ids, context.partitions, now_ms, seed),
+            Kind::Full { owner, uses_topic_ids } => self.open(owner, uses_topic_ids, context.partitions, now_ms, seed),
             Kind::Incremental { session_id, epoch } => {
                 // Evicted meanwhile: the client hears of it with its next request.
                 let session = self.sessions.get_mut(&session_id);
@@ -304,7 +315,14 @@ impl FetchSessions {
         Ok(FetchContext { kind, partitions })
     }
 
-    fn open(&mut self, uses_topic_ids: bool, partitions: SessionPartitions, now_ms: TimestampMs, seed: u32) -> i32 {
+    fn open(
+        &mut self,
+        owner: u64,
+        uses_topic_ids: bool,
+        partitions: SessionPartitions,
+        now_ms: TimestampMs,
+        seed: u32,
+    ) -> i32 {
         let size = partitions.len();
         if self.is_full_for(size) {
             self.evict_for(size, now_ms);
@@ -314,6 +332,7 @@ impl FetchSessions {
         }
         let session_id = self.free_id(seed);
         let session = Session {
+            owner,
             uses_topic_ids,
             created_ms: now_ms,
             last_used_ms: now_ms,

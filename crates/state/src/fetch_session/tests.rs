@@ -17,6 +17,7 @@ fn position(fetch_offset: Offset) -> FetchPosition {
 
 fn request(session_id: i32, epoch: i32, partitions: &[PartitionIndex]) -> FetchSessionRequest {
     FetchSessionRequest {
+        owner: 0,
         session_id,
         epoch,
         uses_topic_ids: false,

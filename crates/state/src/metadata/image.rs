@@ -8,6 +8,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::access::acl::Acls;
 use crate::group::topics::id_hash;
 use crate::access::users::Users;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
@@ -23,6 +24,7 @@ use crate::rule::{Rule, upheld};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Image {
     cluster_id: Option<Arc<str>>,
+    acls: Acls,
     features: Arc<BTreeMap<String, i16>>,
     brokers: Arc<BTreeMap<BrokerId, Arc<BrokerRecord>>>,
     broker_configs: Arc<BTreeMap<String, ConfigMap>>,
@@ -108,6 +110,11 @@ impl Image {
     /// The credentials of users.
     pub fn users(&self) -> &Users {
         &self.users
+    }
+
+    /// Returns the access control lists.
+    pub fn acls(&self) -> &Acls {
+        &self.acls
     }
 
     /// A registered broker.
@@ -243,6 +250,8 @@ impl Image {
         match record {
             Record::Cluster(record) => self.cluster_id = Some(record.cluster_id.as_str().into()),
             Record::FeatureLevel(record) => self.apply_feature(record),
+            Record::Acl(acl) => self.acls.insert(acl),
+            Record::RemoveAcl(acl) => self.acls.remove(acl),
             Record::Broker(record) => self.apply_broker(record),
             Record::Topic(record) => self.apply_topic(record),
             Record::Partition(record) => self.apply_partition(record),
@@ -272,6 +281,7 @@ impl Image {
         for (name, level) in self.features.iter() {
             records.push(Record::FeatureLevel(FeatureLevelRecord { name: name.clone(), level: *level }));
         }
+        Acls::default().records_towards(&self.acls, &mut records);
         records.extend(self.brokers().map(|broker| Record::Broker(BrokerRecord::clone(broker))));
         if !self.succession.is_empty() {
             let brokers = self.brokers.keys().copied().collect();
@@ -305,6 +315,7 @@ impl Image {
         for (name, level) in after.features.iter().filter(|(name, level)| self.features.get(*name) != Some(level)) {
             records.push(Record::FeatureLevel(FeatureLevelRecord { name: name.clone(), level: *level }));
         }
+        self.acls.records_towards(&after.acls, &mut records);
         self.brokers_towards(after, &mut records);
         for name in self.broker_configs.keys().chain(after.broker_configs.keys()).collect::<BTreeSet<_>>() {
             let resource = ConfigResource { kind: ConfigResourceKind::Broker, name: name.clone() };

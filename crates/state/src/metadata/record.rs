@@ -6,6 +6,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::access::acl::Acl;
 use crate::access::users::UserRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, PartitionIndex, ProducerId, TopicId};
 use crate::rule::{Rule, upheld};
@@ -34,6 +35,10 @@ pub enum Record {
     Config(ConfigRecord),
     /// A credential of a user was set or deleted.
     User(UserRecord),
+    /// An ACL was created.
+    Acl(Acl),
+    /// An ACL was deleted.
+    RemoveAcl(Acl),
     /// Producer ids below `next` have been handed out.
     ProducerIds(ProducerIdsRecord),
     /// Who has led where one node leads everything, and which brokers are left.

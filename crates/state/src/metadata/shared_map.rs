@@ -44,6 +44,15 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         Some(&mut leaf[at].1)
     }
 
+    /// Returns the entry with the greatest key that is not greater than `key`.
+    pub fn floor<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&(K, V)>
+    where
+        K: Borrow<Q>,
+    {
+        let leaf = self.leaves.get(self.leaf_for(key))?;
+        leaf[..leaf.partition_point(|(candidate, _)| candidate.borrow() <= key)].last()
+    }
+
     /// True if `key` has a value.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where
@@ -95,7 +104,7 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     }
 
     /// The entries from `key` on, in the order of their keys.
-    pub fn iter_from<'a, Q: Ord + ?Sized>(&'a self, key: &Q) -> impl Iterator<Item = (&'a K, &'a V)>
+    pub fn iter_from<'a, Q: Ord + ?Sized>(&'a self, key: &Q) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V, Q>
     where
         K: Borrow<Q>,
     {

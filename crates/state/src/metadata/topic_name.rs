@@ -10,6 +10,8 @@ const NAME_LENGTH_MAX: usize = 249;
 
 /// The log that holds the metadata; never a topic.
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
+/// Precedes the name of the other topic in the message about a collision.
+pub const COLLIDES_WITH: &str = "collides with existing topic: ";
 
 /// Topics the server keeps its own state on.
 const INTERNAL_TOPICS: [&str; 3] = [CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE];

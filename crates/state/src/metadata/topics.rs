@@ -326,7 +326,7 @@ impl CreationPart<'_, '_> {
         let pending = self.request.forms.get(&unified(name)).map(String::as_str);
         match self.controller.image.colliding_topic(name).or(pending).filter(|_| may_collide(name)) {
             Some(other) => {
-                let text = format!("Topic '{name}' collides with existing topic: {other}");
+                let text = format!("Topic '{name}' {}{other}", super::topic_name::COLLIDES_WITH);
                 Err(MetadataError::InvalidTopic(text))
             }
             None => Ok(()),

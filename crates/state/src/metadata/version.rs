@@ -87,6 +87,7 @@ impl Record {
     /// The lowest level of `chronik.version` at which it may be written. A kind or a field that the released version does not know has one above 0.
     pub fn level(&self) -> i16 {
         match self {
+            Record::Acl(_) | Record::RemoveAcl(_) => 5,
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,

@@ -117,6 +117,7 @@ fn request(command: &Command) -> FetchSessionRequest {
         (partition(name, uses_topic_ids), position)
     };
     FetchSessionRequest {
+        owner: 0,
         session_id: command.maybe("id").unwrap_or(0),
         epoch: command.value("epoch"),
         uses_topic_ids,

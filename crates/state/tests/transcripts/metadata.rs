@@ -347,6 +347,7 @@ fn describe(record: &Record) -> String {
             record.partition_epoch,
             rest(&record.eligible_leaders, record.last_known_leader, record.recovering, record.min_in_sync_replicas),
         ),
+        Record::Acl(_) | Record::RemoveAcl(_) => format!("{record:?}"),
         Record::RemoveTopic(record) => format!("remove {}", record.topic_id.0[0]),
         Record::Config(record) => {
             format!("config {:?} {:?} {} {:?}", record.resource.kind, record.resource.name, record.name, record.value)

@@ -35,7 +35,7 @@ use crate::partition::Partition;
 use crate::partition::read::{Given, NotGiven, Wanted};
 use sessions::{Exchange, Target};
 
-serves!(Fetch);
+serves!(Fetch, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: FetchRequest = request.decode_large().await?;
@@ -66,6 +66,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let deadline = Instant::now() + Duration::from_millis(wait_ms);
         reading.wait(&request, deadline, round, &mut turns).await;
         round = reading.read(&mut turns).await;
+        exchange.withhold_revoked(&mut round);
     }
     count(&request, &targets, &round);
     let committed_only = reading.committed_only;

@@ -3,6 +3,7 @@
 //! The rules of sessions are a machine, [`chronik_state::fetch_session`]; here names become partitions, anew for each
 //! request: a topic may have come or gone while the session lasted.
 
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -18,7 +19,8 @@ use chronik_wire::fetch::{FetchResponse, TopicKey};
 use chronik_wire::messages::FetchRequest;
 use parking_lot::Mutex;
 
-use super::partition_response;
+use super::{Round, partition_response};
+use crate::dispatch::authorize::{Access, Operation, Resource};
 use crate::dispatch::{Request, errors};
 use crate::net::turn::Turns;
 use crate::node::{Node, now_ms, random_id};
@@ -39,6 +41,8 @@ pub(crate) struct FetchSessions {
     sessions: Mutex<state::FetchSessions>,
     /// Where the next session id is looked for.
     seed: AtomicU32,
+    /// Turns a principal into the owner of a session.
+    owners: RandomState,
 }
 
 /// An odd number near 2³² divided by the golden ratio: its multiples visit every value before one comes again.
@@ -48,7 +52,8 @@ impl FetchSessions {
     /// At most `slots` at a time.
     pub(crate) fn new(slots: usize) -> Self {
         let seed = u32::from_be_bytes(*random_id().first_chunk().expect("an id has 16 bytes"));
-        FetchSessions { sessions: Mutex::new(state::FetchSessions::new(slots)), seed: AtomicU32::new(seed) }
+        let sessions = Mutex::new(state::FetchSessions::new(slots));
+        FetchSessions { sessions, seed: AtomicU32::new(seed), owners: RandomState::new() }
     }
 }
 
@@ -70,7 +75,10 @@ impl Target {
 
 /// A request on its way to its response.
 pub(crate) struct Exchange<'a> {
-    sessions: &'a FetchSessions,
+    node: &'a Node,
+    access: Access<'a>,
+    /// The request has a replica id. It needs ClusterAction instead of Read, and is served like that of a consumer.
+    is_of_replica: bool,
     /// None once the session was brought back.
     context: Option<FetchContext>,
     targets: Arc<[Target]>,
@@ -82,18 +90,21 @@ impl<'a> Exchange<'a> {
         body: &FetchRequest,
         turns: &mut Turns,
     ) -> Result<Exchange<'a>, ErrorCode> {
-        let node = request.node();
-        let asked = session_request(request.version(), body, turns).await;
+        let (node, access) = (request.node(), request.access());
+        let is_of_replica = body.replica_id >= 0 || body.replica_state.replica_id >= 0;
+        let owner = access.principal().map_or(0, |principal| node.fetch_sessions.owners.hash_one(principal));
+        let asked = session_request(request.version(), owner, body, turns).await;
         let begun = node.fetch_sessions.sessions.lock().begin(asked, now_ms());
         let context = begun.map_err(|error: FetchSessionError| errors::fetch_session(&error))?;
         let image = node.metadata.image();
         // From here on a request that is given up takes its session with it.
-        let mut exchange = Exchange { sessions: &node.fetch_sessions, context: None, targets: Arc::default() };
+        let mut exchange = Exchange { node, access, is_of_replica, context: None, targets: Arc::default() };
         let context = exchange.context.insert(context);
         let mut targets = Vec::with_capacity(context.len());
+        let mut topics = ReadableTopics { access, is_of_replica, image: &image, last: None };
         for (slot, key, position) in context.partitions() {
             targets.push(Target {
-                partition: find(node, &image, &key.topic, key.partition),
+                partition: topics.find(&key.topic).and_then(|topic| find(node, topic, key.partition)),
                 wanted: wanted(position, request.version(), node.config.follows(), body.isolation_level == 1),
                 slot,
                 topic: key.topic.clone(),
@@ -108,6 +119,24 @@ impl<'a> Exchange<'a> {
     /// All that is to be read, in order.
     pub(crate) fn targets(&self) -> Arc<[Target]> {
         Arc::clone(&self.targets)
+    }
+
+    /// Drops the records of topics that the client may no longer read. A request can wait for a long time.
+    pub(super) fn withhold_revoked(&self, round: &mut Round) {
+        if self.access.principal().is_none() {
+            return;
+        }
+        let (Exchange { access, is_of_replica, .. }, image) = (self, self.node.metadata.borrow_image());
+        let mut topics = ReadableTopics { access: *access, is_of_replica: *is_of_replica, image: &image, last: None };
+        for (target, result) in self.targets.iter().zip(&mut round.partitions) {
+            let bytes = result.as_ref().map_or(0, |given| given.bytes);
+            if bytes > 0
+                && let Err(error) = topics.find(&target.topic)
+            {
+                round.bytes -= bytes;
+                *result = Err(error);
+            }
+        }
     }
 
     /// The response, and the records of each of its partitions.
@@ -136,8 +165,8 @@ impl<'a> Exchange<'a> {
             records.push(result.map_or_else(|_| Vec::new(), |given| given.pieces));
         }
         let context = self.context.take().expect("a request is finished once");
-        let seed = self.sessions.seed.fetch_add(SEED_STEP, Ordering::Relaxed);
-        response.session_id = self.sessions.sessions.lock().complete(context, now_ms(), seed);
+        let seed = self.node.fetch_sessions.seed.fetch_add(SEED_STEP, Ordering::Relaxed);
+        response.session_id = self.node.fetch_sessions.sessions.lock().complete(context, now_ms(), seed);
         (response, records)
     }
 }
@@ -146,19 +175,20 @@ impl<'a> Exchange<'a> {
 impl Drop for Exchange<'_> {
     fn drop(&mut self) {
         if let Some(context) = self.context.take() {
-            self.sessions.sessions.lock().abandon(context);
+            self.node.fetch_sessions.sessions.lock().abandon(context);
         }
     }
 }
 
 /// The session part of a request. All its partitions are sorted here: the sessions are locked for an instant only.
-async fn session_request(version: i16, body: &FetchRequest, turns: &mut Turns) -> FetchSessionRequest {
+async fn session_request(version: i16, owner: u64, body: &FetchRequest, turns: &mut Turns) -> FetchSessionRequest {
     let uses_topic_ids = version >= TOPIC_IDS_VERSION;
     let topic = |name: &str, id: &[u8; 16]| match uses_topic_ids {
         true => FetchTopic::Id(TopicId(*id)),
         false => FetchTopic::Name(name.into()),
     };
     let mut request = FetchSessionRequest {
+        owner,
         session_id: body.session_id,
         epoch: if version >= SESSIONS_VERSION { body.session_epoch } else { WITHOUT_SESSION },
         uses_topic_ids,
@@ -195,8 +225,31 @@ fn topic<'a>(image: &'a Image, topic: &FetchTopic) -> Result<&'a Arc<Topic>, Err
     }
 }
 
-fn find(node: &Node, image: &Image, named: &FetchTopic, index: i32) -> Result<Arc<Partition>, ErrorCode> {
-    let topic = topic(image, named)?;
+/// Finds the topics of a request and checks their ACLs, once for consecutive partitions of a topic.
+struct ReadableTopics<'a> {
+    access: Access<'a>,
+    is_of_replica: bool,
+    image: &'a Image,
+    last: Option<(&'a FetchTopic, Result<&'a Arc<Topic>, ErrorCode>)>,
+}
+
+impl<'a> ReadableTopics<'a> {
+    fn find(&mut self, named: &'a FetchTopic) -> Result<&'a Arc<Topic>, ErrorCode> {
+        let found = match (self.last, named) {
+            (Some((last, found)), _) if last == named => found,
+            _ if self.is_of_replica => match self.access.check(Operation::ClusterAction, Resource::Cluster) {
+                Ok(()) => topic(self.image, named),
+                Err(_) => Err(ErrorCode::TopicAuthorizationFailed),
+            },
+            (_, FetchTopic::Id(id)) => self.access.topic_by_id(Operation::Read, self.image, *id),
+            (_, FetchTopic::Name(name)) => self.access.topic(Operation::Read, self.image, name),
+        };
+        self.last = Some((named, found));
+        found
+    }
+}
+
+fn find(node: &Node, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorCode> {
     let id = LogId { topic: topic.id, partition: index };
     node.partitions.partition(id).ok_or(match topic.partitions.contains_key(&index) {
         true => ErrorCode::NotLeaderOrFollower,

@@ -14,6 +14,7 @@ use chronik_wire::produce::ProduceRequest;
 use rustc_hash::FxHashMap;
 
 use super::topic_id;
+use crate::dispatch::authorize::{Access, Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::net::reactor::Reactor;
 use crate::net::turn::Turns;
@@ -34,6 +35,7 @@ pub(super) struct Verified {
 impl Verified {
     pub(super) async fn ask(
         reactor: &Rc<Reactor>,
+        access: Access<'_>,
         image: &Image,
         request: &ProduceRequest<'_>,
         transactional_id: &str,
@@ -41,7 +43,9 @@ impl Verified {
     ) -> Box<Self> {
         let adds = version >= ADDING_VERSION;
         let mut verified = Box::<Verified>::default();
-        verified.take_guards(reactor, image, request, adds && image.feature_level(TRANSACTION_VERSION) >= 2).await;
+        verified
+            .take_guards(reactor, access, image, request, adds && image.feature_level(TRANSACTION_VERSION) >= 2)
+            .await;
         let guarded = verified.partitions.iter().filter(|(_, guard)| guard.is_ok());
         let named =
             guarded.filter_map(|(id, _)| Some((*id, (image.topic_by_id(id.topic)?.name.to_string(), id.partition))));
@@ -59,11 +63,24 @@ impl Verified {
         self.partitions.get(&id).cloned().transpose()
     }
 
-    /// Skips unknown partitions and malformed batches: the append refuses them.
-    async fn take_guards(&mut self, reactor: &Reactor, image: &Image, request: &ProduceRequest<'_>, bumps_epoch: bool) {
+    /// Skips denied topics, unknown partitions and malformed batches: the append refuses them.
+    async fn take_guards(
+        &mut self,
+        reactor: &Reactor,
+        access: Access<'_>,
+        image: &Image,
+        request: &ProduceRequest<'_>,
+        bumps_epoch: bool,
+    ) {
         let mut turns = Turns::default();
         for topic in request.topics() {
             let Ok(topic_id) = topic_id(image, &topic) else { continue };
+            if !image
+                .topic_by_id(topic_id)
+                .is_some_and(|found| access.allows(Operation::Write, Resource::Topic(&found.name)))
+            {
+                continue;
+            }
             for sent in topic.partitions() {
                 turns.step().await;
                 let id = LogId { topic: topic_id, partition: sent.index };

@@ -11,14 +11,15 @@ use chronik_wire::messages::share_acknowledge_response::{
 };
 use chronik_wire::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
-use super::{acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key};
+use super::{acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key, take_denied};
 use crate::api::leaders::Leaders;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::share::session::{Acknowledgements, Outcomes, Session};
 
-serves!(ShareAcknowledge);
+serves!(ShareAcknowledge, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ShareAcknowledgeRequest = request.decode_large().await?;
@@ -32,6 +33,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<ShareAcknowledgeResponse, Failure> {
     check_enabled(request)?;
     let (group_id, member_id) = session_key(body.group_id.as_deref(), body.member_id.as_deref())?;
+    request.check(Operation::Read, Resource::Group(group_id))?;
     let session = Session::resume(request.reactor, group_id, member_id, body.share_session_epoch)?;
     let mut acknowledgements = Acknowledgements::new();
     for topic in &body.topics {
@@ -42,8 +44,9 @@ async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<
             acknowledgements.entry(log_id(topic.topic_id, partition.partition_index)).or_default().extend(batches);
         }
     }
+    let mut outcomes = take_denied(request, &mut acknowledgements);
     let empty = acknowledgements.extract_if(.., |_, batches| batches.is_empty());
-    let mut outcomes: Outcomes = empty.map(|(id, _)| (id, Ok(()))).collect();
+    outcomes.extend(empty.map(|(id, _)| (id, Ok(()))));
     outcomes.append(&mut session.acknowledge(acknowledgements, body.share_session_epoch == CLOSING_EPOCH).await);
     let mut response = response(request, &outcomes);
     if request.version() >= 2 {

@@ -17,12 +17,13 @@ use chronik_wire::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffse
 use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields, failure, log_id};
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::share::coordinator::{self, Query};
 
-serves!(AlterShareGroupOffsets);
+serves!(AlterShareGroupOffsets, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterShareGroupOffsetsRequest = request.decode_large().await?;
@@ -35,6 +36,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
+    request.check(Operation::Read, Resource::Group(&body.group_id))?;
     let (node, group_id) = (request.node(), body.group_id.as_str());
     let asked = node
         .coordinator
@@ -44,10 +46,12 @@ async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> R
 
     let (image, mut commands, mut topics) = (node.metadata.image(), BTreeMap::new(), Vec::new());
     for topic in &body.topics {
-        let topic_id = Uuid::from_bytes(image.topic(&topic.topic_name).map_or(TopicId::ZERO, |found| found.id).0);
+        let found = request.access().topic(Operation::Read, &image, &topic.topic_name).map_err(Failure::from);
+        let topic_id = Uuid::from_bytes(found.as_ref().map_or(TopicId::ZERO, |found| found.id).0);
         let partitions = topic.partitions.iter().map(|asked| {
             let id = log_id(topic_id, asked.partition_index);
-            let planned = command(&image, id, asked.start_offset).map(|command| commands.insert(id, command));
+            let checked = found.clone().and_then(|_| command(&image, id, asked.start_offset));
+            let planned = checked.map(|command| commands.insert(id, command));
             let (error_code, error_message) = error_fields(request, planned.as_ref().err());
             message!(Partition { partition_index: id.partition, error_code, error_message })
         });

@@ -9,13 +9,13 @@ use chronik_wire::messages::{ShareGroupDescribeRequest, ShareGroupDescribeRespon
 use chronik_wire::{StrBytes, Uuid, message};
 
 use super::{check_enabled, error_fields};
-use crate::api::describe_groups::ALL_OPERATIONS;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 
-serves!(ShareGroupDescribe);
+serves!(ShareGroupDescribe, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ShareGroupDescribeRequest = request.decode_large().await?;
@@ -27,7 +27,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let mut group = found.unwrap_or_default();
         (group.group_id, (group.error_code, group.error_message)) = (group_id.clone(), error);
         if with_operations {
-            group.authorized_operations = ALL_OPERATIONS;
+            group.authorized_operations = request.access().operations(Resource::Group(group_id));
         }
         groups.push(group);
         turns.step().await;
@@ -37,11 +37,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn find(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, Failure> {
     check_enabled(request)?;
+    request.check(Operation::Describe, Resource::Group(group_id))?;
     let node = request.node();
     let looked = node.coordinator.look(request.reactor, group_id, |groups| {
         groups.share_group(group_id).map(|group| describe(group, &node.metadata.image()))
     });
-    Ok(looked.await??)
+    let group = looked.await??;
+    let topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
+    request.access().check_describe_topics(topics.map(|topic| topic.topic_name.as_str()))?;
+    Ok(group)
 }
 
 fn describe(group: &ShareGroup, image: &Image) -> DescribedGroup {

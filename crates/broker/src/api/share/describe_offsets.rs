@@ -17,6 +17,7 @@ use chronik_wire::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGrou
 use chronik_wire::{Uuid, message};
 
 use super::{by_topic, check_enabled, error_fields, log_id};
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -24,7 +25,7 @@ use crate::net::turn::Turns;
 use crate::share::coordinator::{self, Entries, Query};
 use crate::share::offsets;
 
-serves!(DescribeShareGroupOffsets);
+serves!(DescribeShareGroupOffsets, InHandler);
 
 const UNKNOWN: i64 = -1;
 
@@ -48,6 +49,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn describe(request: &Request<'_>, asked: &AskedGroup) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
+    request.check(Operation::Describe, Resource::Group(&asked.group_id))?;
     let (node, group_id) = (request.node(), asked.group_id.as_str());
     let exists =
         node.coordinator.look(request.reactor, group_id, |groups| groups.share_group(group_id).is_ok()).await?;
@@ -70,9 +72,16 @@ async fn describe(request: &Request<'_>, asked: &AskedGroup) -> Result<Vec<Topic
             let topic = image.topic_by_id(TopicId(topic_id.to_bytes()))?;
             Some(message!(Topic { topic_name: (*topic.name).into(), topic_id, partitions }))
         });
-        return Ok(topics.collect());
+        return Ok(topics.filter(|topic| request.access().sees_topic(&topic.topic_name)).collect());
     };
     let topics = topics.iter().map(|topic| {
+        if let Err(error) = request.check(Operation::Describe, Resource::Topic(&topic.topic_name)) {
+            let denied = |&partition_index| {
+                message!(Partition { partition_index, start_offset: UNKNOWN, error_code: error.code() })
+            };
+            let partitions = topic.partitions.iter().map(denied).collect();
+            return message!(Topic { topic_name: topic.topic_name.clone(), partitions });
+        }
         let topic_id = Uuid::from_bytes(image.topic(&topic.topic_name).map_or(TopicId::ZERO, |found| found.id).0);
         let partitions = topic.partitions.iter().map(|index| partition(log_id(topic_id, *index))).collect();
         message!(Topic { topic_name: topic.topic_name.clone(), topic_id, partitions })

@@ -16,15 +16,19 @@ use chronik_wire::messages::{ShareFetchRequest, ShareFetchResponse};
 use chronik_wire::{ErrorCode, message};
 use tokio::time::{Instant, timeout};
 
-use super::{acknowledgement, by_topic, check_enabled, current_leader, error_fields, failure, log_id, session_key};
+use super::{
+    acknowledgement, by_topic, check_enabled, check_read, current_leader, error_fields, failure, log_id, session_key,
+    take_denied,
+};
 use crate::api::leaders::Leaders;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::share::fetch::{Budget, Deliveries, Delivery, Fetch};
 use crate::share::session::{Acknowledgements, Outcomes, Session};
 
-serves!(ShareFetch);
+serves!(ShareFetch, InHandler);
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
@@ -56,13 +60,14 @@ async fn serve(
 ) -> Result<ShareFetchResponse, Failure> {
     check_enabled(request)?;
     let (group_id, member_id) = session_key(body.group_id.as_deref(), body.member_id.as_deref())?;
-    let (named, acknowledgements) = partitions(&body);
+    request.check(Operation::Read, Resource::Group(group_id))?;
+    let (named, mut acknowledgements) = partitions(&body);
     validate(&body, &acknowledgements).map_err(|why| failure(ErrorCode::InvalidRequest, why))?;
     let session = match body.share_session_epoch {
         OPENING_EPOCH => Session::open(request, group_id, member_id)?,
         epoch => Session::resume(request.reactor, group_id, member_id, epoch)?,
     };
-    let view = session.update(&named, &forgotten(&body))?;
+    let mut view = session.update(&named, &forgotten(&body))?;
     let closes = body.share_session_epoch == CLOSING_EPOCH;
     let budget = Budget {
         records: body.max_records.max(0) as usize,
@@ -74,13 +79,19 @@ async fn serve(
     // They may be much larger than the request, and the wait may be long.
     drop((body, named));
 
-    let outcomes = session.acknowledge(acknowledgements, closes).await;
+    let mut outcomes = take_denied(request, &mut acknowledgements);
+    outcomes.append(&mut session.acknowledge(acknowledgements, closes).await);
     let mut deliveries = Deliveries::new();
     if !closes && budget.records > 0 && budget.bytes > 0 {
         // The member learns of a failed acknowledgement without delay.
         let deadline = if outcomes.values().any(Result::is_err) { Instant::now() } else { deadline };
-        deliveries =
+        view.partitions
+            .retain(|id| check_read(request, *id).map_err(|failure| deliveries.insert(*id, Err(failure))).is_ok());
+        let deadline = if deliveries.is_empty() { deadline } else { Instant::now() };
+        let fetched =
             Fetch::new(&session, &view.partitions, budget).run(bytes_min, deadline, &request.connection.gone()).await;
+        // The right may have been revoked during the wait.
+        deliveries.extend(fetched.into_iter().map(|(id, delivery)| (id, check_read(request, id).and(delivery))));
     }
     for id in view.added.iter().chain(outcomes.keys()) {
         deliveries.entry(*id).or_insert_with(|| Ok(Delivery::default()));

@@ -8,11 +8,12 @@ use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields};
 use crate::coordinator::SHARE_STATE;
+use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 
-serves!(ShareGroupHeartbeat);
+serves!(ShareGroupHeartbeat, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ShareGroupHeartbeatRequest = request.decode_large().await?;
@@ -32,6 +33,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn serve(request: &Request<'_>, body: &ShareGroupHeartbeatRequest) -> Result<ShareHeartbeatReply, Failure> {
     check_enabled(request)?;
+    request.check(Operation::Read, Resource::Group(&body.group_id))?;
+    request.access().check_describe_topics(body.subscribed_topic_names.iter().flatten().map(|name| name.as_str()))?;
     // Before the first assignment, so that the first fetch finds a share coordinator.
     SHARE_STATE.ensure(request.reactor).await.map_err(|cause| Failure {
         code: ErrorCode::CoordinatorNotAvailable,

@@ -16,7 +16,9 @@ use chronik_wire::{ErrorCode, StrBytes, Uuid};
 
 use super::leaders::Leaders;
 use crate::dispatch::Request;
+use crate::dispatch::authorize::Operation;
 use crate::dispatch::errors::Failure;
+use crate::share::session::{Acknowledgements, Outcomes};
 
 /// The length of a UUID as text.
 const MEMBER_ID_BYTES_MAX: usize = 36;
@@ -48,6 +50,23 @@ fn session_key<'a>(group_id: Option<&'a str>, member_id: Option<&'a str>) -> Res
     key.ok_or_else(|| {
         failure(ErrorCode::InvalidRequest, "The request needs a group id, and a member id of 1 to 36 bytes.")
     })
+}
+
+/// Fails unless the client may read the topic of a partition. With ACLs an unknown topic fails too, because it could become
+/// known while the request waits.
+fn check_read(request: &Request<'_>, id: LogId) -> Result<(), Failure> {
+    if request.access().principal().is_some() {
+        request.access().topic_by_id(Operation::Read, &request.node().metadata.borrow_image(), id.topic)?;
+    }
+    Ok(())
+}
+
+/// Removes the acknowledgements for topics that the client may not read, and returns their errors.
+fn take_denied(request: &Request<'_>, acknowledgements: &mut Acknowledgements) -> Outcomes {
+    let mut denied = Outcomes::new();
+    acknowledgements
+        .retain(|id, _| check_read(request, *id).map_err(|failure| denied.insert(*id, Err(failure))).is_ok());
+    denied
 }
 
 fn log_id(topic_id: Uuid, partition: i32) -> LogId {

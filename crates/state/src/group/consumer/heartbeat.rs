@@ -136,7 +136,7 @@ impl Draft<'_> {
 
     /// Stores the topics of the member's pattern. Returns false if the driver has to evaluate the pattern first.
     fn update_pattern(&mut self, pattern: &str, matched: Option<&Matched>, context: &Context) -> bool {
-        let version = context.image.topic_set_hash();
+        let version = context.image.topic_set_hash() ^ context.acl_fingerprint;
         let known = self.group.patterns.get(pattern);
         let checked = self.group.patterns_checked.get(pattern).or(known.map(|known| &known.version));
         if pattern.is_empty() || checked == Some(&version) {
@@ -145,7 +145,10 @@ impl Draft<'_> {
         let Some(matched) = matched.filter(|matched| matched.pattern == pattern) else { return false };
         // The result may be older than the stored one: keep every known topic that still exists.
         let topics = matched.topics.iter().chain(known.into_iter().flat_map(|known| &known.topics));
-        let topics = topics.filter(|name| context.image.topic(name).is_some()).cloned().collect();
+        let topics = topics
+            .filter(|name| context.image.topic(name).is_some() && !matched.hidden.contains(*name))
+            .cloned()
+            .collect();
         if known.is_some_and(|known| known.topics == topics) {
             self.group.patterns_checked.insert(pattern.into(), matched.topic_set_hash);
         } else {

@@ -22,6 +22,8 @@ pub const STATIC_LEAVE_EPOCH: i32 = -2;
 pub struct Context {
     pub image: Arc<Image>,
     pub settings: ConsumerGroupSettings,
+    /// Changes with the ACLs, and so with the topics that a pattern may match.
+    pub acl_fingerprint: i64,
 }
 
 /// ConsumerGroupHeartbeat. An optional field is `None` if it has not changed since the last heartbeat.
@@ -50,14 +52,21 @@ pub struct Heartbeat {
 pub struct Matched {
     pub pattern: String,
     pub topics: BTreeSet<String>,
-    /// [`Image::topic_set_hash`] of the image that was searched.
+    /// Matching topics that the member may not describe.
+    pub hidden: BTreeSet<String>,
+    /// [`Image::topic_set_hash`] of the image that was searched, XOR [`Context::acl_fingerprint`].
     pub topic_set_hash: i64,
 }
 
 impl Matched {
     /// Returns the result of searching no topics. The group keeps the topics that it knows, and asks again next time.
     pub fn postponed(pattern: String) -> Self {
-        Matched { pattern, topics: BTreeSet::new(), topic_set_hash: Image::default().topic_set_hash() }
+        Matched {
+            pattern,
+            topics: BTreeSet::new(),
+            hidden: BTreeSet::new(),
+            topic_set_hash: Image::default().topic_set_hash(),
+        }
     }
 }
 

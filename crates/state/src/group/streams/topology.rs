@@ -48,6 +48,11 @@ pub struct CopartitionGroup {
 }
 
 impl Topology {
+    /// Returns all topics that the application reads or writes.
+    pub fn topics(&self) -> impl Iterator<Item = &str> {
+        self.subtopologies.iter().flat_map(Subtopology::topics)
+    }
+
     /// Checks what does not depend on the metadata. The error is the message of STREAMS_INVALID_TOPOLOGY.
     pub(super) fn validate(&self) -> Result<(), String> {
         let references: usize = self.subtopologies.iter().map(Subtopology::topic_references).sum();

@@ -91,6 +91,8 @@ const fn dynamic(name: &'static str, config_type: ConfigType, default: &'static 
 #[rustfmt::skip]
 pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     unset("advertised.listeners", List, Any, "Addresses that the node advertises to clients."),
+    node("allow.everyone.if.no.acl.found", Boolean, "false", Any, "Whether every client may use a resource that has no ACL."),
+    unset("authorizer.class.name", String, Any, "The name of Kafka's StandardAuthorizer if ACLs are enabled."),
     node("auto.create.topics.enable", Boolean, "true", Any, "Whether a metadata request for an unknown topic creates the topic."),
     unset("broker.id", Int, AtLeast(0), "ID of the node. Former name of node.id."),
     unset("broker.rack", String, Any, "Rack or zone of the node. Replicas of a partition are distributed over racks."),
@@ -213,6 +215,7 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("share.coordinator.state.topic.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__share_group_state`. Fixed when that topic is created."),
     node("share.coordinator.state.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__share_group_state`. Applies when that topic is created."),
     node("socket.request.max.bytes", Int, "104857600", AtLeast(1), "Maximum size of a request."),
+    unset("super.users", String, Any, "Principals that may do everything, separated by semicolons."),
     node("transaction.max.timeout.ms", Int, "900000", AtLeast(1), "Maximum transaction timeout that a producer can request."),
     node("transaction.partition.verification.enable", Boolean, "true", Any, "Whether a leader checks with the coordinator that a partition is part of a transaction before it appends the first batch (KIP-890)."),
     node("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", AtLeast(1), "Interval between checks for expired transactional IDs."),

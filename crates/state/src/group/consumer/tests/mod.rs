@@ -38,7 +38,7 @@ impl Coordinator {
         let settings = ConsumerGroupSettings { assignment_interval_ms: 0, ..Default::default() };
         let mut coordinator = Coordinator {
             groups: Groups::new(GroupConfig::default()),
-            context: Context { image: Arc::default(), settings },
+            context: Context { image: Arc::default(), settings, acl_fingerprint: 0 },
             log: Vec::new(),
             replies: BTreeMap::new(),
             refuses_appends: false,
@@ -114,7 +114,8 @@ impl Coordinator {
                     .map(|topic| topic.name.to_string())
                     .filter(|name| name.starts_with(&pattern))
                     .collect();
-                let matched = Some(Matched { pattern, topics, topic_set_hash: image.topic_set_hash() });
+                let matched =
+                    Some(Matched { pattern, topics, hidden: [].into(), topic_set_hash: image.topic_set_hash() });
                 self.heartbeat(Heartbeat { matched, ..request })
             }
         }

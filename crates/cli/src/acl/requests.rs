@@ -1,0 +1,111 @@
+//! DescribeAcls, CreateAcls and DeleteAcls. Every broker takes them.
+
+use std::collections::BTreeSet;
+
+use chronik_client::messages::create_acls_request::AclCreation;
+use chronik_client::messages::delete_acls_request::DeleteAclsFilter;
+use chronik_client::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
+use chronik_client::messages::{
+    CreateAclsRequest, CreateAclsResponse, DeleteAclsRequest, DeleteAclsResponse, DescribeAclsRequest,
+    DescribeAclsResponse,
+};
+use chronik_client::{Cluster, To, Versions, message};
+use chronik_state::access::acl::{Acl, AclFilter, CHANGES_MAX, Operation, PatternType, Permission, ResourceType};
+
+use crate::connection::Failure;
+use crate::topic::select::refusal;
+
+const VERSIONS: Versions = Versions::new(1, 3);
+
+/// Returns all ACLs of the cluster.
+pub(super) async fn describe(cluster: &Cluster) -> Result<BTreeSet<Acl>, Failure> {
+    let request = message!(DescribeAclsRequest {
+        resource_type_filter: AclFilter::ANY,
+        resource_name_filter: None,
+        pattern_type_filter: AclFilter::ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: AclFilter::ANY,
+        permission_type: AclFilter::ANY,
+    });
+    let response =
+        cluster.ask(To::Any, &request, VERSIONS, |response: &DescribeAclsResponse| response.error_code).await?;
+    check("the ACLs cannot be listed", response.error_code, response.error_message.as_deref())?;
+    let acls =
+        response.resources.iter().flat_map(|resource| resource.acls.iter().map(move |entry| parse(resource, entry)));
+    let acls: Vec<_> = acls.collect();
+    if acls.contains(&None) {
+        crate::print::remark(
+            "warning: ACLs with a resource type or operation that this version does not know are left out",
+        );
+    }
+    Ok(acls.into_iter().flatten().collect())
+}
+
+pub(super) async fn create(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
+    for part in acls.chunks(CHANGES_MAX) {
+        let request = message!(CreateAclsRequest { creations: part.iter().copied().map(creation).collect() });
+        let code = |response: &CreateAclsResponse| response.results.first().map_or(0, |result| result.error_code);
+        for result in cluster.ask(To::Any, &request, VERSIONS, code).await?.results {
+            check("an ACL was not added", result.error_code, result.error_message.as_deref())?;
+        }
+    }
+    Ok(())
+}
+
+/// Each filter matches one ACL, so that an ACL that was added after the confirmation stays.
+pub(super) async fn delete(cluster: &Cluster, acls: &[&Acl]) -> Result<(), Failure> {
+    for part in acls.chunks(CHANGES_MAX) {
+        let request = message!(DeleteAclsRequest { filters: part.iter().copied().map(exact_filter).collect() });
+        let code =
+            |response: &DeleteAclsResponse| response.filter_results.first().map_or(0, |result| result.error_code);
+        for result in cluster.ask(To::Any, &request, VERSIONS, code).await?.filter_results {
+            let of_acls = result.matching_acls.into_iter().map(|acl| (acl.error_code, acl.error_message));
+            for (code, message) in of_acls.chain([(result.error_code, result.error_message)]) {
+                check("an ACL was not removed", code, message.as_deref())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check(what: &str, code: i16, message: Option<&str>) -> Result<(), Failure> {
+    if code == 0 { Ok(()) } else { Err(refusal(what.to_owned(), code, message)) }
+}
+
+fn parse(resource: &DescribeAclsResource, entry: &AclDescription) -> Option<Acl> {
+    Some(Acl {
+        principal: entry.principal.to_string(),
+        resource_type: ResourceType::from_code(resource.resource_type)?,
+        pattern_type: PatternType::from_code(resource.pattern_type)?,
+        name: resource.resource_name.to_string(),
+        host: entry.host.to_string(),
+        operation: Operation::from_code(entry.operation)?,
+        permission: Permission::from_code(entry.permission_type)?,
+    })
+}
+
+fn creation(acl: &Acl) -> AclCreation {
+    message!(AclCreation {
+        resource_type: acl.resource_type.code(),
+        resource_name: acl.name.as_str().into(),
+        resource_pattern_type: acl.pattern_type.code(),
+        principal: acl.principal.as_str().into(),
+        host: acl.host.as_str().into(),
+        operation: acl.operation.code(),
+        permission_type: acl.permission.code(),
+    })
+}
+
+fn exact_filter(acl: &Acl) -> DeleteAclsFilter {
+    let acl = creation(acl);
+    message!(DeleteAclsFilter {
+        resource_type_filter: acl.resource_type,
+        resource_name_filter: Some(acl.resource_name),
+        pattern_type_filter: acl.resource_pattern_type,
+        principal_filter: Some(acl.principal),
+        host_filter: Some(acl.host),
+        operation: acl.operation,
+        permission_type: acl.permission_type,
+    })
+}

@@ -1,0 +1,156 @@
+use std::collections::BTreeSet;
+
+use proptest::collection::vec;
+use proptest::option;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+
+use super::Operation::*;
+use super::PatternType::{Literal, Prefixed};
+use super::Permission::{Allow, Deny};
+use super::*;
+use crate::metadata::record::Record;
+use crate::metadata::{Controller, Image, MetadataError};
+
+const OPERATIONS: &[Operation] = &[All, Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs];
+/// `ä` and `ö` have the same first byte.
+const NAMES: &str = "[aäö*]{1,3}";
+
+fn acl(permission: Permission, operation: Operation, pattern_type: PatternType, name: &str) -> Acl {
+    let (principal, host, name) = ("User:a".into(), WILDCARD.into(), name.into());
+    Acl { principal, resource_type: ResourceType::Topic, pattern_type, name, host, operation, permission }
+}
+
+fn client(address: &str) -> Client<'static> {
+    Client { principal: "User:a", address: address.parse().unwrap() }
+}
+
+fn applied(mut image: Image, records: impl IntoIterator<Item = Record>) -> Image {
+    records.into_iter().for_each(|record| image.apply(&record));
+    image
+}
+
+fn image_of(acls: &[Acl]) -> Image {
+    applied(Image::default(), acls.iter().cloned().map(Record::Acl).chain([Record::of_version(5)]))
+}
+
+/// Kafka's rules, applied to a plain list.
+fn naive(acls: &[Acl], is_open: bool, operation: Operation, topic: &str) -> Verdict {
+    let of_topic =
+        acls.iter().filter(|acl| acl.resource_type == ResourceType::Topic).filter(|acl| match acl.pattern_type {
+            Literal => acl.name == topic || acl.name == "*",
+            Prefixed => topic.starts_with(&acl.name),
+        });
+    let has = |permission, operations: &[Operation]| {
+        let mut own =
+            of_topic.clone().filter(|acl| acl.principal != "User:b" && ["*", "10.0.0.1"].contains(&&*acl.host));
+        own.any(|acl| acl.permission == permission && operations.contains(&acl.operation))
+    };
+    let is_implied = (operation == Describe && has(Allow, &[Read, Write, Delete, Alter]))
+        || (operation == DescribeConfigs && has(Allow, &[AlterConfigs]));
+    if has(Deny, &[All, operation]) {
+        Verdict::Denied
+    } else if has(Allow, &[All, operation]) || is_implied || (is_open && of_topic.count() == 0) {
+        Verdict::Allowed
+    } else {
+        Verdict::NotAllowed
+    }
+}
+
+prop_compose! {
+    fn any_acl()(
+        principal in "User:[ab*]",
+        resource_type in select(&[ResourceType::Topic, ResourceType::Topic, ResourceType::Group][..]),
+        pattern_type in select(PatternType::VALUES),
+        name in NAMES,
+        host in r"\*|\*|10\.0\.0\.[12]|localhost",
+        operation in select(OPERATIONS),
+        permission in select(&[Allow, Allow, Deny][..]),
+    ) -> Acl {
+        Acl { principal, resource_type, pattern_type, name, host, operation, permission }
+    }
+}
+
+proptest! {
+    #[test]
+    fn the_index_decides_like_a_plain_list(
+        created in vec(any_acl(), 1..80),
+        deleted in vec(any::<Index>(), 0..20),
+        topics in vec("[aäö*]{0,4}", 20),
+        is_open: bool,
+    ) {
+        let deleted: Vec<Acl> = deleted.iter().map(|index| index.get(&created).clone()).collect();
+        let image = applied(image_of(&created), deleted.iter().cloned().map(Record::RemoveAcl));
+        let list: Vec<Acl> = created.into_iter().filter(|acl| !deleted.contains(acl)).collect();
+        prop_assert_eq!(&image, &image_of(&list));
+        let settings = AclSettings { allow_everyone_if_no_acl_found: is_open, ..AclSettings::default() };
+        for topic in &topics {
+            for &operation in &OPERATIONS[1..] {
+                let verdict = settings.evaluate(image.acls(), client("10.0.0.1"), operation, Resource::Topic(topic));
+                prop_assert_eq!(verdict, naive(&list, is_open, operation, topic), "{} {}", operation, topic);
+            }
+        }
+        let mut names = list.iter().flat_map(|acl| [acl.name.clone(), format!("{}z", acl.name)]).chain(["z".into()]);
+        let may_write = names.any(|name| naive(&list, is_open, Write, &name) == Verdict::Allowed);
+        prop_assert_eq!(settings.may_write_any_topic(image.acls(), client("10.0.0.1")), may_write);
+    }
+
+    #[test]
+    fn snapshots_and_copies_have_the_same_acls(before in vec(any_acl(), 0..9), after in vec(any_acl(), 0..9)) {
+        let (before, after) = (image_of(&before), image_of(&after));
+        prop_assert_eq!(&applied(Image::default(), after.to_records()), &after);
+        prop_assert_eq!(&applied(before.clone(), before.records_towards(&after)), &after);
+    }
+
+    #[test]
+    fn a_selection_by_index_equals_a_scan(
+        acls in vec(any_acl(), 0..40),
+        name in option::of(NAMES),
+        principal in option::of("User:[ab*]"),
+        resource_type in option::of(Just(ResourceType::Topic)),
+        code in 1..=4i8,
+    ) {
+        let (name, principal, name_match) = (name.as_deref(), principal.as_deref(), NameMatch::from_code(code).unwrap());
+        let filter = AclFilter { resource_type, name, name_match, principal, ..AclFilter::default() };
+        let (image, scanned) = (image_of(&acls), BTreeSet::from_iter(acls.iter().filter(|acl| filter.matches(acl))));
+        prop_assert_eq!(BTreeSet::from_iter(image.acls().select(&filter)), scanned);
+    }
+}
+
+#[test]
+fn a_check_among_ten_thousand_acls_visits_only_the_matching_ones() {
+    let prefixes = (0..5000).map(|number| acl(Allow, Read, Prefixed, &format!("t{number}")));
+    let users = (0..5000).map(|number| Acl { principal: format!("User:{number}"), ..acl(Deny, All, Literal, "*") });
+    let image = image_of(&prefixes.chain(users).collect::<Vec<_>>());
+    for topic in (1000..5000).map(|number| format!("t{number}.x")) {
+        let visited =
+            image.acls().covering(ResourceType::Topic, &topic).flat_map(|found| found.of_client(client("::1")));
+        assert_eq!(Vec::from_iter(visited.map(|acl| &*acl.name)), [5, 4, 3, 2].map(|length| &topic[..length]));
+    }
+}
+
+#[test]
+fn hosts_match_in_every_spelling_and_super_users_ignore_denials() {
+    for (host, address) in [("0:0:0:0:0:0:0:1", "::1"), ("10.0.0.1", "::ffff:10.0.0.1")] {
+        let image = image_of(&[Acl { host: host.into(), ..acl(Deny, Read, Literal, "t") }]);
+        let verdict =
+            |settings: AclSettings| settings.evaluate(image.acls(), client(address), Read, Resource::Topic("t"));
+        assert_eq!(verdict(AclSettings::default()), Verdict::Denied);
+        assert_eq!(
+            verdict(AclSettings { super_users: ["User:a".into()].into(), ..Default::default() }),
+            Verdict::Allowed
+        );
+    }
+}
+
+#[test]
+fn changes_are_idempotent_and_bounded_and_need_level_5() {
+    let (old, new) = (acl(Allow, Read, Literal, "old"), acl(Allow, Read, Literal, "new"));
+    let controller = Controller::new(Default::default(), image_of(std::slice::from_ref(&old)));
+    assert_eq!(controller.create_acls(&[&old, &new, &new]).records, [Record::Acl(new.clone())]);
+    let deletion = controller.delete_acls(&[AclFilter::default(); 2]);
+    assert_eq!((deletion.records, deletion.reply), (vec![Record::RemoveAcl(old.clone())], Ok(vec![vec![old]; 2])));
+    assert!(controller.create_acls(&[&new].repeat(CHANGES_MAX + 1)).reply.is_err());
+    assert!(controller.delete_acls(&[AclFilter::default()].repeat(CHANGES_MAX + 1)).reply.is_err());
+    assert!(matches!(Controller::default().create_acls(&[&new]).reply, Err(MetadataError::UnsupportedVersion(_))));
+}
