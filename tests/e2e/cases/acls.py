@@ -27,6 +27,7 @@ from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.messages import errors, values_of
 from harness.registry import case
+from harness.security import Security
 
 TOPIC_DENIED, INVALID_REQUEST, SECURITY_DISABLED = DENIED[TOPIC], 42, 54
 ALL_GROUPS = Right(READ, GROUP, "*")
@@ -203,6 +204,11 @@ def the_settings_work_under_both_names(cx):
         node.tables["acl"] = table
         equal(errors(anonymous(node.start()).ask("DescribeAcls", acls.EVERY_ACL)), expected, (table, of_kafka))
         node.kill()
+    node = cx.new_broker("with-admin")
+    security = Security(cx).attach(node)
+    del node.tables["acl"]
+    equal(errors(anonymous(node.start()).ask("DescribeAcls", acls.EVERY_ACL)), denied)
+    equal(errors(User("User:admin", [security.log_in()]).ask("DescribeAcls", acls.EVERY_ACL)), set())
     file = cx.directory / "checked.toml"
     for text, code, said in [
         ('acl.super_users = ["User:CN=a,O=b", "User:c"]', 0, "valid"),
@@ -231,7 +237,7 @@ def a_restarted_node_never_applies_its_old_acls(cx):
 @case(fresh=True, only_chronik=True)
 def a_restarted_follower_waits_for_the_acls_of_its_leader(cx):
     address = f"127.0.0.1:{free_port()}"
-    leader = cx.new_broker("leader", settings=acls.SETTINGS, replication={"followers": address}).start()
+    leader = cx.new_broker("leader", settings=acls.SETTINGS, replication={"followers": [address]}).start()
     follower = cx.new_broker("follower", settings={"node.id": 2, "super.users": "User:ops"}, replication={"receiver": address})
     admin = Administrator([leader])
     admin.give(admin, Right(DESCRIBE))
@@ -300,4 +306,4 @@ def the_acl_command_and_kafka_acls_agree(cx):
     ]:
         commands.run(cx, "acl", *line.split(), code=code)
     equal(ours("remove --user shop --yes"), ["removed"] * 2)
-    equal(commands.run(cx, "acl", "list").out.split()[7:], "User:* Deny DescribeConfigs Topic Prefixed ord 10.0.0.1".split())
+    equal(" ".join(commands.run(cx, "acl", "list").out.split()[7:]), "User:* Deny DescribeConfigs Topic Prefixed ord 10.0.0.1")

@@ -1,5 +1,7 @@
 """Sends the steps of `acl_steps` without rights, with all rights but one, and with exactly their rights."""
 
+from itertools import pairwise
+
 from harness import acls
 from harness.acl_steps import OPEN, Names, steps
 from harness.acls import ALTER, ALTER_CONFIGS, DELETE, DESCRIBE, DESCRIBE_CONFIGS, READ, WRITE
@@ -33,8 +35,7 @@ class Walk:
         admin.create_topic("secret-old")
         admin.do("Produce", acls.produce(names.topic, names.topic_id))
         admin.do("CreateAcls", {"Creations": [names.on_topic(READ).creation("User:secret-user")]})
-        planned = steps(names)
-        for step, following in zip(planned, planned[1:]):
+        for step, following in pairwise(steps(names)):
             if step.api == "FindCoordinator":
                 admin.do(step.api, step.body)
             elif step.api.endswith("GroupDescribe"):
