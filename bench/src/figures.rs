@@ -1,5 +1,6 @@
 //! All figures, in the order in which they are taken and shown.
 
+mod acls;
 mod baseline;
 mod cluster;
 mod cluster_moves;
@@ -16,6 +17,7 @@ mod partitions;
 mod produce;
 mod rebalance;
 mod restart;
+mod security;
 mod shapes;
 mod start;
 mod streams;
@@ -45,6 +47,9 @@ pub(crate) const ALL: &[Figure] = &[
     compaction::FIGURE,
     rebalance::FIGURE,
     coordinator_load::FIGURE,
+    security::TLS,
+    security::LOGINS,
+    acls::FIGURE,
     baseline::FIGURE,
 ];
 

@@ -13,6 +13,7 @@ mod process;
 mod raw;
 mod report;
 mod sample;
+mod secured;
 mod session;
 mod topic;
 mod trio;

@@ -193,7 +193,7 @@ fn end_with_the_bench() -> std::io::Result<()> {
     Ok(rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?)
 }
 
-fn server(program: &Path, directory: &Path, port: u16, sync: &str, settings: Settings) -> Result<Command> {
+pub(crate) fn server(program: &Path, directory: &Path, port: u16, sync: &str, settings: Settings) -> Result<Command> {
     let config = directory.join("chronik.toml");
     let mut text = format!("[node.addresses]\nkafka = \"127.0.0.1:{port}\"\n[storage]\nsync = \"{sync}\"\n[kafka]\n");
     text.extend(settings.iter().map(|(name, value)| format!("\"{name}\" = {value}\n")));

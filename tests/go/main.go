@@ -30,6 +30,7 @@ var cases = map[string]func(ctx context.Context, e *env) error{
 	"delete-records":   deleteRecords,
 	"errors":           wrongInput,
 	"read-compacted":   readCompacted,
+	"logins":           logins,
 	"regex":            regex,
 	"produce-until":    produceUntil,
 	"list-transitions": groupStates,

@@ -250,6 +250,7 @@ class Kafka(Broker):
     def __init__(self, directory, settings=None, **_):
         super().__init__(directory, settings)
         self.controller_port = free_port()
+        self.java_options = []
 
     def prepare(self):
         properties = {
@@ -284,7 +285,7 @@ class Kafka(Broker):
         return f"{self.node_id}@127.0.0.1:{self.controller_port}"
 
     def _command(self):
-        return [*java("-Xmx768m"), "kafka.Kafka", self.directory / "server.properties"]
+        return [*java("-Xmx768m", *self.java_options), "kafka.Kafka", self.directory / "server.properties"]
 
 
 def java(*options):

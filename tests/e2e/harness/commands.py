@@ -5,7 +5,7 @@ import os
 import subprocess
 
 DONE, FAILED, USAGE, CONFIGURATION, UNREACHABLE = 0, 1, 2, 3, 4
-NOT_FOUND, REFUSED, PARTLY = 6, 7, 8
+DENIED, NOT_FOUND, REFUSED, PARTLY = 5, 6, 7, 8
 
 
 class Ended:

@@ -97,7 +97,8 @@ fn prepare(at: &At, load: &Load, settings: Settings, topic: &str, own: &OwnTopic
             Err(LoadError::NoTopic(_)) if !matches!(load, Load::Consume(..)) => None,
             found => Some(found?),
         },
-        None => None,
+        // `--against` may name another listener of the first cluster, which has the topic already.
+        None => cluster.describe_topic(topic).ok(),
     };
     let is_new = existing.is_none();
     let target = match existing {

@@ -123,8 +123,9 @@ fn one_of(
     let Some((name, value)) = properties.first(names) else { return Ok(None) };
     choices.into_iter().find(|choice| choice.eq_ignore_ascii_case(value)).map(Some).ok_or_else(|| {
         let fix = match closest(&value.to_uppercase(), choices.into_iter()) {
+            _ if value.contains(['"', '\'', '#']) => "remove quotes and comments: they are part of a value".to_owned(),
             Some(nearest) => format!("did you mean `{nearest}`?"),
-            None => "write one of them, without quotes or a comment on the same line".to_owned(),
+            None => "write one of them".to_owned(),
         };
         let what = format!("{name} is none of {}", choices.join(", "));
         properties.at(name, Problem::error(Code::OutOfRange, what).fix(fix))

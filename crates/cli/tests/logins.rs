@@ -1,0 +1,23 @@
+//! The error codes of `certs` and of logins. The end-to-end cases in `commands_logins.py` test the behaviour.
+
+mod common;
+
+use common::Workplace;
+use common::server::Server;
+
+#[test]
+fn an_authority_is_not_overwritten() {
+    let workplace = Workplace::new();
+    workplace.run(&["certs", "create"], &[]).says(0, &[]);
+    workplace.run(&["certs", "create"], &[]).says(7, &["error[CHK0509]: certs/ca.crt exists already", "certs renew"]);
+}
+
+#[test]
+fn a_login_at_a_plain_listener_and_a_password_in_an_argument_are_named() {
+    let workplace = Workplace::new();
+    let server = Server::start(&workplace, &[], &[]);
+    let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
+    let line = format!("topic list -b 127.0.0.1:{} {login}", server.port);
+    let run = workplace.run(&line.split(' ').collect::<Vec<_>>(), &[]);
+    run.says(3, &["warning[CHK0114]: -X sasl.password", "error[CHK0510]", "the listener does not use SASL"]);
+}
