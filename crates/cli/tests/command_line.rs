@@ -297,7 +297,7 @@ fn every_help_ends_with_the_exit_codes() {
         (&["--help"][..], all),
         (&["help"], all),
         (&["start", "--help"], &[0, 1, 2, 3]),
-        (&["config", "--help"], &[0, 2, 3]),
+        (&["config", "--help"], &[0, 1, 2, 3, 4, 5]),
         (&["config", "show", "--help"], &[0, 2, 3]),
         (&["cluster", "--help"], &[0, 1, 2, 3, 4, 5, 6, 7, 9, 10, 130]),
         (&["cluster", "status", "--help"], &[0, 1, 2, 3, 4, 5, 10, 130]),
