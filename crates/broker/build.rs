@@ -24,6 +24,7 @@ fn main() {
         .method(method("heartbeat", "Heartbeat").build())
         .method(method("alter_partitions", "AlterPartitions").build())
         .method(method("allocate_producer_ids", "AllocateProducerIds").build())
+        .method(method("alter_tier", "AlterTier").build())
         .method(method("forward", "Forward").build())
         .method(method("group_lags", "GroupLags").build())
         .method(method("share_state", "ShareState").build())

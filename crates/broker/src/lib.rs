@@ -37,6 +37,7 @@ mod start;
 mod task;
 #[cfg(test)]
 mod testing;
+mod tier;
 mod transaction;
 mod upkeep;
 mod versions;

@@ -33,6 +33,7 @@ use crate::security::Security;
 use crate::settings::Settings;
 use crate::share::Shares;
 use crate::start;
+use crate::tier::Tier;
 use crate::transaction::TransactionMachine;
 use crate::upkeep::Bell;
 use crate::versions::Versions;
@@ -72,6 +73,8 @@ pub(crate) struct Node {
     /// Rung when upkeep should look at the storage.
     pub(crate) upkeep: Bell,
     pub(crate) cleaner: Cleaner,
+    /// `None` without an object store.
+    pub(crate) tier: Option<Arc<Tier>>,
     pub(crate) connections: AtomicUsize,
     pub(crate) metrics: Metrics,
     /// Clients, by whether they come where they are told.
@@ -119,6 +122,11 @@ impl Node {
     /// Which of the signals belongs to the thread that replicates: the one behind those of the threads that serve connections.
     pub(crate) fn replication_index(&self) -> usize {
         start::reactor_count(&self.config)
+    }
+
+    /// Returns the index of the tiering thread's signal, which follows that of the replication thread.
+    pub(crate) fn tier_index(&self) -> usize {
+        self.signals.len() - 1 - usize::from(self.cluster.is_some())
     }
 
     /// Tells the reactors that a commit has ended, the one that did it apart.

@@ -166,6 +166,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let segment_writer = committer::spawn_segment_writer(&node).map_err(StartError::System)?;
     let flusher = committer::spawn_flusher(&node).map_err(StartError::System)?;
     let replication = replication::spawn(&node).map_err(StartError::System)?;
+    let tier = crate::tier::spawn(&node).map_err(StartError::System)?;
     let control = control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
@@ -220,7 +221,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     });
     let threads_failed = runtime.block_on(async {
         tokio::select! {
-            failed = close(&node, reactors.into_iter().chain([upkeep, disk_watch, repair]).chain(control).chain(replication).collect(), [committer, segment_writer, flusher]) => failed,
+            failed = close(&node, reactors.into_iter().chain([upkeep, disk_watch, repair]).chain(tier).chain(control).chain(replication).collect(), [committer, segment_writer, flusher]) => failed,
             _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
             _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
         }
@@ -461,8 +462,9 @@ impl Prepared {
             recovered_entries: recovered.entries,
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
-        // Every thread that appends: those that serve connections, then the one that replicates, last the one that keeps the metadata.
-        let threads = reactor_count(&config) + usize::from(replication.has_thread()) + usize::from(cluster.is_some());
+        let tier = config.tier.store.as_ref().map(|_| Arc::default());
+        // Every thread that appends: those that serve connections, then replication and tiering, last the one that keeps the metadata.
+        let threads = reactor_count(&config) + usize::from(replication.has_thread()) + usize::from(tier.is_some()) + usize::from(cluster.is_some());
         let node = Arc::new(Node {
             partitions: Registry::default(),
             replication,
@@ -481,6 +483,7 @@ impl Prepared {
             examiner: Examiner::default(),
             upkeep: Bell::default(),
             cleaner: Default::default(),
+            tier,
             connections: AtomicUsize::new(0),
             metrics: Metrics::new(threads),
             guests: Guests::new(&config),
@@ -562,6 +565,7 @@ fn told_at_start(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static str
         ("process.roles", "broker,controller".to_owned()),
     ];
     told.extend(config.security.session_max_ms.map(|ms| ("connections.max.reauth.ms", ms.to_string())));
+    told.extend(config.tier.store.as_ref().map(|_| (chronik_state::tier::STORE_CONFIG, "true".to_owned())));
     if let Some(factor) = config.kafka.get("default.replication.factor") {
         told.push(("offsets.topic.replication.factor", factor.clone()));
     }

@@ -33,7 +33,7 @@ mod stream;
 
 pub use chronik_wire::{
     ApiKey, ErrorCode, Uuid, Versions, consumer_assignment, decode_response, disk_silence, leader_silence, members,
-    message, messages, stored_users, transaction_age,
+    message, messages, stored_users, tier_status, transaction_age,
 };
 pub use cluster::{Broker, Cluster, ListedOffset, Metadata, OffsetQuery, Partition, To, Topic, Topics};
 pub use connection::{ClientError, Connection};

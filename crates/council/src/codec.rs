@@ -10,6 +10,7 @@
 mod acl;
 mod members;
 mod users;
+mod tier;
 
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::record as state;
@@ -17,6 +18,8 @@ use chronik_state::metadata::LevelRange;
 use chronik_state::metadata::record::Record;
 use prost::Message;
 use thiserror::Error;
+
+pub use tier::TierChange;
 
 /// The first byte of every record that the first programs can follow.
 const VERSION: u8 = 1;
@@ -82,7 +85,7 @@ fn moves(record: &Record) -> bool {
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 30, 40, 41")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 26, 30, 40, 41")]
     kind: Option<Kind>,
 }
 
@@ -120,6 +123,8 @@ enum Kind {
     Acl(acl::Acl),
     #[prost(message, tag = "41")]
     RemoveAcl(acl::Acl),
+    #[prost(message, tag = "26")]
+    Tier(tier::Tier),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -371,6 +376,7 @@ impl From<&Record> for Kind {
             Record::ProducerIds(record) => {
                 Kind::ProducerIds(ProducerIds { broker_id: record.broker_id, next: record.next })
             }
+            Record::Tier(record) => Kind::Tier(record.into()),
             Record::UnregisterBroker(id) => Kind::UnregisterBroker(*id),
             Record::User(record) => Kind::User(record.into()),
             Record::Rebalance(record) => Kind::Rebalance(record.into()),
@@ -484,6 +490,7 @@ impl TryFrom<Kind> for Record {
             Kind::ProducerIds(ProducerIds { broker_id, next }) => {
                 Record::ProducerIds(state::ProducerIdsRecord { broker_id, next })
             }
+            Kind::Tier(message) => Record::Tier(message.try_into()?),
             Kind::UnregisterBroker(id) => Record::UnregisterBroker(id),
             Kind::User(message) => Record::User(message.try_into()?),
             Kind::Rebalance(message) => Record::Rebalance(message.try_into()?),

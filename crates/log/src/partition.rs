@@ -40,6 +40,7 @@ mod reference;
 mod reset;
 mod retain;
 mod segment;
+mod tier;
 mod time;
 mod transactions;
 
@@ -57,7 +58,7 @@ pub(crate) use adopt::Verifier;
 use reference::Referring;
 pub(crate) use segment::Segment;
 use segment::{Bounds, ReadContext, SegmentView};
-pub use time::TimestampOffset;
+pub use time::{TimestampOffset, first_in_batch};
 pub use transactions::Admission;
 
 /// What a topic's configuration says about its logs. Names as Kafka's topic configs.

@@ -17,6 +17,7 @@ pub mod partition;
 pub mod rule;
 pub mod share;
 mod snapshot;
+pub mod tier;
 pub mod transaction;
 
 pub use snapshot::SnapshotError;

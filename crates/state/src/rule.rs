@@ -239,6 +239,32 @@ pub enum Rule {
     InstanceIsReleasedFirst,
     /// A converted classic member holds the partitions that it joined with. Else a cooperative consumer shares them with a new member.
     UpgradeKeepsOwnedPartitions,
+    /// Only the leader of the current epoch changes a tiered log. Else an upload is committed that the collector has deleted.
+    UploadsAreFenced,
+    /// Each attempt to upload has its own names. Else a delayed request of a failed attempt changes a committed segment.
+    UploadsHaveOwnNames,
+    /// An upload from before tiering was switched off is refused. Else its objects are looked for in another directory.
+    UploadsNameTheirGeneration,
+    /// An upload begins at or after the end of the tiered log. Else deleted records come back without their objects.
+    TieredOffsetsOnlyGrow,
+    /// Uploads end at the last stable offset. Else the store has records that are truncated or aborted later.
+    OnlyStableRecordsAreTiered,
+    /// An uploader keeps its objects if their commit got no answer. It may have succeeded.
+    UnansweredCommitsKeepObjects,
+    /// Local retention deletes only records whose upload is committed. Else they are lost while the store fails.
+    LocalRecordsAwaitUpload,
+    /// A leader that lacks tiered records restarts its log after them. Else it gives their offsets to other records.
+    LeadersContinueTheTier,
+    /// A follower appends tiered records only to a log with the same epochs. Else they hide that it has diverged.
+    CopiesContinueOneHistory,
+    /// The collector spares an upload that can still be committed.
+    CollectorSparesPendingUploads,
+    /// The collector spares a generation that its image does not know yet.
+    CollectorSparesNewTopics,
+    /// All segments are in one store. Else a node with another URL uploads records that no other node can read.
+    OneStorePerCluster,
+    /// A cluster deletes nothing after its successor has marked the store. Else it deletes the segments that they share.
+    SupersededClustersStop,
 }
 
 impl Rule {
@@ -252,6 +278,23 @@ impl Rule {
         Rule::OldCoordinatorsAreFenced,
         Rule::LateMarkersAreRefused,
         Rule::MarkersCancelVerifications,
+    ];
+
+    /// The rules of tiered storage, which are not in [`Rule::ALL`].
+    pub const TIER: [Rule; 13] = [
+        Rule::UploadsAreFenced,
+        Rule::UploadsHaveOwnNames,
+        Rule::UploadsNameTheirGeneration,
+        Rule::TieredOffsetsOnlyGrow,
+        Rule::OnlyStableRecordsAreTiered,
+        Rule::UnansweredCommitsKeepObjects,
+        Rule::LocalRecordsAwaitUpload,
+        Rule::LeadersContinueTheTier,
+        Rule::CopiesContinueOneHistory,
+        Rule::CollectorSparesPendingUploads,
+        Rule::CollectorSparesNewTopics,
+        Rule::OneStorePerCluster,
+        Rule::SupersededClustersStop,
     ];
 
     /// The rules of compaction, which are not in [`Rule::ALL`].

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use chronik_log::Lsn;
 use chronik_state::metadata::{Image, topic_name};
+use chronik_state::tier::{Action, Change, Outcome};
 use chronik_wire::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use chronik_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use chronik_wire::{ErrorCode, message};
@@ -17,9 +18,8 @@ use chronik_wire::{ErrorCode, message};
 use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
-use crate::net::reactor::Position;
+use crate::net::reactor::{Position, Reactor};
 use crate::net::turn::Turns;
-use crate::node::Node;
 use crate::partition::Partition;
 use crate::partition::find::led_here;
 
@@ -40,8 +40,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let allowed = request.check(Operation::Delete, Resource::Topic(&topic.name));
         for asked in &topic.partitions {
-            let deleted =
-                allowed.and_then(|()| delete(request.node(), &image, &topic.name, asked.partition_index, asked.offset));
+            let deleted = match allowed {
+                Ok(()) => delete(request.reactor, &image, &topic.name, asked.partition_index, asked.offset).await,
+                Err(denied) => Err(denied),
+            };
             if let Ok((_, lsn)) = &deleted {
                 wait_for = wait_for.max(Some(*lsn));
             }
@@ -63,14 +65,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 type Deleted = (i32, Result<Arc<Partition>, ErrorCode>);
 
-fn delete(
-    node: &Node,
+async fn delete(
+    reactor: &Reactor,
     image: &Image,
     topic: &str,
     index: i32,
     offset: i64,
 ) -> Result<(Arc<Partition>, Lsn), ErrorCode> {
-    let partition = led_here(node, image, topic, index)?;
+    let partition = led_here(&reactor.node, image, topic, index)?;
+    let leader_epoch = partition.leads_in().ok_or(ErrorCode::NotLeaderOrFollower)?;
     if topic_name::is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }
@@ -81,6 +84,14 @@ fn delete(
     let offset = if offset == HIGH_WATERMARK { high_watermark } else { offset };
     if !(0..=high_watermark).contains(&offset) {
         return Err(ErrorCode::OffsetOutOfRange);
+    }
+    if partition.settings().tier.is_some() && offset > partition.start_offset() {
+        let change = Change { log: partition.id, leader_epoch, action: Action::DeleteBefore(offset) };
+        match crate::tier::commit(reactor, &change).await {
+            Outcome::Committed if partition.leads_since(leader_epoch) => {}
+            Outcome::Committed | Outcome::Refused => return Err(ErrorCode::NotLeaderOrFollower),
+            Outcome::NotSent | Outcome::Unanswered => return Err(ErrorCode::RequestTimedOut),
+        }
     }
     let lsn = partition.log.advance_log_start(offset).map_err(|error| errors::append(&error))?;
     partition.on_log_start();
@@ -95,7 +106,7 @@ fn fail_all<T>(topics: &mut [(T, Vec<Deleted>)], error: ErrorCode) {
 
 fn result((partition_index, deleted): Deleted) -> DeleteRecordsPartitionResult {
     let (low_watermark, error) = match deleted {
-        Ok(partition) => (partition.log.log_start_offset(), ErrorCode::None),
+        Ok(partition) => (partition.start_offset(), ErrorCode::None),
         Err(error) => (NO_LOW_WATERMARK, error),
     };
     message!(DeleteRecordsPartitionResult { partition_index, low_watermark, error_code: error.code() })

@@ -3,7 +3,7 @@
 //! Timestamps from 0 on ask for the first record that is as young or younger. Below 0 they mean: −1 the end that readers may
 //! see, −2 the start, −3 the youngest record (version 7 on, KIP-734), −4 the start on this node's disk (version 8 on, KIP-405),
 //! −5 the newest offset in tiered storage (version 9 on, KIP-1005), −6 the first that is not there yet (version 11 on,
-//! KIP-1023); nothing is tiered here, so −4 is the start, and −5 and −6 are none. Others, and these in earlier versions,
+//! KIP-1023); for a topic that is not tiered, −4 is the start, and −5 and −6 are none. Others, and these in earlier versions,
 //! are UNSUPPORTED_VERSION. Where there is no such record, offset and timestamp are −1.
 //!
 //! Who does not lead is NOT_LEADER_OR_FOLLOWER; who leads and does not know yet how far the leader before came, OFFSET_NOT_AVAILABLE
@@ -14,6 +14,7 @@
 use std::collections::BTreeSet;
 
 use chronik_log::TimestampOffset;
+use chronik_state::health::TierStatus;
 use chronik_state::ids::Offset;
 use chronik_state::metadata::Image;
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -21,6 +22,7 @@ use chronik_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse
 use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
+use tokio::time::Instant;
 
 use crate::cleaner::CLEAN_OFFSET;
 use crate::dispatch::authorize::{Access, Operation, Resource};
@@ -30,6 +32,7 @@ use crate::net::turn::Turns;
 use crate::node::Node;
 use crate::partition::Partition;
 use crate::partition::find::{held_here, read_here};
+use crate::tier::{self, Search};
 
 serves!(ListOffsets, InHandler);
 
@@ -61,6 +64,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         read_committed: body.isolation_level == 1,
         repeated: repeated(&body.topics),
         any_replica: body.replica_id == ANY_REPLICA,
+        began: Instant::now(),
     };
     let (mut topics, mut turns) = (Vec::with_capacity(body.topics.len()), Turns::default());
     for topic in &body.topics {
@@ -89,6 +93,7 @@ struct Found {
     is_damaged: bool,
     /// Of the oldest open transaction, for the same requests.
     transaction_age_ms: Option<u64>,
+    tier: Option<TierStatus>,
 }
 
 struct Lookup<'a> {
@@ -100,6 +105,7 @@ struct Lookup<'a> {
     read_committed: bool,
     repeated: FxHashSet<(&'a str, i32)>,
     any_replica: bool,
+    began: Instant,
 }
 
 impl Lookup<'_> {
@@ -126,7 +132,7 @@ impl Lookup<'_> {
             let partition = held_here(self.node, self.image, topic, asked.partition_index)?;
             partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
             let offset = partition.log.clean_offset().map_err(|_| ErrorCode::KafkaStorageError)?;
-            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch: partition.leader_epoch(), is_damaged: false, transaction_age_ms: None }));
+            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch: partition.leader_epoch(), ..Found::default() }));
         }
         if !is_known(asked.timestamp, self.version) {
             return Err(ErrorCode::UnsupportedVersion);
@@ -138,19 +144,15 @@ impl Lookup<'_> {
             let partition = held_here(self.node, self.image, topic, asked.partition_index)?;
             let (offset, leader_epoch) = (partition.log.log_end_offset(), partition.leader_epoch());
             let (is_damaged, transaction_age_ms) = (partition.log.has_damage(), partition.transaction_age_ms());
-            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms }));
+            let tier = tier::status::of(self.node, &partition);
+            return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier }));
         }
         let partition = read_here(self.node, self.image, topic, asked.partition_index)?;
         partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
-        let (timestamp, version, read_committed) = (asked.timestamp, self.version, self.read_committed);
-        if read_committed && partition.rebuilds_transactions() {
+        if self.read_committed && partition.rebuilds_transactions() {
             return Err(ErrorCode::LeaderNotAvailable);
         }
-        if !reads_records(timestamp) {
-            return find(&partition, timestamp, version, read_committed);
-        }
-        // From disk, and all that a large compressed batch holds.
-        self.node.examiner.run(move || find(&partition, timestamp, version, read_committed)).await
+        find(self, &partition, asked.timestamp).await
     }
 
     fn response(
@@ -168,6 +170,10 @@ impl Lookup<'_> {
                 }
                 if let Some(age_ms) = found.transaction_age_ms.filter(|_| self.version >= TAGGED_FIELDS_VERSION) {
                     response.unknown_tagged_fields = chronik_wire::of_transaction_age(age_ms);
+                }
+                if let Some(TierStatus { lag_bytes, lag_ms, error }) = found.tier.filter(|_| self.version >= TAGGED_FIELDS_VERSION) {
+                    let fields = &mut response.unknown_tagged_fields;
+                    *fields = chronik_wire::with_tier_status(fields, lag_bytes, lag_ms, error.as_deref());
                 }
                 if self.version >= 4 {
                     response.leader_epoch = found.leader_epoch;
@@ -192,11 +198,8 @@ fn is_known(timestamp: i64, version: i16) -> bool {
     }
 }
 
-fn reads_records(timestamp: i64) -> bool {
-    timestamp >= 0 || timestamp == MAX_TIMESTAMP
-}
-
-fn find(partition: &Partition, timestamp: i64, version: i16, read_committed: bool) -> Result<Option<Found>, ErrorCode> {
+async fn find(lookup: &Lookup<'_>, partition: &Partition, timestamp: i64) -> Result<Option<Found>, ErrorCode> {
+    let Lookup { node, version, read_committed, began, .. } = *lookup;
     // Until it knows how far an earlier leader came, a new one must not say that there is no more (KIP-207). Before the high
     // watermark is read: one that is known then is known of that one.
     let end = match (partition.high_watermark_is_known(), version) {
@@ -205,26 +208,30 @@ fn find(partition: &Partition, timestamp: i64, version: i16, read_committed: boo
         (false, _) => Err(ErrorCode::LeaderNotAvailable),
     };
     let end_offset = if read_committed { partition.last_stable_offset() } else { partition.high_watermark() };
-    let record = match timestamp {
+    let search = match timestamp {
         LATEST => {
             end?;
             let leader_epoch = partition.leader_epoch();
             return Ok(Some(Found { offset: end_offset, timestamp_ms: NONE, leader_epoch, ..Found::default() }));
         }
-        EARLIEST | EARLIEST_LOCAL => return Ok(Some(start(partition))),
-        LATEST_TIERED | EARLIEST_PENDING_UPLOAD => return Ok(None),
-        MAX_TIMESTAMP => partition.log.max_timestamp(end_offset),
-        timestamp => partition.log.offset_for_timestamp(timestamp, end_offset),
+        EARLIEST => return Ok(Some(at(partition, partition.start_offset()))),
+        EARLIEST_LOCAL => return Ok(Some(at(partition, partition.log.log_start_offset().max(partition.start_offset())))),
+        LATEST_TIERED => {
+            let tiered = partition.tiered_log();
+            return Ok((tiered.segment_count() > 0).then(|| at(partition, tiered.end_offset() - 1)));
+        }
+        EARLIEST_PENDING_UPLOAD => return Ok(partition.settings().tier.map(|_| at(partition, partition.first_untiered_offset()))),
+        MAX_TIMESTAMP => Search::Newest,
+        timestamp => Search::Since(timestamp),
     };
-    match record.map_err(|error| errors::read(&error))? {
+    match tier::find_by_time(node, partition, search, end_offset, began).await? {
         Some(record) => Ok(Some(found(record))),
         None => end,
     }
 }
 
-fn start(partition: &Partition) -> Found {
-    let offset = partition.log.log_start_offset();
-    let leader_epoch = partition.log.epoch_at(offset).unwrap_or_else(|| partition.leader_epoch());
+fn at(partition: &Partition, offset: Offset) -> Found {
+    let leader_epoch = partition.epochs().epoch_at(offset).unwrap_or_else(|| partition.leader_epoch());
     Found { offset, timestamp_ms: NONE, leader_epoch, ..Found::default() }
 }
 

@@ -48,7 +48,7 @@ fn end(
 ) -> Result<Option<(i32, i64)>, ErrorCode> {
     let partition = read_here(node, image, topic, asked.partition)?;
     partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
-    if let Some(end) = partition.log.epoch_end_offset(asked.leader_epoch) {
+    if let Some(end) = partition.epoch_end_offset(asked.leader_epoch) {
         return Ok(Some((end.epoch, end.end_offset)));
     }
     // Who follows knows only epochs with records. One of which it has heard, and in which nothing was written, ends where the log does: else

@@ -351,7 +351,7 @@ impl Work<'_> {
             traffic.records_in.add(count);
             self.appends.show_at(taken.position, &partition, taken.end_offset);
         }
-        let log_start_offset = partition.log.log_start_offset();
+        let log_start_offset = partition.start_offset();
         if self.origin.all_replicas && partition.is_replicated() {
             let Taken { end_offset, leader_epoch, .. } = taken;
             self.open.push(Open { index: self.partitions.len(), partition, end_offset, leader_epoch });

@@ -424,6 +424,10 @@ impl Peer for Greeter {
         Err(too_early())
     }
 
+    async fn alter_tier(&self, _: Request<AlterTierRequest>) -> Result<Response<AlterTierResponse>, Status> {
+        Err(too_early())
+    }
+
     async fn group_lags(&self, _: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
         Err(too_early())
     }

@@ -55,6 +55,7 @@ pub(crate) enum Event {
     AskShareState { to: BrokerId, request: ShareStateRequest, tell: oneshot::Sender<Option<ShareStateResponse>> },
     /// The metadata leader asks for the sizes of the replicas on this node.
     ReplicaSizes(Call<ReplicaSizesRequest, ReplicaSizesResponse>),
+    Tier(super::tier::TierEvent),
     /// An operator changes or lists the members.
     MemberCommand(Call<MemberCommand, MemberReport>),
     /// Raft messages come from a member that the metadata of this node does not name.
@@ -300,6 +301,7 @@ impl Control {
                 Event::GroupLags(call) => answer(call, |request| group_lags::answer(control.node(), request)).await,
                 Event::ShareState(call) => answer(call, |request| share_state::answer(&control.reactor, request)).await,
                 Event::AskShareState { to, request, tell } => _ = tell.send(share_state::send(&control, to, request).await),
+                Event::Tier(event) => super::tier::serve(&control, event).await,
                 Event::ReplicaSizes(call) => answer(call, |_| sizes::answer(control.node())).await,
                 Event::MemberCommand(call) => answer(call, |request| commands::serve(&control, request)).await,
                 Event::AskGroupLags { leader, request, tell } => {

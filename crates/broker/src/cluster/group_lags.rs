@@ -16,9 +16,9 @@ impl OffsetLag {
     /// The lag of a group that has committed `offset`, by what this replica has.
     pub(crate) fn of_replica(held: &Partition, offset: Offset) -> Self {
         // Records that were deleted meanwhile cannot be read any more.
-        let next = offset.max(held.log.log_start_offset());
+        let next = offset.max(held.start_offset());
         let records = held.high_watermark().saturating_sub(next).max(0).unsigned_abs();
-        let rest = if records > 0 { held.log.behind(next) } else { Default::default() };
+        let rest = if records > 0 { held.behind(next) } else { Default::default() };
         let age_ms = rest.since_ms.map_or(0, |since_ms| (now_ms() - since_ms).max(0).unsigned_abs());
         OffsetLag { is_known: true, records, bytes: rest.bytes, age_ms }
     }

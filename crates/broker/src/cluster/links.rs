@@ -355,9 +355,14 @@ async fn pump(way: &Rc<Way>, channel: Channel, messages: &mut mpsc::Receiver<Mes
 }
 
 async fn send_snapshot(way: Rc<Way>, channel: Channel, message: Message) {
-    let request = SnapshotRequest { version: VERSION, message: Some(message), cluster_id: way.cluster_id.clone() };
-    let arrived = client(channel).snapshot(request).await.is_ok();
-    info!(node = way.node_id, arrived, "metadata snapshot sent");
+    let request = SnapshotRequest { version: VERSION, message: Some(message), cluster_id: way.cluster_id.clone(), stored: None };
+    let mut client = client(channel);
+    let through_store = match super::tier::by_reference(&way.events, &request).await {
+        Some(reference) => client.snapshot(reference).await.is_ok(),
+        None => false,
+    };
+    let arrived = through_store || client.snapshot(request).await.is_ok();
+    info!(node = way.node_id, arrived, through_store, "metadata snapshot sent");
     way.tell(Event::SnapshotSent { id: way.id, arrived });
 }
 

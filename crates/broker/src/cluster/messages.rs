@@ -10,6 +10,7 @@ use chronik_state::metadata::LevelRange;
 use prost::Message;
 
 pub(crate) use super::share_state::{ShareStateRequest, ShareStateResponse};
+pub(crate) use super::tier::{AlterTierRequest, AlterTierResponse};
 
 /// What this program speaks.
 pub(crate) const VERSION: u32 = 1;
@@ -158,6 +159,9 @@ pub(crate) struct SnapshotRequest {
     /// The cluster that the sender belongs to.
     #[prost(string, tag = "3")]
     pub(crate) cluster_id: String,
+    /// The bytes of the snapshot are in the object store. From level 5 on.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) stored: Option<crate::tier::snapshot::StoredSnapshot>,
 }
 
 #[derive(Clone, PartialEq, Message)]

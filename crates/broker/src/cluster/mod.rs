@@ -27,6 +27,7 @@ pub(crate) mod peer_request;
 mod service;
 mod sessions;
 pub(crate) mod share_state;
+mod tier;
 mod waiting;
 
 use std::collections::BTreeMap;

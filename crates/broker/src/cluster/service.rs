@@ -22,6 +22,7 @@ use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use super::control::Event;
 use super::messages::*;
+use super::tier::{self, TierEvent};
 
 /// The largest message between nodes: a snapshot of the metadata of a very large cluster.
 pub(super) const MESSAGE_BYTES_MAX: usize = 256 << 20;
@@ -124,6 +125,8 @@ impl Peer for Service {
         let request = request.into_inner();
         Self::check_version(request.version)?;
         self.check_cluster(&request.cluster_id)?;
+        let request = tier::resolve(&self.events, request).await;
+        let request = request.ok_or_else(|| Status::unavailable("the snapshot cannot be read from the object store"))?;
         let message = request.message.ok_or_else(|| Status::invalid_argument("no message"))?;
         self.raft.send(vec![message]).await.map_err(|_| stops())?;
         Ok(Response::new(SnapshotResponse {}))
@@ -163,6 +166,12 @@ impl Peer for Service {
             self.check_cluster(&addressee.cluster_id)?;
         }
         self.ask(request, Event::Forwarded).await
+    }
+
+    async fn alter_tier(&self, request: Request<AlterTierRequest>) -> Result<Response<AlterTierResponse>, Status> {
+        Self::check_version(request.get_ref().version)?;
+        self.check_cluster(&request.get_ref().cluster_id)?;
+        self.ask(request, |call| Event::Tier(TierEvent::Decide(call))).await
     }
 
     async fn group_lags(&self, request: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {
@@ -221,6 +230,10 @@ impl Peer for Box<dyn Peer> {
 
     async fn forward(&self, request: Request<ForwardRequest>) -> Result<Response<ForwardResponse>, Status> {
         (**self).forward(request).await
+    }
+
+    async fn alter_tier(&self, request: Request<AlterTierRequest>) -> Result<Response<AlterTierResponse>, Status> {
+        (**self).alter_tier(request).await
     }
 
     async fn group_lags(&self, request: Request<GroupLagsRequest>) -> Result<Response<GroupLagsResponse>, Status> {

@@ -217,6 +217,7 @@ pub(crate) fn not_given(error: &NotGiven) -> ErrorCode {
         NotGiven::UnknownLeaderEpoch => ErrorCode::UnknownLeaderEpoch,
         NotGiven::NotLeaderOrFollower => ErrorCode::NotLeaderOrFollower,
         NotGiven::NotHereYet => ErrorCode::OffsetNotAvailable,
+        NotGiven::StoreUnavailable => ErrorCode::KafkaStorageError,
         NotGiven::Log(error) => read(error),
     }
 }

@@ -11,6 +11,7 @@ use chronik_state::metadata::{self as state, Image, Topic};
 use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, NO_LEADER, Record};
 use chronik_state::partition::leader::AgreedPartition;
+use chronik_state::tier::TierRecord;
 use tracing::{error, info};
 
 use super::{LoadError, Metadata, changes};
@@ -20,6 +21,7 @@ use crate::net::turn::Turns;
 use crate::node::{Node, format_id};
 use crate::partition::{Assignment, Partition};
 use crate::partition::append::log_config;
+use crate::tier::Tiered;
 
 impl Metadata {
     /// At a start, once this process is registered: opens what this node holds, each in its role, and lets go of what the metadata no
@@ -140,6 +142,10 @@ fn replica_changed(
             configure(node, image, &record.resource);
             return Ok(());
         }
+        Record::Tier(record) => {
+            tier_changed(node, image, record);
+            return Ok(());
+        }
         Record::Rebalance(_) => {
             node.replication.on_configs(&node.config, image);
             return Ok(());
@@ -169,6 +175,18 @@ fn replica_changed(
     Ok(())
 }
 
+fn tier_changed(node: &Node, image: &Image, record: &TierRecord) {
+    let update = |id| node.partitions.partition(id).into_iter().for_each(|held| held.set_tiered(Tiered::of(node, image, id)));
+    match *record {
+        TierRecord::Segment { log, .. } | TierRecord::Start { log, .. } => update(log),
+        TierRecord::Topic { topic, .. } => {
+            let partitions = image.topic_by_id(topic).into_iter().flat_map(|topic| topic.partitions.iter());
+            partitions.for_each(|(index, _)| update(LogId { topic, partition: *index }));
+        }
+        TierRecord::Root(_) => {}
+    }
+}
+
 /// Takes the role that the metadata says, or goes on in it by what is agreed now.
 fn assign(
     node: &Node,
@@ -192,6 +210,8 @@ fn assign(
     let broker_id = node.config.node_id;
     // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
     let leader = if node.config.follows() && partition.leader == broker_id { NO_LEADER } else { partition.leader };
+    // Before the role, which depends on it.
+    held.set_tiered(Tiered::of(node, image, id));
     let was_replicated = held.is_replicated();
     held.assign(Assignment {
         broker_id,

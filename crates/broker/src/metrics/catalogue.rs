@@ -385,6 +385,44 @@ pub(crate) const SNAPSHOTS: Metric = Metric {
     help: "Metadata snapshots, by source: taken by this node (own), or received from the metadata leader (leader).",
     ..counter("chronik_raft_snapshots_total")
 };
+pub(crate) const TIER_LAG_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Size of the sealed segments that wait for their upload, in the partitions that this node leads.",
+    ..gauge("chronik_tier_upload_lag_bytes")
+};
+pub(crate) const TIER_LAG_SECONDS: Metric = Metric {
+    unit: SECONDS,
+    help: "Time for which the oldest sealed segment has waited for its upload by this node; 0 if none waits.",
+    ..gauge("chronik_tier_upload_lag_seconds")
+};
+pub(crate) const TIER_FAILING: Metric = Metric {
+    help: "Number of tiered replicas on this node whose last upload, read or deletion failed, or that have no store.",
+    ..gauge("chronik_tier_failing_partitions")
+};
+pub(crate) const TIER_STORED_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Size of the tiered records of the partitions that this node leads.",
+    ..gauge("chronik_tier_stored_bytes")
+};
+pub(crate) const TIER_SEGMENTS: Metric = Metric {
+    help: "Number of tiered segments of the partitions that this node leads.",
+    ..gauge("chronik_tier_segments")
+};
+pub(crate) const TIER_CACHE_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Memory that is used or reserved for data read from the object store.",
+    ..gauge("chronik_tier_cache_bytes")
+};
+pub(crate) const TIER_COPIED_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Bytes that followers on this node have copied from the object store instead of from their leaders.",
+    ..counter("chronik_tier_replica_copied_bytes_total")
+};
+pub(crate) const TIER_FAILURES: Metric = Metric {
+    labels: &["op"],
+    help: "Number of failed attempts of tiering: upload, read or delete.",
+    ..counter("chronik_tier_failures_total")
+};
 pub(crate) const OPEN_TRANSACTION_AGE: Metric = Metric {
     unit: SECONDS,
     help: "Age of the oldest open transaction in the partitions that this node leads; 0 if there is none.",
@@ -665,6 +703,14 @@ pub static METRICS: &[&Metric] = &[
     &GROUP_LAG,
     &GROUP_LAG_SECONDS,
     &GROUP_LAG_BYTES,
+    &TIER_LAG_BYTES,
+    &TIER_LAG_SECONDS,
+    &TIER_FAILING,
+    &TIER_STORED_BYTES,
+    &TIER_SEGMENTS,
+    &TIER_CACHE_BYTES,
+    &TIER_COPIED_BYTES,
+    &TIER_FAILURES,
     &OPEN_TRANSACTION_AGE,
     &STABLE_OFFSET_LAG,
     &STORE_REQUESTS,

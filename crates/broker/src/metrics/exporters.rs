@@ -55,7 +55,7 @@ fn led<'a>(node: &Node, image: &'a Image) -> Vec<Led<'a>> {
                 topic: &topic.name,
                 partition: index.to_string(),
                 agreed,
-                log_start: held.log.log_start_offset() as f64,
+                log_start: held.start_offset() as f64,
                 high_watermark: held.high_watermark() as f64,
             });
         }

@@ -18,6 +18,7 @@ mod security;
 mod shares;
 mod store;
 mod text;
+mod tier;
 pub(crate) mod transactions;
 
 use std::sync::OnceLock;
@@ -113,6 +114,7 @@ pub(crate) enum Rpc {
     GroupLags,
     PeerRequest,
     ShareState,
+    AlterTier,
 }
 
 #[derive(Default)]
@@ -226,8 +228,8 @@ impl Outcome {
 }
 
 impl Rpc {
-    const ALL: [Rpc; 8] =
-        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest, Rpc::ShareState];
+    const ALL: [Rpc; 9] =
+        [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest, Rpc::ShareState, Rpc::AlterTier];
 
     fn as_str(self) -> &'static str {
         match self {
@@ -239,6 +241,7 @@ impl Rpc {
             Rpc::GroupLags => "group_lags",
             Rpc::PeerRequest => "peer_request",
             Rpc::ShareState => "share_state",
+            Rpc::AlterTier => "alter_tier",
         }
     }
 }

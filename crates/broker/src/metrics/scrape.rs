@@ -57,6 +57,7 @@ pub(crate) async fn scrape(node: &Node, restart_required: bool, usage: Option<&P
     if text.tells(Detail::Partition) {
         partitions(&mut text, node, &image);
     }
+    super::tier::write(&mut text, node);
     super::transactions::write(&mut text, node, &image);
     if node.live.load().metrics.of_exporters {
         exporters::cluster(&mut text, node, &image);

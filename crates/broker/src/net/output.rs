@@ -26,6 +26,8 @@ const WRITE_BYTES: u64 = 4 << 20;
 pub(crate) enum Run {
     Bytes(Bytes),
     Memory(ChunkSlice),
+    /// Holds its place in the cache of tiered records.
+    Cached(Bytes),
     File(FileRange),
 }
 
@@ -65,7 +67,7 @@ impl Output {
     /// Lets go of the log's memory, of which a few bytes hold much: what waits is copied.
     pub(crate) fn detach(&mut self) {
         for run in &mut self.runs {
-            if let Run::Memory(slice) = run {
+            if let Some(slice) = run.memory().filter(|_| !matches!(run, Run::Bytes(_))) {
                 *run = Run::Bytes(Bytes::copy_from_slice(slice));
             }
         }
@@ -109,7 +111,7 @@ impl Output {
 impl Run {
     fn len(&self) -> u64 {
         match self {
-            Run::Bytes(bytes) => bytes.len() as u64,
+            Run::Bytes(bytes) | Run::Cached(bytes) => bytes.len() as u64,
             Run::Memory(slice) => slice.len() as u64,
             Run::File(range) => range.length as u64,
         }
@@ -117,7 +119,7 @@ impl Run {
 
     fn memory(&self) -> Option<&[u8]> {
         match self {
-            Run::Bytes(bytes) => Some(bytes),
+            Run::Bytes(bytes) | Run::Cached(bytes) => Some(bytes),
             Run::Memory(slice) => Some(slice),
             Run::File(_) => None,
         }
@@ -125,7 +127,7 @@ impl Run {
 
     fn skip(&mut self, count: u64) {
         match self {
-            Run::Bytes(bytes) => bytes.advance(count as usize),
+            Run::Bytes(bytes) | Run::Cached(bytes) => bytes.advance(count as usize),
             Run::Memory(slice) => *slice = slice.slice(count as usize..slice.len()),
             Run::File(range) => {
                 range.position += count;
@@ -139,6 +141,7 @@ impl From<Piece> for Run {
     fn from(piece: Piece) -> Self {
         match piece {
             Piece::Memory(slice) => Run::Memory(slice),
+            Piece::Cached(bytes) => Run::Cached(bytes),
             Piece::File(range) => Run::File(range),
         }
     }

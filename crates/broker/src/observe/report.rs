@@ -141,6 +141,11 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
             examination.damaged(&topic.name, segment.log.partition, node.config.node_id);
         }
     }
+    for partition in crate::tier::replicas(node) {
+        if let Some((topic, status)) = image.topic_by_id(partition.id.topic).zip(crate::tier::status::of(node, &partition)) {
+            examination.tiered(&topic.name, partition.id.partition, &status);
+        }
+    }
     for held in crate::metrics::transactions::held_back(node, image) {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }

@@ -177,7 +177,8 @@ pub(crate) fn log_config(settings: &TopicSettings) -> LogConfig {
         segment_ms: i64::try_from(settings.segment_ms).unwrap_or(i64::MAX),
         retention_bytes: or_never(settings.retention_bytes),
         retention_ms: or_never(settings.retention_ms),
-        delete: settings.delete,
+        // Tiering applies the retention of its topics itself.
+        delete: settings.delete && settings.tier.is_none(),
         log_append_time: settings.timestamp_type == TimestampType::LogAppendTime,
     }
 }

@@ -12,10 +12,11 @@ use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::partition::compaction::truncation_drops_log;
 use chronik_state::partition::follower::{Effects, Follower, Misfit};
-use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId};
+use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
 
 use super::role::Role;
+use super::tiered::Source;
 use super::{Aftermath, Partition};
 use crate::net::reactor::Position;
 use crate::node::now_ms;
@@ -24,6 +25,7 @@ use crate::node::now_ms;
 pub(super) struct Following {
     pub(super) leader: BrokerId,
     pub(super) follower: Follower,
+    pub(super) source: Source,
     /// Waits to be sent.
     ask: Option<Replicate>,
     /// Waits to be sent.
@@ -71,7 +73,7 @@ pub(crate) enum FollowError {
 
 impl Following {
     pub(super) fn of(leader: BrokerId, follower: Follower) -> Self {
-        Following { leader, follower, ask: None, confirms: false, farewell: None, told: Told::default() }
+        Following { leader, follower, source: Source::Leader, ask: None, confirms: false, farewell: None, told: Told::default() }
     }
 
     pub(super) fn high_watermark(&self) -> Offset {
@@ -161,6 +163,7 @@ impl Partition {
     pub(crate) fn on_connected(self: &Arc<Self>, peer: BrokerId, ask_again: bool) {
         self.follow(peer, |partition, following| {
             let due = following.follower.is_apart() || (ask_again && following.follower.waits());
+            let due = due && following.source != Source::Store;
             if due {
                 let effects = following.follower.on_connected(&partition.log.epochs());
                 effects.ask.into_iter().for_each(|ask| following.asks(ask));
@@ -228,6 +231,10 @@ impl Partition {
             return Ok(Followed::default());
         }
         following.follower.on_log_start(self.log.log_start_offset());
+        let is_out_of_range = following.follower.asks(answer) && matches!(answer.verdict, Verdict::OutOfRange { .. });
+        if is_out_of_range && self.turn_to_store(following, true) {
+            return Ok(Followed::default());
+        }
         let before = following.follower.clone();
         let mut effects = following.follower.on_answer(answer, &self.log.epochs());
         let cut = effects.truncate_to.is_some() || effects.reset_to.is_some();
@@ -283,7 +290,10 @@ impl Partition {
             return Ok(Followed::default());
         }
         following.follower.on_log_start(self.log.log_start_offset());
-        let (effects, fits) = following.follower.on_frame(frame, &self.log.epochs());
+        // Each replica of a tiered partition applies local retention itself.
+        let start_max = self.adopted_start_max().filter(|offset| *offset < frame.log_start_offset);
+        let limited = start_max.map(|log_start_offset| Frame { log_start_offset, ..frame.clone() });
+        let (effects, fits) = following.follower.on_frame(limited.as_ref().unwrap_or(frame), &self.log.epochs());
         let mut followed = Followed { misfit: fits.err(), ..Followed::default() };
         let mut ready = effects.ask.is_some();
         effects.ask.into_iter().for_each(|ask| following.asks(ask));
@@ -316,7 +326,7 @@ impl Partition {
         Ok(followed)
     }
 
-    fn append_all(&self, batches: &[ValidBatch<'_>]) -> Result<Option<(Position, Offset)>, AppendError> {
+    pub(super) fn append_all(&self, batches: &[ValidBatch<'_>]) -> Result<Option<(Position, Offset)>, AppendError> {
         let durable = self.settings().confirms() == SyncPolicy::Commit;
         let sync = if durable { SyncClass::Commit } else { SyncClass::Interval };
         let now_ms = now_ms();

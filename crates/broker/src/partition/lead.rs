@@ -186,7 +186,7 @@ impl Partition {
                 leader.on_log_start(self.log.log_start_offset());
                 let id = asked.broker_id;
                 let is_awaited = leader.confirmed(id).is_none() && leader.in_sync().any(|member| member == id);
-                let (answer, effects) = leader.on_replicate(asked, &self.log.epochs(), steady_ms());
+                let (answer, effects) = leader.on_replicate(asked, &self.epochs(), steady_ms());
                 if is_awaited && matches!(answer.verdict, Verdict::Stream(_)) {
                     self.count_discovery();
                 }

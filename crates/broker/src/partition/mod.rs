@@ -16,6 +16,7 @@ pub(crate) mod restore;
 pub(crate) mod role;
 #[cfg(test)]
 mod tests;
+mod tiered;
 mod transactions;
 mod waiters;
 mod waiting;
@@ -36,6 +37,7 @@ use parking_lot::Mutex;
 use crate::metrics::Traffic;
 use crate::node::steady_ms;
 use crate::replication::Shared;
+use crate::tier::Tiered;
 pub(crate) use role::Assignment;
 use role::Role;
 pub(crate) use waiters::{Waiter, Waiters};
@@ -52,6 +54,7 @@ pub(crate) struct Partition {
     /// Exclusive end of what readers may see. A copy of the machine's, which owns it; written under the role's lock.
     high_watermark: AtomicI64,
     settings: ArcSwap<TopicSettings>,
+    tiered: ArcSwapOption<Tiered>,
     waiters: Waiters,
     /// Of a partition with several replicas: nobody else pays for it.
     link: OnceLock<Box<Link>>,
@@ -104,6 +107,7 @@ impl Partition {
             role: Mutex::new(Role::unassigned(log.log_end_offset())),
             log,
             settings: ArcSwap::new(settings),
+            tiered: ArcSwapOption::empty(),
             waiters: Waiters::default(),
             link: OnceLock::new(),
             traffic: OnceLock::new(),

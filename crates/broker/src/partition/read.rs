@@ -11,6 +11,7 @@ use chronik_state::partition::producers::AbortedTransaction;
 
 use super::Partition;
 use super::role::Role;
+use crate::tier::read::Purpose;
 
 /// What a reader wants of one partition.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +37,8 @@ pub(crate) struct Given {
     pub(crate) next_offset: Offset,
     /// Readers may see more, and a limit of the request keeps it out of this answer.
     pub(crate) is_limited: bool,
+    /// The records are being loaded from the object store.
+    pub(crate) is_loading: bool,
     pub(crate) high_watermark: Offset,
     pub(crate) last_stable_offset: Offset,
     /// The aborted transactions that overlap the pieces; only for `read_committed`.
@@ -58,6 +61,8 @@ pub(crate) enum NotGiven {
     NotLeaderOrFollower,
     /// A follower that may be behind: it will come, or the leader knows why not (KAFKA-14255).
     NotHereYet,
+    /// Tiered records cannot be read now.
+    StoreUnavailable,
     Log(ReadError),
 }
 
@@ -85,11 +90,15 @@ impl Partition {
 
     /// Reads whole batches below the high watermark. `must_advance`: the first batch comes even if it is larger than wanted.
     pub(crate) fn read(&self, wanted: Wanted, must_advance: bool, now_ms: i64) -> Result<Given, NotGiven> {
-        self.read_on(wanted, wanted.offset, must_advance, now_ms)
+        self.read_for(Purpose::Deliver, wanted, wanted.offset, must_advance, now_ms)
     }
 
-    /// As [`Partition::read`], for a reader who was given all before `offset` already.
+    /// As [`Partition::read`], for a waiting reader that counts the bytes from `offset` on.
     pub(crate) fn read_on(&self, wanted: Wanted, offset: Offset, must_advance: bool, now_ms: i64) -> Result<Given, NotGiven> {
+        self.read_for(Purpose::Count, wanted, offset, must_advance, now_ms)
+    }
+
+    fn read_for(&self, purpose: Purpose, wanted: Wanted, offset: Offset, must_advance: bool, now_ms: i64) -> Result<Given, NotGiven> {
         #[cfg(test)]
         crate::testing::READS.set(crate::testing::READS.get() + 1);
         let leads = self.check_reader(wanted)?;
@@ -100,13 +109,14 @@ impl Partition {
         }
         let last_stable_offset = self.log.last_stable_offset(high_watermark);
         let end_offset = if wanted.read_committed { last_stable_offset } else { high_watermark };
-        let log_start_offset = self.log.log_start_offset();
+        let log_start_offset = self.start_offset();
         let diverging = self.divergence(wanted, log_start_offset).map_err(NotGiven::Log)?;
         let mut given = Given {
             pieces: Vec::new(),
             bytes: 0,
             next_offset: offset,
             is_limited: false,
+            is_loading: false,
             high_watermark,
             last_stable_offset,
             aborted: Vec::new(),
@@ -122,14 +132,11 @@ impl Partition {
                 at_least_one: must_advance,
                 now_ms,
             };
-            let read = match wanted.read_committed {
-                true => self.log.read_with_aborted(request),
-                false => self.log.read(request).map(|outcome| (outcome, Vec::new())),
-            };
-            let (outcome, aborted) = read.map_err(|error| match error {
-                ReadError::OffsetOutOfRange { offset, log_end_offset, .. } if !leads && offset > log_end_offset => NotGiven::NotHereYet,
-                error => NotGiven::Log(error),
+            let read = self.read_records(request, wanted.read_committed, purpose).map_err(|error| match error {
+                NotGiven::Log(ReadError::OffsetOutOfRange { offset, log_end_offset, .. }) if !leads && offset > log_end_offset => NotGiven::NotHereYet,
+                error => error,
             })?;
+            let Some((outcome, aborted)) = read else { return Ok(Given { is_loading: true, ..given }) };
             given.aborted = aborted;
             given.pieces = outcome.pieces;
             given.bytes = outcome.bytes;
@@ -146,7 +153,7 @@ impl Partition {
         if wanted.last_fetched_epoch < 0 {
             return Ok(None);
         }
-        let known = self.log.epoch_end_offset(wanted.last_fetched_epoch).filter(|_| wanted.offset >= log_start_offset);
+        let known = self.epoch_end_offset(wanted.last_fetched_epoch).filter(|_| wanted.offset >= log_start_offset);
         let end = known.ok_or_else(|| ReadError::OffsetOutOfRange {
             offset: wanted.offset,
             log_start_offset,

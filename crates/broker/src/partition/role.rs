@@ -129,9 +129,14 @@ impl Partition {
     }
 
     fn take(&self, role: &mut Role, assignment: Assignment<'_>) -> Option<Proposal> {
-        let Assignment { broker_id, broker_epoch, leader, agreed, .. } = assignment;
+        let Assignment { broker_id, broker_epoch, mut leader, agreed, .. } = assignment;
+        let restarted = if leader == broker_id { self.continue_tier() } else { Ok(None) };
+        if let Err(error) = &restarted {
+            tracing::error!(partition = %self.id, "the partition stays offline until this node restarts: {error}");
+            leader = NO_LEADER;
+        }
         let (log_start_offset, log_end_offset) = (self.log.log_start_offset(), self.log.log_end_offset());
-        let durable_end_offset = role.durable_end_offset().min(log_end_offset);
+        let durable_end_offset = restarted.ok().flatten().unwrap_or(role.durable_end_offset().min(log_end_offset));
         let leader_epoch = agreed.leader_epoch;
         let high_watermark = self.log.high_watermark();
         if leader == broker_id {
@@ -185,6 +190,7 @@ impl Partition {
             if self.log.is_damaged() && !agreed.in_sync.contains(&broker_id) {
                 following.withdraw();
             }
+            self.turn_to_store(&mut following, false);
             Role::Follower(Box::new(following))
         };
         None

@@ -143,7 +143,7 @@ impl LedShare {
     pub(super) fn change<T>(&self, node: &Node, event: impl FnOnce(&mut SharePartition) -> T) -> T {
         let mut machine = self.machine.lock();
         let version = machine.version();
-        machine.skip_to(self.partition.log.log_start_offset());
+        machine.skip_to(self.partition.start_offset());
         let result = event(&mut machine);
         let (has_changed, counts) = (machine.version() != version, machine.take_counts());
         drop(machine);

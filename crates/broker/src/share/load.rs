@@ -20,6 +20,7 @@ use crate::coordinator::OFFSETS;
 use crate::net::reactor::Reactor;
 use crate::node::{Node, now_ms};
 use crate::partition::Partition;
+use crate::tier::{Search, find_by_time};
 
 struct Claim {
     partition: Arc<Partition>,
@@ -97,12 +98,11 @@ impl LocalGroup {
 async fn initial_offset(node: &Node, claim: &Claim, reset: OffsetReset) -> Option<Offset> {
     let (partition, end_offset) = (&claim.partition, claim.end_offset);
     match reset {
-        OffsetReset::Earliest => Some(partition.log.log_start_offset()),
+        OffsetReset::Earliest => Some(partition.start_offset()),
         OffsetReset::Latest => end_offset,
         OffsetReset::ByDuration { ms } => {
-            let (log, end_offset, since_ms) =
-                (Arc::clone(&partition.log), end_offset?, now_ms().saturating_sub(ms).max(0));
-            let found = node.examiner.run(move || log.offset_for_timestamp(since_ms, end_offset)).await.ok()?;
+            let (end_offset, search) = (end_offset?, Search::Since(now_ms().saturating_sub(ms).max(0)));
+            let found = find_by_time(node, partition, search, end_offset, tokio::time::Instant::now()).await.ok()?;
             Some(found.map_or(end_offset, |record| record.offset))
         }
     }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use chronik_log::batch::{self, BatchView};
-use chronik_log::{ReadError, ReadOutcome, ReadRequest};
+use chronik_log::{ReadError, ReadRequest};
 use chronik_state::ids::Offset;
 use chronik_state::partition::producers::AbortedTransaction;
 use chronik_state::share::{Acquired, Acquisition, LogBatch};
@@ -15,14 +15,13 @@ use super::session::Session;
 use crate::dispatch::errors;
 use crate::net::turn::Turns;
 use crate::node::{now_ms, steady_ms};
+use crate::partition::read::NotGiven;
+use crate::tier::read::{Purpose, Records, no_records};
 
 /// After this many reads without a deliverable record, as in a large aborted transaction, the fetch checks its deadline.
 const EMPTY_READS_MAX: usize = 16;
 /// The bytes that one read copies from the log, apart from its last batch.
 const READ_BYTES_MAX: usize = 1 << 20;
-
-/// Batches, and the aborted transactions among them that the group must not get.
-type Read = (ReadOutcome, Vec<AbortedTransaction>);
 
 /// The room that is left in a response.
 pub(crate) struct Budget {
@@ -119,7 +118,7 @@ impl Reader<'_> {
     }
 
     /// Reads the batches that end within `wanted`, and the batch that reaches beyond it.
-    fn read_covering(&self, wanted: &Range<Offset>, budget: &Budget) -> Result<Read, ReadError> {
+    fn read_covering(&self, wanted: &Range<Offset>, budget: &Budget) -> Result<Records, NotGiven> {
         let end_offset = self.end_offset();
         let wanted_end = wanted.end.min(end_offset);
         let (mut read, mut aborted) = self.read(wanted.start..wanted_end, budget.bytes.min(READ_BYTES_MAX), false)?;
@@ -139,14 +138,12 @@ impl Reader<'_> {
         Ok((read, aborted))
     }
 
-    fn read(&self, offsets: Range<Offset>, max_bytes: usize, at_least_one: bool) -> Result<Read, ReadError> {
-        let (log, Range { start: offset, end: end_offset }) = (&self.led.partition.log, offsets);
+    fn read(&self, offsets: Range<Offset>, max_bytes: usize, at_least_one: bool) -> Result<Records, NotGiven> {
+        let Range { start: offset, end: end_offset } = offsets;
         let request = ReadRequest { offset, max_bytes, end_offset, at_least_one, now_ms: now_ms() };
-        if self.session.settings.read_committed {
-            log.read_with_aborted(request)
-        } else {
-            Ok((log.read(request)?, Vec::new()))
-        }
+        let read = self.led.partition.read_records(request, self.session.settings.read_committed, Purpose::Deliver)?;
+        // The partition wakes the fetch when tiered records are loaded.
+        Ok(read.unwrap_or_else(|| no_records(offset)))
     }
 
     fn end_offset(&self) -> Offset {
@@ -154,7 +151,8 @@ impl Reader<'_> {
         if self.session.settings.read_committed { partition.last_stable_offset() } else { partition.high_watermark() }
     }
 
-    fn failed(&self, error: &ReadError) -> ErrorCode {
+    fn failed(&self, error: &NotGiven) -> ErrorCode {
+        let NotGiven::Log(error) = error else { return errors::not_given(error) };
         let partition = &self.led.partition;
         if matches!(error, ReadError::Corrupt { .. } | ReadError::Io { .. }) {
             tracing::error!(partition = %partition.id, "records cannot be read for a share group: {error}");

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_broker::health::TierStatus;
 use chronik_client::members::MemberCommand;
 use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
@@ -15,7 +16,7 @@ use chronik_client::messages::{
     DescribeClusterRequest, DescribeClusterResponse, DescribeConfigsRequest, DescribeLogDirsRequest,
     DescribeQuorumRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse,
 };
-use chronik_client::{ErrorCode, Settings, disk_silence, leader_silence, message, transaction_age};
+use chronik_client::{ErrorCode, Settings, disk_silence, leader_silence, message, tier_status, transaction_age};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -104,6 +105,7 @@ pub(super) struct Own {
     pub(super) damaged: BTreeSet<(String, i32)>,
     /// The age of the oldest open transaction, for the partitions that it leads.
     pub(super) transaction_ages_ms: BTreeMap<(String, i32), u64>,
+    pub(super) tiered: BTreeMap<(String, i32), TierStatus>,
 }
 
 /// Asks the targets; if none answers, why.
@@ -436,6 +438,9 @@ impl Own {
         for ((topic, partition), answer) in ends(speaker, partitions).await {
             if let Some(age_ms) = transaction_age(&answer.unknown_tagged_fields) {
                 self.transaction_ages_ms.insert((topic.clone(), partition), age_ms);
+            }
+            if let Some((lag_bytes, lag_ms, error)) = tier_status(&answer.unknown_tagged_fields) {
+                self.tiered.insert((topic.clone(), partition), TierStatus { lag_bytes, lag_ms, error });
             }
             if answer.error_code == ErrorCode::CorruptMessage.code() {
                 self.damaged.insert((topic.clone(), partition));

@@ -143,6 +143,7 @@ pub(crate) static KAFKA_ELSEWHERE: &[(&str, &str)] = &[
     ("log.flush.interval.messages", "set `sync` and `sync_interval` in [storage]"),
     ("log.flush.scheduler.interval.ms", "set `sync` and `sync_interval` in [storage]"),
     ("zookeeper.connect", "remove it: Chronik does not use ZooKeeper"),
+    ("remote.log.storage.system.enable", "set `url` in [tier]"),
     ("process.roles", "remove it: every node has all roles"),
     ("default.replication.factor", "set `replication_factor` at the top of the file"),
     ("min.insync.replicas", "set `min_insync_replicas` at the top of the file"),

@@ -36,6 +36,8 @@ pub enum Piece {
     Memory(ChunkSlice),
     /// A segment: bytes of a file, already verified.
     File(FileRange),
+    /// Tiered batches in the cache of the node, already verified.
+    Cached(bytes::Bytes),
 }
 
 impl Piece {
@@ -43,6 +45,7 @@ impl Piece {
     pub fn length(&self) -> usize {
         match self {
             Piece::Memory(bytes) => bytes.len(),
+            Piece::Cached(bytes) => bytes.len(),
             Piece::File(range) => range.length,
         }
     }
@@ -51,6 +54,7 @@ impl Piece {
     pub fn copy_to(&self, out: &mut Vec<u8>) -> io::Result<()> {
         match self {
             Piece::Memory(bytes) => out.extend_from_slice(bytes),
+            Piece::Cached(bytes) => out.extend_from_slice(bytes),
             Piece::File(range) => {
                 let start = out.len();
                 out.resize(start + range.length, 0);

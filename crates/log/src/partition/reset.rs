@@ -21,6 +21,11 @@ impl PartitionLog {
     /// watermark goes there too, as it may not point to records that nobody has (KAFKA-9491). Returns when that is durable.
     /// For slow paths: it waits for the disk.
     pub fn reset_to(&self, offset: Offset) -> Result<(), CutError> {
+        self.restart_with(offset, Producers::default())
+    }
+
+    /// As [`reset_to`](Self::reset_to), with the state of the producers at `offset`.
+    pub fn restart_with(&self, offset: Offset, producers: Producers) -> Result<(), CutError> {
         assert!((0..OFFSET_MAX).contains(&offset), "a log cannot begin at offset {offset}");
         let _suspension = self.suspend_references()?;
         let mut checkpointer = self.shared.checkpointer.lock();
@@ -28,6 +33,7 @@ impl PartitionLog {
             let _writer = self.segments_writer.lock();
             self.reset_as_writer(offset)?
         };
+        self.state.lock().producers = producers;
         // With its own row at once, as after any other cut.
         match checkpointer.write_one(&self.shared, self, now_ms) {
             Err(UpkeepError::Fatal(fatal)) => Err(fatal.into()),

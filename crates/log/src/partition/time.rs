@@ -23,10 +23,10 @@ pub struct TimestampOffset {
 }
 
 /// The segments at one moment, and where the tail goes on.
-struct Stretch {
-    segments: Vec<(Arc<Segment>, Option<Offset>)>,
-    active: Option<super::Bounds>,
-    context: ReadContext,
+pub(super) struct Stretch {
+    pub(super) segments: Vec<(Arc<Segment>, Option<Offset>)>,
+    pub(super) active: Option<super::Bounds>,
+    pub(super) context: ReadContext,
     log_start: Offset,
     /// One past the last record of `segments`.
     end: Offset,
@@ -91,7 +91,7 @@ impl PartitionLog {
         Ok(None)
     }
 
-    fn stretch(&self) -> Result<Stretch, ReadError> {
+    pub(super) fn stretch(&self) -> Result<Stretch, ReadError> {
         let mut state = self.state.lock();
         if state.deleted {
             return Err(ReadError::Deleted);
@@ -175,7 +175,7 @@ impl SegmentView {
 }
 
 /// The first record of a batch, from offset `from` on, that is at least as new.
-fn first_in_batch(batch: &BatchView<'_>, timestamp_ms: TimestampMs, from: Offset) -> Option<TimestampOffset> {
+pub fn first_in_batch(batch: &BatchView<'_>, timestamp_ms: TimestampMs, from: Offset) -> Option<TimestampOffset> {
     let leader_epoch = batch.leader_epoch();
     if batch.has_log_append_time() {
         let offset = batch.base_offset().max(from);

@@ -7,6 +7,7 @@ mod members;
 mod problems;
 #[cfg(test)]
 mod tests;
+mod tier;
 mod transactions;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,7 @@ use crate::partition::effective_min_in_sync;
 pub use members::{RaftRole, Stage};
 pub(crate) use problems::bytes_text;
 pub use problems::{CODES, Problem, Severity};
+pub use tier::TierStatus;
 
 /// The answer in a word. Ordered: the worst is the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -216,6 +218,8 @@ pub struct Examination {
     affected: Vec<Affected>,
     behind: Behind,
     moving: Moving,
+    /// Tiered partitions that lag or fail.
+    tiered: BTreeMap<String, TierStatus>,
     /// Partitions with damaged records, and the nodes on whose disks these are.
     damaged: BTreeMap<String, BTreeSet<BrokerId>>,
     /// Partitions by the age of their oldest open transaction.
@@ -344,6 +348,7 @@ impl Examination {
             affected: Vec::new(),
             behind: Behind::default(),
             moving: Moving::default(),
+            tiered: BTreeMap::new(),
             damaged: BTreeMap::new(),
             open_transactions: BTreeSet::new(),
         }

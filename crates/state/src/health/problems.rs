@@ -40,7 +40,7 @@ pub struct Problem {
 pub(super) const EXAMPLES_MAX: usize = 5;
 
 /// Every code that a problem may have.
-pub const CODES: [&str; 23] = [
+pub const CODES: [&str; 25] = [
     "NO_METADATA_LEADER",
     "LEADER_UNREACHABLE",
     "OFFLINE_PARTITIONS",
@@ -63,6 +63,8 @@ pub const CODES: [&str; 23] = [
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
+    "TIER_FAILING",
+    "TIER_BEHIND",
     "OPEN_TRANSACTIONS",
 ];
 
@@ -97,6 +99,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));
     problems.extend(members::peers_note(examination));
+    problems.extend(super::tier::problem(examination));
     problems.extend(transactions::note(examination));
     problems.sort_by_key(|problem| core::cmp::Reverse(problem.severity));
     problems

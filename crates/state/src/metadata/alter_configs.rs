@@ -131,6 +131,7 @@ impl Controller {
             }
             let configs = configs?;
             self.validate_configs(resource, &configs)?;
+            records.extend(self.close_tiered_topic(resource, &configs));
             records.extend(differences(resource, self.current_configs(resource), &configs));
             Ok(())
         };
@@ -227,6 +228,7 @@ impl Controller {
         match resource.kind {
             ConfigResourceKind::Topic => {
                 validate_topic_configs(configs).map_err(MetadataError::InvalidConfig)?;
+                self.check_tiering(name, configs)?;
                 match self.image.topic(name) {
                     Some(_) => crate::backup::check_restore_config(&self.image, name, configs),
                     None => Err(MetadataError::UnknownTopicOrPartition(format!("The topic '{name}' does not exist."))),

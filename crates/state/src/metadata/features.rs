@@ -187,11 +187,17 @@ impl Controller {
         if level >= self.image.chronik_version() {
             return None;
         }
+        if self.image.topics().any(|topic| crate::tier::is_enabled(&topic.configs)) {
+            return Some("Topics use remote storage, which needs level 5. Switch it off or delete them first.");
+        }
         let topics = [topic_name::TRANSACTION_STATE, topic_name::SHARE_GROUP_STATE];
         if level < 4 && self.image.is_level_4() && topics.iter().any(|name| self.image.topic(name).is_some()) {
             return Some("Clients have used transactions or share groups, whose records need level 4.");
         }
-        match self.image.to_records().iter().map(Record::level).max().filter(|needed| *needed > level)? {
+        // Without tiered topics only the root of the store is left, which the downgrade drops.
+        let mut records = self.image.to_records();
+        records.retain(|record| !matches!(record, Record::Tier(_)));
+        match records.iter().map(Record::level).max().filter(|needed| *needed > level)? {
             5.. => Some("Delete all users, ACLs and quotas, and the topics with tiered records or an unfinished restore first."),
             4 => Some("Delete the configs of groups and client metrics, and raise the other features to their highest levels first."),
             _ => Some("A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes."),

@@ -19,6 +19,7 @@ use crate::metadata::shared_map::SharedMap;
 use crate::metadata::topic_name::{may_collide, unified};
 use crate::partition::effective_min_in_sync;
 use crate::rule::{Rule, upheld};
+use crate::tier::Catalog;
 
 /// Everything the cluster has agreed on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -36,6 +37,7 @@ pub struct Image {
     /// Names that hold '.' or '_', by the form in which they could collide in a metric's name.
     collisions: SharedMap<Arc<str>, Arc<BTreeSet<Arc<str>>>>,
     partition_count: usize,
+    tier: Catalog,
     topic_set_hash: u64,
     next_producer_id: ProducerId,
     succession: Arc<[[u8; 16]]>,
@@ -162,6 +164,11 @@ impl Image {
         self.topic_set_hash as i64
     }
 
+    /// Returns the contents of the object store.
+    pub fn tier(&self) -> &Catalog {
+        &self.tier
+    }
+
     /// How many topics there are.
     pub fn topic_count(&self) -> usize {
         self.topics.len()
@@ -247,7 +254,9 @@ impl Image {
     /// Carries out one record. One that does not fit (a topic that is gone, a partition epoch that is not next) changes
     /// nothing, on every node alike.
     pub fn apply(&mut self, record: &Record) {
+        self.tier.apply(record);
         match record {
+            Record::Tier(_) => {}
             Record::Cluster(record) => self.cluster_id = Some(record.cluster_id.as_str().into()),
             Record::FeatureLevel(record) => self.apply_feature(record),
             Record::Acl(acl) => self.acls.insert(acl),
@@ -297,6 +306,7 @@ impl Image {
         records.extend((self.rebalance != RebalanceRecord::default()).then_some(Record::Rebalance(self.rebalance)));
         let origin = |(log, replicas): (LogId, &[BrokerId])| MoveOriginRecord { log, replicas: replicas.to_vec() };
         records.extend(self.move_origins().map(origin).map(Record::MoveOrigin));
+        Catalog::default().records_towards(&self.tier, &mut records);
         if self.next_producer_id > 0 {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: self.next_producer_id }));
         }
@@ -331,6 +341,7 @@ impl Image {
                 None => topic.push_records(&mut records),
             }
         }
+        self.tier.records_towards(&after.tier, &mut records);
         if after.next_producer_id > self.next_producer_id {
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next: after.next_producer_id }));
         }

@@ -180,6 +180,11 @@ impl Controller {
         self.settings.leads_all.is_none() && configs::allows_unclean_elections(&topic.configs, layers)
     }
 
+    /// Returns whether the deciding node has an object store.
+    pub(crate) fn has_store(&self) -> bool {
+        crate::tier::is_true(&self.settings.configs, crate::tier::STORE_CONFIG)
+    }
+
     /// Carries out a record of a decision or of the log.
     pub fn apply(&mut self, record: &Record) {
         self.image.apply(record);

@@ -10,6 +10,7 @@ use crate::access::acl::Acl;
 use crate::access::users::UserRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, PartitionIndex, ProducerId, TopicId};
 use crate::rule::{Rule, upheld};
+use crate::tier::TierRecord;
 
 /// No broker leads the partition.
 pub const NO_LEADER: BrokerId = -1;
@@ -43,6 +44,8 @@ pub enum Record {
     ProducerIds(ProducerIdsRecord),
     /// Who has led where one node leads everything, and which brokers are left.
     Succession(SuccessionRecord),
+    /// The contents of the object store have changed.
+    Tier(TierRecord),
     /// A node has left the cluster.
     UnregisterBroker(BrokerId),
     /// A rebalance starts or ends, or moves get another throttle.
@@ -56,7 +59,7 @@ impl Record {
     pub fn can_wait_for_space(&self) -> bool {
         match self {
             Record::Topic(_) | Record::Partition(_) => true,
-            Record::Config(config) => config.value.is_some() && !["retention", "segment", "cleanup"].iter().any(|part| config.name.contains(part)),
+            Record::Config(config) => config.value.is_some() && !["retention", "segment", "cleanup", "remote"].iter().any(|part| config.name.contains(part)),
             _ => false,
         }
     }

@@ -160,6 +160,7 @@ impl Controller {
         if is_promotion {
             let next = self.image.next_producer_id().max(earlier.saturating_mul(PRODUCER_IDS_EACH));
             records.push(Record::ProducerIds(ProducerIdsRecord { broker_id: own, next }));
+            records.extend(self.image.tier().next_owner());
         }
         let first = if is_promotion {
             LeaderEpoch::try_from(earlier).unwrap_or(LeaderEpoch::MAX).saturating_mul(EPOCHS_EACH)

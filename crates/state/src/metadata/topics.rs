@@ -300,6 +300,7 @@ impl CreationPart<'_, '_> {
     fn add(&mut self, topic: &CreatableTopic) -> Result<CreatedTopic, MetadataError> {
         self.check_name(&topic.name)?;
         let configs = creation_configs(topic)?;
+        self.controller.check_tiering(&topic.name, &configs)?;
         let replicas = self.replicas(topic)?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;

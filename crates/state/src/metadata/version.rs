@@ -88,6 +88,7 @@ impl Record {
     pub fn level(&self) -> i16 {
         match self {
             Record::Acl(_) | Record::RemoveAcl(_) => 5,
+            Record::Tier(_) => 5,
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,

@@ -231,6 +231,13 @@ impl Follower {
         self.high_watermark = self.high_watermark.max(self.log_start_offset);
     }
 
+    /// The log was restarted or extended from the object store, outside a session.
+    pub fn on_copied(&mut self, log_start_offset: Offset, log_end_offset: Offset) {
+        (self.log_start_offset, self.log_end_offset) = (log_start_offset, log_end_offset);
+        self.durable_end_offset = self.durable_end_offset.clamp(log_start_offset, log_end_offset);
+        self.high_watermark = self.high_watermark.clamp(log_start_offset, log_end_offset);
+    }
+
     /// The disk took less than it was told to: the log ends at `log_end_offset`. What is missing is asked for again, after a while.
     pub fn on_refused(&mut self, log_end_offset: Offset) {
         self.log_end_offset = log_end_offset;

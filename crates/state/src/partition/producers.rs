@@ -201,6 +201,14 @@ impl Producers {
         self.forget_aborted_before(log_start_offset);
     }
 
+    /// Reduces the state at a stable offset to the part that a log needs which begins there: the epochs and sequences
+    /// of live producers. A transaction that goes on is opened again by its next batch.
+    pub fn keep_for_restart(&mut self, is_live: impl Fn(ProducerId) -> bool) {
+        self.states.retain(|id, _| is_live(*id));
+        self.states.values_mut().for_each(|state| state.transaction_first_offset = None);
+        self.transactions = None;
+    }
+
     /// Forgets everything: the log starts anew.
     pub fn clear(&mut self) {
         *self = Producers::default();

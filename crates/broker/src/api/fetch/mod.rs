@@ -37,6 +37,9 @@ use sessions::{Exchange, Target};
 
 serves!(Fetch, InHandler);
 
+/// A fetch waits at least this long for tiered records, as with Kafka's `remote.fetch.max.wait.ms`.
+const TIERED_WAIT_MS: u64 = 500;
+
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: FetchRequest = request.decode_large().await?;
     let mut turns = Turns::default();
@@ -56,10 +59,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         targets: &targets,
         elsewhere: Elsewhere::of(request.node(), request.version(), &body.rack_id),
     };
-    let wait_ms = u64::try_from(body.max_wait_ms).unwrap_or(0);
+    let mut wait_ms = u64::try_from(body.max_wait_ms).unwrap_or(0);
     // Not to be kept while waiting: it may be much larger than the request.
     drop(body);
     let mut round = reading.read(&mut turns).await;
+    if round.bytes == 0 && round.partitions.iter().flatten().any(|given| given.is_loading) {
+        (wait_ms, reading.bytes_min) = (wait_ms.max(TIERED_WAIT_MS), reading.bytes_min.max(1));
+    }
     if !round.is_enough(&reading) && wait_ms > 0 {
         // Who has not been sent elsewhere by now is to stay.
         reading.elsewhere = None;

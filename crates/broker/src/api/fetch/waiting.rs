@@ -105,7 +105,9 @@ impl<'a> Waiting<'a> {
             if let Ok(partition) = &target.partition {
                 partition.wait(&waiting.waiter, number);
                 // Afterwards, so that no change falls between.
-                let is_same = result.as_ref().is_ok_and(|given| given.high_watermark == partition.high_watermark());
+                let is_same = result
+                    .as_ref()
+                    .is_ok_and(|given| !given.is_loading && given.high_watermark == partition.high_watermark());
                 if !is_same || !partition.serves(target.wanted) {
                     waiting.waiter.note(number);
                 }

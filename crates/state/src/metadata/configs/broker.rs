@@ -210,6 +210,8 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("offsets.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__consumer_offsets`."),
     unset("process.roles", List, ListOf(&["broker", "controller"]), "Roles of the node. Every node is both broker and controller."),
     node("producer.id.expiration.ms", Int, "86400000", AtLeast(1), "Time after which the state of an inactive idempotent producer is deleted."),
+    dynamic("remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", AtLeast(1), "Maximum rate at which a node uploads segments of tiered topics."),
+    node("remote.log.storage.system.enable", Boolean, "false", Any, "Whether the node has an object store for tiered topics."),
     node("replica.lag.time.max.ms", Long, "30000", AtLeast(1), "Time after which a follower that has not caught up with its leader leaves the in-sync set."),
     node("request.timeout.ms", Int, "30000", AtLeast(1), "Timeout of requests to other nodes."),
     node("share.coordinator.state.topic.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__share_group_state`. Fixed when that topic is created."),

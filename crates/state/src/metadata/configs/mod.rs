@@ -168,11 +168,6 @@ fn validate_together(configs: &ConfigMap) -> Result<(), String> {
             "conflict topic config setting min.compaction.lag.ms ({lag_min}) > max.compaction.lag.ms ({lag_max})"
         ));
     }
-    if configs.get("remote.storage.enable").is_some_and(|value| value.trim().eq_ignore_ascii_case("true")) {
-        return Err("Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote \
-                    log storage."
-            .into());
-    }
     Ok(())
 }
 

@@ -9,6 +9,7 @@ use super::topic::{BrokerName, TopicConfig, Unit, topic_config};
 use super::{BrokerLayers, ConfigMap, ConfigSource};
 use crate::ids::{BrokerId, PartitionIndex};
 use crate::partition::compaction::Policy;
+use crate::tier::TierSettings;
 
 /// The effective settings of one topic.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,6 +26,8 @@ pub struct TopicSettings {
     pub retention_ms: Option<u64>,
     /// How much of a partition is kept; none without bound.
     pub retention_bytes: Option<u64>,
+    /// `None` unless `remote.storage.enable` is set.
+    pub tier: Option<TierSettings>,
     /// Size at which a segment is closed.
     pub segment_bytes: u64,
     /// Age at which a segment is closed.
@@ -131,10 +134,13 @@ impl TopicSettings {
         let number = |name| value(name).trim().parse::<i64>().unwrap_or_default();
         let policies = value("cleanup.policy");
         let named = |policy| policies.split(',').any(|item| item.trim() == policy);
+        let tier = TierSettings::resolve(topic, named("delete"), number);
         TopicSettings {
+            tier,
             delete: named("delete"),
             is_restoring: topic.contains_key(crate::backup::RESTORE_CONFIG),
-            compact: named("compact"),
+            // The default policy of the brokers can change after a topic was tiered.
+            compact: named("compact") && tier.is_none(),
             compaction: Policy {
                 delete_retention_ms: number("delete.retention.ms"),
                 lag_ms_min: number("min.compaction.lag.ms"),

@@ -143,11 +143,11 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
     key("leader.replication.throttled.replicas", List, "", ThrottledReplicas)
         .doc("Leaders whose replication to followers outside the in-sync set is limited by leader.replication.throttled.rate, as partition:broker pairs, or * for all."),
     key("local.retention.bytes", Long, "-2", AtLeast(-2))
-        .from(&[same("log.local.retention.bytes")]).without_effect()
-        .doc("Maximum size of a tiered partition on the local disk. -2 means the value of retention.bytes. Has no effect: this version does not support tiered storage."),
+        .from(&[same("log.local.retention.bytes")])
+        .doc("Maximum size of a tiered partition on the local disk. -2 means the value of retention.bytes."),
     key("local.retention.ms", Long, "-2", AtLeast(-2))
-        .from(&[same("log.local.retention.ms")]).without_effect()
-        .doc("Time for which a tiered partition keeps records on the local disk. -2 means the value of retention.ms. Has no effect: this version does not support tiered storage."),
+        .from(&[same("log.local.retention.ms")])
+        .doc("Time for which a tiered partition keeps records on the local disk. -2 means the value of retention.ms."),
     key("max.compaction.lag.ms", Long, "9223372036854775807", AtLeast(1))
         .from(&[same("log.cleaner.max.compaction.lag.ms")])
         .doc("Maximum time until a record is compacted."),
@@ -180,16 +180,16 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .doc("Whether the file of a segment is allocated in full when the segment is created. Has no effect: records are written to a preallocated write-ahead log first."),
     key("remote.copy.lag.bytes", Long, "-1", AtLeast(-1))
         .from(&[same("log.remote.copy.lag.bytes")]).without_effect()
-        .doc("Amount of data that a tiered partition does not copy to remote storage yet. Has no effect: this version does not support tiered storage."),
+        .doc("Amount of data that a tiered partition does not copy to remote storage yet. Has no effect: a segment is uploaded when it is sealed."),
     key("remote.copy.lag.ms", Long, "0", AtLeast(-1))
         .from(&[same("log.remote.copy.lag.ms")]).without_effect()
-        .doc("Time before a segment of a tiered partition is copied to remote storage. Has no effect: this version does not support tiered storage."),
-    key("remote.log.copy.disable", Boolean, "false", Any).without_effect()
-        .doc("Whether a tiered topic stops copying segments to remote storage. Has no effect: this version does not support tiered storage."),
-    key("remote.log.delete.on.disable", Boolean, "false", Any).without_effect()
-        .doc("Whether remote data is deleted when tiered storage is disabled for the topic. Has no effect: this version does not support tiered storage."),
-    key("remote.storage.enable", Boolean, "false", Any).without_effect()
-        .doc("Whether the topic uses tiered storage. Has no effect: this version does not support tiered storage, and rejects the value true."),
+        .doc("Time before a segment of a tiered partition is copied to remote storage. Has no effect: a segment is uploaded when it is sealed."),
+    key("remote.log.copy.disable", Boolean, "false", Any)
+        .doc("Whether a tiered topic stops copying segments to remote storage."),
+    key("remote.log.delete.on.disable", Boolean, "false", Any)
+        .doc("Whether remote data is deleted when tiered storage is disabled for the topic."),
+    key("remote.storage.enable", Boolean, "false", Any)
+        .doc("Whether the topic uses tiered storage."),
     key("retention.bytes", Long, "-1", Any)
         .from(&[same("log.retention.bytes")])
         .doc("Maximum size of a partition, with cleanup.policy delete. The oldest segments are deleted when it is exceeded. -1 means no limit."),

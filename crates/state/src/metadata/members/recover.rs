@@ -114,6 +114,7 @@ pub fn recover(survivors: &[Survivor], cluster_id: &str) -> Result<Recovery, Ref
     let next = before.next_producer_id().saturating_add(PRODUCER_ID_JUMP);
     image.apply(&Record::ProducerIds(ProducerIdsRecord { broker_id: -1, next }));
     image.apply(&Record::Rebalance(RebalanceRecord::default()));
+    before.tier().next_owner().iter().for_each(|record| image.apply(record));
     for (log, _) in before.move_origins() {
         image.apply(&Record::MoveOrigin(MoveOriginRecord { log, replicas: Vec::new() }));
     }

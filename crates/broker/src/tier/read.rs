@@ -1,0 +1,113 @@
+//! Serves tiered batches from the cache. A read never waits: it requests what is missing and returns without records.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use chronik_log::{Piece, ReadOutcome, ReadRequest};
+use chronik_state::ids::Offset;
+use chronik_state::partition::producers::AbortedTransaction;
+use chronik_state::tier::cache::{Need, Served};
+
+use super::load::{Item, Loaded};
+use super::{Tiered, Unavailable};
+
+/// The chunks that are requested ahead of a sequential reader.
+const CHUNKS_AHEAD: usize = 12;
+/// Limits the part of the cache that one response holds for a partition.
+const CHUNKS_PER_READ: usize = 4;
+
+/// Batches, and the aborted transactions that overlap them.
+pub(crate) type Records = (ReadOutcome, Vec<AbortedTransaction>);
+
+/// The use of a read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// The batches go to the reader.
+    Deliver,
+    /// A waiting request counts them, and will read them again.
+    Count,
+}
+
+/// Keeps a chunk in the cache while a response refers to it.
+struct Pinned(Arc<Loaded>);
+
+impl AsRef<[u8]> for Pinned {
+    fn as_ref(&self) -> &[u8] {
+        &self.0.chunk.bytes
+    }
+}
+
+/// Returns the result of a read that found nothing at `offset`.
+pub(crate) fn no_records(offset: Offset) -> Records {
+    (ReadOutcome { pieces: Vec::new(), bytes: 0, next_offset: offset }, Vec::new())
+}
+
+impl Tiered {
+    /// Reads from one segment. Returns `None` while the first batch is being loaded.
+    pub(crate) fn read(&self, request: ReadRequest, purpose: Purpose) -> Result<Option<Records>, Unavailable> {
+        let (mut outcome, mut aborted) = no_records(request.offset);
+        if request.max_bytes == 0 && !request.at_least_one {
+            return Ok(Some((outcome, aborted)));
+        }
+        let segment = self.log.segments_from(request.offset).next().ok_or(Unavailable)?;
+        let Some(index) = self.cached(Item::index(segment), Need::Now)? else { return Ok(None) };
+        let (mut rest, mut is_sequential) = (request, false);
+        for entry in index.index.chunks_from(request.offset).iter().take(CHUNKS_PER_READ) {
+            let item = Item::chunk(segment, entry);
+            let loaded = match outcome.pieces.is_empty() {
+                true => self.cached(item, Need::Now)?,
+                // Later chunks are added only whole, so that the reader stays at their bounds.
+                false if entry.batches_bytes as usize > rest.max_bytes => break,
+                false => self.cached(item, Need::Ahead).unwrap_or(None),
+            };
+            let Some(loaded) = loaded else {
+                if outcome.pieces.is_empty() {
+                    return Ok(None);
+                }
+                break;
+            };
+            let (range, next_offset) = loaded.chunk.select(&rest);
+            if range.is_empty() {
+                break;
+            }
+            let is_finished = next_offset >= entry.end_offset;
+            is_sequential |= range.start == 0;
+            aborted.extend(loaded.chunk.aborted.iter().filter(|one| one.overlaps(rest.offset, next_offset)));
+            (outcome.bytes, outcome.next_offset) = (outcome.bytes + range.len(), next_offset);
+            let max_bytes = rest.max_bytes.saturating_sub(range.len());
+            rest = ReadRequest { offset: next_offset, max_bytes, at_least_one: false, ..rest };
+            outcome.pieces.push(Piece::Cached(Bytes::from_owner(Pinned(loaded)).slice(range)));
+            if purpose == Purpose::Deliver {
+                self.note_served(item, if is_finished { Served::All } else { Served::Part });
+            }
+            if !is_finished {
+                break;
+            }
+        }
+        if is_sequential && purpose == Purpose::Deliver {
+            self.read_ahead(outcome.next_offset, request.end_offset);
+        }
+        aborted.sort_unstable_by_key(|one: &AbortedTransaction| one.last_offset);
+        aborted.dedup();
+        Ok(Some((outcome, aborted)))
+    }
+
+    fn read_ahead(&self, offset: Offset, end_offset: Offset) {
+        let mut left = CHUNKS_AHEAD;
+        for segment in self.log.segments_from(offset).take_while(|segment| segment.id.base_offset < end_offset) {
+            let count = match self.cached(Item::index(segment), Need::Ahead) {
+                Ok(Some(loaded)) => {
+                    let entries = loaded.index.chunks_from(offset);
+                    let wanted = entries.iter().take(left).take_while(|entry| entry.end_offset <= end_offset);
+                    wanted.for_each(|entry| _ = self.cached(Item::chunk(segment, entry), Need::Ahead));
+                    entries.len()
+                }
+                _ => 1 + (segment.bytes >> 20) as usize,
+            };
+            left = left.saturating_sub(count);
+            if left == 0 {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Uploads that are behind, and failures of the object store.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::problems::{EXAMPLES_MAX, bytes_text, time_text};
+use super::{Examination, Problem, Severity};
+
+/// A shorter wait for an upload is ordinary work.
+const REPORTED_LAG_MS: u64 = 60_000;
+
+/// The state of tiering for one replica.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct TierStatus {
+    /// The size of the sealed segments that wait for their upload.
+    pub lag_bytes: u64,
+    /// For how long the oldest of them has waited.
+    pub lag_ms: u64,
+    /// The last failure, unless the same work has succeeded since.
+    pub error: Option<String>,
+}
+
+impl Examination {
+    /// A node reports on its replica of a tiered partition.
+    pub fn tiered(&mut self, topic: &str, partition: i32, status: &TierStatus) {
+        if *status != TierStatus::default() {
+            let known = self.tiered.entry(format!("{topic}-{partition}")).or_default();
+            (known.lag_bytes, known.lag_ms) = (known.lag_bytes.max(status.lag_bytes), known.lag_ms.max(status.lag_ms));
+            known.error = known.error.take().or_else(|| status.error.clone());
+        }
+    }
+}
+
+pub(super) fn problem(examination: &Examination) -> Option<Problem> {
+    let all = &examination.tiered;
+    let lag_ms = all.values().map(|status| status.lag_ms).max()?;
+    let lag = match all.values().map(|status| status.lag_bytes).fold(0, u64::saturating_add) {
+        0 => "no upload waits".into(),
+        bytes => format!("uploads are {} and {} behind", bytes_text(bytes), time_text(lag_ms)),
+    };
+    let (severity, code, title, fix) = match all.values().find_map(|status| status.error.as_ref()) {
+        Some(error) => (
+            Severity::Degraded,
+            "TIER_FAILING",
+            format!("tiering fails ({lag}): {error}"),
+            "run `chronik-server config check --online` on the node. Segments stay on the disks until they are uploaded",
+        ),
+        None if lag_ms >= REPORTED_LAG_MS => (
+            Severity::Note,
+            "TIER_BEHIND",
+            lag,
+            "if the lag grows, look for open transactions, a low remote.log.manager.copy.max.bytes.per.second, or a slow store",
+        ),
+        None => return None,
+    };
+    let examples = all.keys().take(EXAMPLES_MAX).cloned().collect();
+    Some(Problem { severity, code, title, fix: fix.into(), count: all.len(), examples })
+}

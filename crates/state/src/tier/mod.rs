@@ -1,0 +1,27 @@
+//! Tiered storage (KIP-405): which records are in the object store, and what may be uploaded or deleted (ADR 0038).
+//!
+//! ```text
+//!   start offset                 local start      tiered end            log end
+//!        │ segment │ segment │ segment │ segment │
+//!        └────────── object store ─────┼─────────┘                         │
+//!                                      └───────── disk of a replica ───────┘
+//! ```
+//! An upload counts when its record is committed in the metadata log. Both ends of a tiered log only grow.
+
+pub mod cache;
+mod catalog;
+pub mod collect;
+mod decide;
+mod log;
+pub mod owner;
+mod replica;
+mod settings;
+#[cfg(test)]
+mod tests;
+
+pub use catalog::{Catalog, Root, TierRecord};
+pub use decide::{Action, Change, Outcome};
+pub use log::{SegmentId, TieredLog, TieredSegment};
+pub use replica::{CatchUp, LocalLog, Retention, Span, next_upload};
+pub(crate) use settings::is_true;
+pub use settings::{STORE_CONFIG, TierSettings, is_enabled};

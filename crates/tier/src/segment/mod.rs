@@ -1,0 +1,43 @@
+//! Tiered segments in the object store: their names and bytes (docs/format.md), and how they are written and read.
+
+mod format;
+pub mod names;
+mod owner;
+mod read;
+#[cfg(test)]
+mod tests;
+mod upload;
+
+use chronik_log::ReadError;
+use chronik_state::tier::owner::NotOwner;
+
+pub use format::{Chunk, ChunkEntry, Index};
+pub use owner::claim;
+pub use read::{read_checked, read_chunk, read_index, read_producers};
+pub use upload::{SegmentUpload, Uploaded};
+
+use crate::{ErrorKind, StoreError};
+
+/// A failure of tiering. The work is retried.
+#[derive(Debug, thiserror::Error)]
+pub enum TierError {
+    #[error("{0}")]
+    Store(#[from] StoreError),
+    #[error("the object {0} is damaged or has an unknown version")]
+    Damaged(String),
+    #[error("the store did not answer in time")]
+    TimedOut,
+    #[error("{0}")]
+    NotOwner(#[from] NotOwner),
+    #[error("the local log cannot be read: {0}")]
+    Log(#[from] ReadError),
+    #[error("the local log has changed during the upload")]
+    LogChanged,
+}
+
+impl TierError {
+    /// Returns whether an object is missing or damaged, so that a retry will not help.
+    pub fn is_loss(&self) -> bool {
+        matches!(self, TierError::Damaged(_) | TierError::Store(StoreError { kind: ErrorKind::NotFound, .. }))
+    }
+}

@@ -1,0 +1,34 @@
+//! Pins version 1 of the layout.
+
+use chronik_state::tier::SegmentId;
+
+use super::*;
+
+#[test]
+fn an_index_has_the_documented_bytes() {
+    let words = [1_u32, 9, 0, 100, 0, 200, 3, 4, 5, 6, 7].map(u32::to_be_bytes);
+    let mut bytes = [b"CHRTIER\x01", words.as_flattened()].concat();
+    let chunk = ChunkEntry {
+        end_offset: 100,
+        max_timestamp: 200,
+        part: 3,
+        position: 4,
+        batches_bytes: 5,
+        aborted_count: 6,
+        checksum: 7,
+    };
+    let index = Index { chunks: vec![chunk], producers_checksum: Some(9) };
+    assert_eq!(index.encode(), bytes);
+    assert_eq!(Index::decode(&bytes), Some(index));
+    assert_eq!(Index::decode(&bytes[..30]), None);
+    bytes[7] = 2;
+    assert_eq!(Index::decode(&bytes), None);
+}
+
+#[test]
+fn names_have_the_documented_form() {
+    let (id, name) = (SegmentId::new(12, 3, 255), "00000000000000000012-3-00000000000000ff");
+    assert_eq!(names::part(&names::segment("p", id), 1), format!("p/{name}/00001.part"));
+    assert_eq!(names::parse_segment(name), Some(id));
+    assert_eq!(names::parse_segment(&format!("{name}-copy")), None);
+}
