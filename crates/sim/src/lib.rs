@@ -8,3 +8,4 @@ pub mod crash;
 pub mod disk;
 pub mod model;
 pub mod random;
+pub mod tier;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use chronik_council::order::Order;
-use chronik_sim::bank;
+use chronik_sim::{bank, tier};
 use chronik_sim::cluster::{self, MEMBER_ORDERS, MEMBER_RULES};
 use chronik_sim::crash::{self, Plan, Statistics};
 use chronik_sim::model::{self, Action, BY_SCENARIO, Bounds, LARGE, Push, SMALL, WALKED};
@@ -21,6 +21,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim cluster rules --seeds N     takes out one rule after the other, and says which seed misses it\n\
                      chronik-sim members soak|replay|rules   as `cluster`, with nodes that join and leave\n\
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
+                     chronik-sim tier soak|replay            a tiered partition and a failing object store\n\
                      chronik-sim rules --seeds N             takes out each rule, in the model and in N clusters; the table of docs/simulation.md\n\
                      chronik-sim model                       explores the model of the push stream\n\
                      chronik-sim model rules                 takes out one rule after the other, and says when it is missed";
@@ -39,10 +40,9 @@ fn main() -> ExitCode {
         ["soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, soak),
         ["cluster", rest @ ..] => clusters(&cluster::Plan::default(), rest),
         ["members", rest @ ..] => clusters(&cluster::Plan::MEMBERS, rest),
-        ["bank", "soak", "--seeds", seeds] => with_numbers(seeds, "0", bank_soak),
-        ["bank", "soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, bank_soak),
-        ["bank", "replay", seed] => with_numbers(seed, "0", |seed, _| bank_replay(seed)),
         ["bank", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| bank_rules(seeds)),
+        ["bank", rest @ ..] => scenario("bank", bank::run, rest),
+        ["tier", rest @ ..] => scenario("tier", tier::run, rest),
         ["rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| table(seeds)),
         ["model"] => model(),
         ["model", "rules"] => rules(),
@@ -114,22 +114,34 @@ fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn bank_soak(seeds: u64, from: u64) -> ExitCode {
+/// Runs one seed of a scenario, with or without a trace.
+type Run = fn(u64, bool) -> bank::Outcome;
+
+fn scenario(name: &str, run: Run, words: &[&str]) -> ExitCode {
+    match words {
+        ["soak", "--seeds", seeds] => scenario(name, run, &["soak", "--seeds", seeds, "--from", "0"]),
+        ["soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, |seeds, from| scenario_soak(name, run, seeds, from)),
+        ["replay", seed] => with_numbers(seed, "0", |seed, _| scenario_replay(run, seed)),
+        _ => usage(),
+    }
+}
+
+fn scenario_soak(name: &str, run: Run, seeds: u64, from: u64) -> ExitCode {
     let (mut total, mut failures) = (bank::Statistics::default(), 0_u64);
     for seed in from..from.saturating_add(seeds) {
-        let outcome = bank::run(seed, false);
+        let outcome = run(seed, false);
         total.add(&outcome.statistics);
         if let Some(failure) = outcome.failure {
             failures += 1;
-            println!("seed {seed}: {failure}\n    cargo run --release -p chronik-sim -- bank replay {seed}");
+            println!("seed {seed}: {failure}\n    cargo run --release -p chronik-sim -- {name} replay {seed}");
         }
     }
     println!("{seeds} seeds from {from}: {failures} failures; {total}");
     ExitCode::from(u8::from(failures > 0))
 }
 
-fn bank_replay(seed: u64) -> ExitCode {
-    let bank::Outcome { failure, statistics, trace } = bank::run(seed, true);
+fn scenario_replay(run: Run, seed: u64) -> ExitCode {
+    let bank::Outcome { failure, statistics, trace } = run(seed, true);
     trace.iter().chain(&failure).for_each(|line| println!("{line}"));
     println!("seed {seed}: {statistics}");
     ExitCode::from(u8::from(failure.is_some()))

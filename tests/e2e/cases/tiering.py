@@ -1,0 +1,281 @@
+"""Tiered storage on one node."""
+
+import json
+import os
+import random
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+
+from confluent_kafka import KafkaError, KafkaException
+from harness import commands, http, share, transactions
+from harness.applications import SOURCES, Application
+from harness.context import equal, eventually
+from harness.registry import case
+from harness.store import S3, Directory
+from harness.tiering import (
+    CONFIGS,
+    EARLIEST,
+    EARLIEST_LOCAL,
+    FIRST_MS,
+    LATEST,
+    LATEST_TIERED,
+    NEWEST,
+    OUT_OF_RANGE,
+    PENDING_UPLOAD,
+    SEGMENT,
+    SETTINGS,
+    STORAGE_ERROR,
+    TieredTopic,
+    metric,
+    problem,
+    seal,
+    single_node,
+    value,
+)
+
+INTERNAL = {"transaction.state.log.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1"}
+tiering_case = case(SETTINGS | INTERNAL, fresh=True, only_chronik=True, timeout_s=240)
+
+
+def refused(action, says):
+    try:
+        action()
+    except KafkaException as error:
+        assert error.args[0].code() == KafkaError.INVALID_CONFIG and says in str(error), error
+    else:
+        raise AssertionError(f"not refused: {says}")
+
+
+def in_directory(cx, configs=None):
+    store = Directory(cx)
+    return single_node(cx, store), store, TieredTopic(cx, store, configs)
+
+
+@tiering_case
+def reads_lookups_and_retention(cx):
+    node, store, topic = in_directory(cx)
+    equal([topic.offset(kind) for kind in (LATEST_TIERED, PENDING_UPLOAD)], [-1, 0])
+    topic.fill(800)
+    local = topic.offset(EARLIEST_LOCAL)
+    kinds = (EARLIEST, LATEST_TIERED, PENDING_UPLOAD, NEWEST, LATEST)
+    equal([topic.offset(kind) for kind in kinds], [0, local - 1, local, 799, 800])
+    for offset in (0, 1, 333, local - 1, local, 799):
+        equal(topic.lookup(FIRST_MS + offset), (0, FIRST_MS + offset, offset, 0))
+    equal(topic.offset(FIRST_MS + 800), -1)
+    topic.check()
+
+    topic.delete_before(255)
+    equal(node.stop(), 0)
+    node.start()
+    equal([topic.offset(EARLIEST), topic.offset(FIRST_MS), topic.fetch(254)[0]], [255, 255, OUT_OF_RANGE])
+    topic.check(255)
+    # The active segment follows when its records are too old for the disk.
+    topic.alter({"retention.bytes": "3000000", "local.retention.ms": "1000"})
+    topic.until(EARLIEST_LOCAL, lambda offset: offset == 800)
+    topic.until(EARLIEST, lambda offset: 500 - SEGMENT < offset <= 501)
+    equal(topic.offset(NEWEST), 799)
+    topic.check(topic.offset(EARLIEST))
+    topic.until_no_garbage()
+
+    partition = topic.keys()[0].rsplit("/", 2)[0]
+    kept = [f"{partition}/{800:020}-{topic.lookup(LATEST)[3]}-{1:016x}/index", f"{partition}/notes/index"]
+    orphan = f"{partition}/{700:020}-0-{1:016x}/00000.part#1"
+    for key in kept:
+        store.write(key, b"may still be committed, or is not ours")
+    staged = cx.directory / "orphan"
+    staged.mkdir()
+    (staged / "00000.part#1").write_bytes(b"half of a part")
+    staged.rename((store.path / orphan).parent)
+    topic.alter({"retention.ms": "1000"})
+    eventually(lambda: topic.keys() == kept, lambda: f"only {kept} are left of {topic.keys()}")
+    equal(topic.offset(EARLIEST), 800)
+    topic.delete()
+    root = store.path / partition.rsplit("/", 2)[0]
+    eventually(lambda: os.listdir(root) == ["owner"], "the topic leaves no directory behind")
+
+
+@tiering_case
+def aborted_records_are_skipped(cx):
+    node, _, topic = in_directory(cx)
+    writer, committed = transactions.producer(cx, batch_num_messages=10), []
+    for number, commits in enumerate([False, True, False, True]):
+        values = [value(150 * number + index) for index in range(150)]
+        transactions.begin(writer, topic.name, *values)
+        if number == 0:
+            topic.seal()
+            eventually(lambda: metric(node, "upload_lag_seconds") > 0.3, "an open transaction holds back the upload")
+            equal(topic.offset(LATEST_TIERED), -1)
+        (writer.commit_transaction if commits else writer.abort_transaction)(30)
+        committed += values if commits else []
+    topic.end = 604
+    eventually(lambda: transactions.stable_offset(cx, topic.name) == topic.end, "the last marker is written")
+    topic.seal()
+    topic.until_tiered()
+    member = share.Member(share.Group(cx, topic.name, auto_offset_reset="earliest", isolation_level="read_committed"))
+    delivered, markers = set(), {150, 301, 452, 603}
+    eventually(lambda: delivered.update(member.fetch(wait_ms=500)) or 602 in delivered, "the group gets the last record")
+    equal(delivered - markers, {*range(151, 301), *range(453, 603)})
+    assert transactions.read(cx, topic.name) == committed
+    assert transactions.read(cx, topic.name, offset=420) == committed[150:]
+    equal(len(transactions.read(cx, topic.name, isolation="read_uncommitted")), 600)
+
+
+@tiering_case
+def tiering_is_switched_on_and_off(cx):
+    _, store, topic = in_directory(cx, {"remote.storage.enable": "false"})
+    refused(lambda: TieredTopic(cx, store, {"cleanup.policy": "compact"}), "compacted")
+    topic.write(400)
+    topic.delete_before(5)
+    topic.alter(CONFIGS)
+    topic.until_tiered()
+    topic.check(5)
+    refused(lambda: topic.alter({"remote.storage.enable": "false"}), "remote.log.delete.on.disable")
+    topic.alter({"remote.log.copy.disable": "true", "local.retention.bytes": "-2"})
+    local = topic.offset(EARLIEST_LOCAL)
+    topic.write(300)
+    topic.check(5)
+    equal(topic.offset(PENDING_UPLOAD), local)
+    topic.alter({"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+    topic.until_gone()
+    equal([topic.offset(kind) for kind in (EARLIEST, LATEST_TIERED, PENDING_UPLOAD)], [local, -1, -1])
+    topic.alter(CONFIGS | {"remote.log.copy.disable": "false"})
+    topic.until_tiered()
+    topic.check(local)
+
+
+@tiering_case
+def a_tiered_topic_is_restored(cx):
+    _, store, topic = in_directory(cx)
+    topic.fill(400)
+    topic.delete_before(15)
+    commands.run(cx, "backup", "create", "--store", store.url)
+    topic.delete()
+    topic.until_gone()
+    commands.run(cx, "backup", "restore", "--store", store.url)
+    topic.seal()
+    topic.until(EARLIEST_LOCAL, lambda offset: offset >= topic.end - SEGMENT)
+    topic.check(15)
+
+
+@tiering_case
+def damage_and_wrong_stores(cx):
+    node, store, topic = in_directory(cx)
+    topic.fill(300)
+    for name in ("index", ".part"):
+        key = next(key for key in topic.keys() if key.endswith(name))
+        whole = store.read(key)
+        # In a part this is the base offset, which the checksum of a batch does not cover.
+        store.write(key, whole[:7] + b"\x55" + whole[8:])
+        eventually(lambda key=key: topic.fetch(0)[0] == STORAGE_ERROR and key in problem(node, "TIER_FAILING"), key)
+        store.write(key, whole)
+
+    # A second cluster on the same prefix.
+    neighbour = cx.new_broker("neighbour")
+    store.attach(neighbour)
+    neighbour.start()
+    flags = [f"--config={name}={text}" for name, text in (CONFIGS | {"local.retention.bytes": "0"}).items()]
+    commands.run(cx, "topic", "create", topic.name, *flags, bootstrap=neighbour.bootstrap)
+    commands.run(cx, "produce", topic.name, stdin="other\n", bootstrap=neighbour.bootstrap)
+    seal(cx, neighbour)
+    eventually(lambda: metric(neighbour, "segments") == 1, "the neighbour uploads")
+    commands.run(cx, "topic", "delete", topic.name, "--yes", bootstrap=neighbour.bootstrap)
+    eventually(lambda: len(store.keys()) == len(topic.keys()) + 2, "the neighbour deletes its segment")
+    neighbour.stop()
+
+    other, local = store.path.with_name("other"), topic.offset(EARLIEST_LOCAL)
+    other.mkdir()
+    for table, says in (({}, "has no object store"), ({"url": f"file://{other}"}, "not the store")):
+        node.stop()
+        node.tables["tier"] = table
+        node.prepare()
+        node.start()
+        topic.write(150)
+        eventually(lambda says=says: says in problem(node, "TIER_FAILING"), says)
+        equal([topic.fetch(0)[0], topic.offset(EARLIEST), topic.offset(EARLIEST_LOCAL)], [STORAGE_ERROR, 0, local])
+    equal(os.listdir(other), [])
+    # A copy is the same store.
+    shutil.copytree(store.path / "tiered", other / "copy")
+    (other / "copy").rename(other / "tiered")
+    topic.until_tiered()
+    topic.check()
+
+
+@tiering_case
+def s3_fails_and_the_node_is_killed(cx):
+    store = S3(cx)
+    node, topic = single_node(cx, store), TieredTopic(cx, store)
+
+    def kill_during(start, **conditions):
+        hanging = store.fail("slow", delay_s=200, **conditions)
+        start()
+        eventually(lambda: hanging.hits, f"a request hangs: {conditions}")
+        topic.write(1)
+        topic.until_readable(topic.end - 1)
+        node.kill()
+        store.heal()
+        node.start()
+
+    kill_during(lambda: topic.write(400), methods=("PUT",), path="index", after=1)
+    topic.until_tiered()
+    topic.until_no_garbage()
+
+    local = topic.offset(EARLIEST_LOCAL)
+    store.fail("forbidden")
+    topic.write(250)
+    eventually(lambda: "behind" in (title := problem(node, "TIER_FAILING")) and "AccessDenied" in title, "status tells")
+    assert "TIER_FAILING" in json.dumps(http.document(node, "/api/v1/cluster")[1])
+    assert metric(node, "upload_lag_bytes") > 0 and metric(node, "failing_partitions") == 1
+    equal([topic.fetch(0)[0], topic.lookup(FIRST_MS)[0]], [STORAGE_ERROR] * 2)
+    equal([topic.offset(EARLIEST_LOCAL), topic.offset(FIRST_MS + local)], [local] * 2)
+    topic.until_readable(local)
+    faults = [store.fail(kind, methods=("PUT",), times=1) for kind in ("full", "away", "cut", "lose")]
+    faults.append(store.fail("cut", methods=("GET",), path=".part", times=1))
+    del store.faults[0]
+    topic.until_tiered()
+    topic.until_readable(0)
+    equal([fault.hits for fault in faults], [1] * 5)
+    eventually(lambda: not problem(node, "TIER_FAILING") and metric(node, "upload_lag_bytes") == 0, "all is well again")
+
+    # With an empty cache.
+    node.kill()
+    node.start()
+    with ThreadPoolExecutor() as pool:
+        reading = []
+        kill_during(lambda: reading.append(pool.submit(topic.check)), methods=("GET",), path=".part", after=2)
+        reading[0].result()
+    kill_during(lambda: topic.delete_before(350), methods=("POST", "DELETE"), after=1)
+    topic.until_no_garbage()
+    topic.check(350)
+    topic.delete()
+    node.kill()
+    node.start()
+    topic.until_gone()
+
+
+@tiering_case
+def readers_outnumber_the_cache(cx):
+    node, _, topic = in_directory(cx, {"segment.bytes": str(16 << 20), "local.retention.bytes": "0"})
+    topic.write(6000)
+    topic.until(LATEST_TIERED, lambda offset: offset > 0)
+    node.kill()
+    node.start()
+    topic.until(EARLIEST_LOCAL, lambda offset: offset == topic.end)
+    topic.until_no_garbage()
+    with ThreadPoolExecutor(60) as pool:
+        list(pool.map(topic.until_readable, random.Random(0).sample(range(topic.end), 240)))
+    assert 0 < metric(node, "cache_bytes") <= 24 << 20
+    topic.check()
+
+
+@case(SETTINGS, fresh=True, only_chronik=True, timeout_s=900)
+def java_clients_read_every_byte(cx):
+    """`E2E_TIER_MB` sets the size, of which nine tenths are only in the store."""
+    megabytes = int(os.environ.get("E2E_TIER_MB", "30"))
+    segment_bytes = max(1 << 20, megabytes * 10_000)
+    sizes = {"segment.bytes": str(segment_bytes), "local.retention.bytes": str(megabytes * 100_000 - 2 * segment_bytes)}
+    _, _, topic = in_directory(cx, sizes)
+    arguments = topic.name, str(megabytes * 100)
+    java = Application(cx, "java", SOURCES / "TieredRecords.java", {"bootstrap.servers": cx.bootstrap}, *arguments)
+    java.wait_for("written")
+    topic.seal()
+    java.wait_for("all records are equal")
