@@ -21,6 +21,7 @@ mod security;
 mod shapes;
 mod start;
 mod streams;
+mod tiering;
 mod transactions;
 
 use crate::figure::Figure;
@@ -54,7 +55,7 @@ pub(crate) const ALL: &[Figure] = &[
 ];
 
 /// Figures that are only taken when they are named.
-pub(crate) const APART: &[Figure] = &[crate::long::FIGURE, cluster::FIGURE, cluster_moves::FIGURE];
+pub(crate) const APART: &[Figure] = &[crate::long::FIGURE, cluster::FIGURE, cluster_moves::FIGURE, tiering::FIGURE];
 
 /// What a change to the server is looked at with: a few minutes, and nothing to be fetched.
 pub(crate) const QUICK: &[Figure] =

@@ -7,10 +7,11 @@ use anyhow::{Context, Result, bail, ensure};
 use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
 use chronik_client::records::Record;
 use chronik_client::{Cluster, Connection, Settings, code_text};
+use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use chronik_wire::messages::{
-    FindCoordinatorRequest, KafkaDecode, KafkaRequest, KafkaResponse, ProduceRequest, ProduceResponse,
-    RequestResponsePair,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest, KafkaDecode, KafkaRequest, KafkaResponse, ProduceRequest,
+    ProduceResponse, RequestResponsePair,
 };
 use chronik_wire::{ErrorCode, decode_response, message};
 use tokio::runtime::{Builder, Runtime};
@@ -28,6 +29,13 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 pub(crate) enum Coordinator {
     Group = 0,
     Transaction = 1,
+}
+
+/// The resource types of configs.
+#[derive(Clone, Copy)]
+pub(crate) enum Resource {
+    Topic = 2,
+    Broker = 4,
 }
 
 pub(crate) struct Session {
@@ -48,6 +56,15 @@ impl Session {
         let request = message!(FindCoordinatorRequest { key: key.into(), key_type: kind as i8 });
         session.ask(&request, 3, |response| response.error_code)?;
         Ok(session)
+    }
+
+    /// Sets one config.
+    pub(crate) fn configure(&mut self, kind: Resource, resource: &str, name: &str, value: &str) -> Result<()> {
+        let configs = vec![message!(AlterableConfig { name: name.into(), value: Some(value.into()) })];
+        let (resource_type, resource_name) = (kind as i8, resource.into());
+        let resources = vec![message!(AlterConfigsResource { resource_type, resource_name, configs })];
+        let request = message!(IncrementalAlterConfigsRequest { resources });
+        self.ask(&request, 1, |response| response.responses.first().map_or(-1, |altered| altered.error_code)).map(drop)
     }
 
     pub(crate) fn send<R: KafkaRequest>(&mut self, request: &R, version: i16) -> Result<()> {

@@ -21,6 +21,11 @@ pub(crate) struct Trio {
 impl Trio {
     /// A cluster of three on empty directories, up.
     pub(crate) fn launch(lab: &mut Lab, peer: Peer) -> Result<Trio> {
+        Trio::launch_with(lab, peer, "")
+    }
+
+    /// The same with further tables in the files of our nodes.
+    pub(crate) fn launch_with(lab: &mut Lab, peer: Peer, tables: &str) -> Result<Trio> {
         let directories: Vec<_> = (0..NODES).map(|_| lab.scratch("node")).collect();
         directories.iter().try_for_each(fs::create_dir_all)?;
         let ports = (0..NODES).map(|_| free_port()).collect::<Result<Vec<_>>>()?;
@@ -32,7 +37,7 @@ impl Trio {
                 let node = kafka::Node { id: at + 1, port: ports[at], controllers: between[..NODES].to_vec() };
                 kafka::prepare(jars, directory, &node)
             }
-            _ => ours(&lab.programs.server, directory, at, &ports, &between),
+            _ => ours(&lab.programs.server, directory, at, &ports, &between, tables),
         });
         let commands = commands.collect::<Result<Vec<_>>>()?;
         let started = commands.into_iter().zip(&ports).zip(directories);
@@ -76,7 +81,7 @@ fn wait_until_healthy(program: &Path, node: &Broker) -> Result<()> {
     Ok(())
 }
 
-fn ours(program: &Path, directory: &Path, at: usize, ports: &[u16], between: &[u16]) -> Result<Command> {
+fn ours(program: &Path, directory: &Path, at: usize, ports: &[u16], between: &[u16], tables: &str) -> Result<Command> {
     let mut text = format!("node_id = {}\nreplication_factor = 3\nmin_insync_replicas = 2\n", at + 1);
     text += "\n[node.addresses]\n";
     for (service, port) in [("kafka", ports[at]), ("wal", between[at]), ("raft", between[NODES + at])] {
@@ -88,7 +93,7 @@ fn ours(program: &Path, directory: &Path, at: usize, ports: &[u16], between: &[u
         text += &format!("\n[[peers]]\nid = {id}\nkafka = \"127.0.0.1:{port}\"\nwal = \"127.0.0.1:{wal}\"\nraft = \"127.0.0.1:{raft}\"\n");
     }
     let config = directory.join("chronik.toml");
-    fs::write(&config, text)?;
+    fs::write(&config, text + tables)?;
     let mut command = Command::new(program);
     command.args(["start", "--config"]).arg(config).arg("--data-dir").arg(directory.join("data"));
     Ok(command)

@@ -157,6 +157,21 @@ groups:
           summary: "{{ $labels.instance }}: disk full in {{ $value | humanizeDuration }}"
           description: The estimate is based on the last half hour. The node rejects produce requests once free space falls below disk_reserve. Shorten the retention, or free disk space.
 
+      - alert: ChronikTierFails
+        expr: max by (cluster, instance) (chronik_tier_failing_partitions) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: tiering fails for {{ $value }} partitions"
+          description: Old records may be unreadable, and segments stay on the disk. chronik-server cluster status shows the answer of the object store.
+
+      - alert: ChronikTierBehind
+        expr: max by (cluster, instance) (chronik_tier_upload_lag_seconds) > 1800
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: uploads are {{ $value | humanizeDuration }} behind"
+          description: The disk fills up until they catch up. Look for a slow object store, a low upload limit, or open transactions.
+
       - alert: ChronikClientsDangle
         expr: sum by (cluster, instance) (increase(chronik_kafka_dangling_clients_total[10m])) > 3
         labels: { severity: warning }

@@ -8,16 +8,17 @@ use anyhow::{Context, Result, ensure};
 use chronik_client::records::{BatchBuilder, Batches, Compression};
 use chronik_load::Latencies;
 use chronik_wire::message;
+use chronik_wire::messages::FetchRequest;
 use chronik_wire::messages::fetch_request::{FetchPartition, FetchTopic};
-use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use chronik_wire::messages::{FetchRequest, IncrementalAlterConfigsRequest};
 
 use crate::figure::{Figure, Outcome, turns};
 use crate::lab::Lab;
 use crate::machine;
 use crate::peer::Peer;
 use crate::process::Broker;
-use crate::session::{PRODUCE, Session, TIMEOUT, produce_code, produce_request, read_committed, record, succeeded};
+use crate::session::{
+    PRODUCE, Resource, Session, TIMEOUT, produce_code, produce_request, read_committed, record, succeeded,
+};
 use crate::topic::Topic;
 
 pub(crate) const FIGURE: Figure = Figure {
@@ -37,7 +38,7 @@ const BATCH_RECORDS: usize = 400;
 const REQUESTS_IN_FLIGHT: usize = 16;
 const SEGMENT_AGE: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(20);
-const PRODUCER_TOPIC: &str = "beside-compaction";
+pub(super) const PRODUCER_TOPIC: &str = "beside";
 const PRODUCER_INTERVAL: Duration = Duration::from_millis(1);
 
 fn run(lab: &mut Lab) -> Result<Outcome> {
@@ -89,15 +90,15 @@ fn one(lab: &mut Lab, peer: Peer, keys: usize) -> Result<[f64; 6]> {
     Ok([during.seconds, cpu_seconds, before.peak_mib, during.peak_mib, before.p99_ms, during.p99_ms])
 }
 
-struct Observed {
+pub(super) struct Observed {
     seconds: f64,
     cpu_seconds: f64,
     peak_mib: f64,
-    p99_ms: f64,
+    pub(super) p99_ms: f64,
 }
 
 /// Runs the producer and samples the broker's memory until `is_done`, which gets the elapsed time.
-fn observe(broker: &Broker, mut is_done: impl FnMut(Duration) -> Result<bool>) -> Result<Observed> {
+pub(super) fn observe(broker: &Broker, mut is_done: impl FnMut(Duration) -> Result<bool>) -> Result<Observed> {
     let (cpu_before, started, stop) = (broker.lifetime_cpu_seconds()?, Instant::now(), AtomicBool::new(false));
     let mut sample = || {
         let mut peak_mib = broker.resident_mib()?;
@@ -200,13 +201,7 @@ impl Log {
     }
 
     fn configure(&mut self, name: &str, value: &str) -> Result<()> {
-        const TOPIC: i8 = 2;
-        let configs = vec![message!(AlterableConfig { name: name.into(), value: Some(value.into()) })];
-        let resource_name = self.topic.as_str().into();
-        let resources = vec![message!(AlterConfigsResource { resource_type: TOPIC, resource_name, configs })];
-        let request = message!(IncrementalAlterConfigsRequest { resources });
-        self.session.ask(&request, 1, |response| response.responses.first().map_or(-1, |topic| topic.error_code))?;
-        Ok(())
+        self.session.configure(Resource::Topic, &self.topic, name, value)
     }
 
     fn is_compacted(&mut self) -> Result<bool> {

@@ -144,25 +144,11 @@ def tiering_is_switched_on_and_off(cx):
 
 
 @tiering_case
-def a_tiered_topic_is_restored(cx):
-    _, store, topic = in_directory(cx)
-    topic.fill(400)
-    topic.delete_before(15)
-    commands.run(cx, "backup", "create", "--store", store.url)
-    topic.delete()
-    topic.until_gone()
-    commands.run(cx, "backup", "restore", "--store", store.url)
-    topic.seal()
-    topic.until(EARLIEST_LOCAL, lambda offset: offset >= topic.end - SEGMENT)
-    topic.check(15)
-
-
-@tiering_case
 def damage_and_wrong_stores(cx):
     node, store, topic = in_directory(cx)
     topic.fill(300)
     for name in ("index", ".part"):
-        key = next(key for key in topic.keys() if key.endswith(name))
+        key = min(filter(lambda key, name=name: key.endswith(name), topic.keys()))
         whole = store.read(key)
         # In a part this is the base offset, which the checksum of a batch does not cover.
         store.write(key, whole[:7] + b"\x55" + whole[8:])

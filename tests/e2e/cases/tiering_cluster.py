@@ -137,7 +137,7 @@ def unclean_leader_and_recovery(cx):
     cluster.come_back([survivor])
     topic.fill(250)
     topic.check()
-    (owner,) = (key for key in store.keys() if key.endswith("/owner"))
+    (owner,) = (key for key in store.keys("tiered/") if key.endswith("/owner"))
     assert store.read(owner).endswith(b"epoch 1\n")
 
 

@@ -148,7 +148,14 @@ impl Store {
     pub async fn delete_directory(&self, directory: &str) -> Result<(), StoreError> {
         let keys: Vec<String> = self.list(directory).await?.into_iter().map(|object| object.key).collect();
         self.delete_unfinished(directory, Duration::ZERO).await?;
-        self.delete_all(&keys).await
+        self.delete_all(&keys).await?;
+        if let Backend::Directory(root) = &self.0.backend {
+            // It remains if it had no finished object.
+            let path = root.join(directory);
+            let removal = tokio::task::spawn_blocking(|| std::fs::remove_dir(path));
+            let _ = tokio::time::timeout(self.0.timeout, removal).await;
+        }
+        Ok(())
     }
 
     /// Deletes the files that killed writers have left below `directory`, if they have not changed for `age`. Listings omit

@@ -1,0 +1,230 @@
+//! Tiered storage: a producer during uploads, a new replica, reading back, and memory.
+
+mod store;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use chronik_load::{Cluster, ConsumeLoad, Target, Until};
+use chronik_wire::message;
+use chronik_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use chronik_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use chronik_wire::messages::{AlterPartitionReassignmentsRequest, CreateTopicsRequest, ListOffsetsRequest};
+
+use super::compaction::{PRODUCER_TOPIC, observe};
+use super::fetch::PIECE_DEFAULT;
+use crate::disk::{Disk, unlinked_bytes};
+use crate::figure::{Claim, Figure, Outcome};
+use crate::lab::Lab;
+use crate::peer::Peer;
+use crate::process::Broker;
+use crate::sample::Samples;
+use crate::session::{Resource, Session};
+use crate::topic::{RECORD_BYTES, batches};
+use crate::trio::Trio;
+use store::Store;
+
+pub(crate) const FIGURE: Figure = Figure {
+    name: "tiering",
+    about: "a partition of 10 GB (`CHRONIK_BENCH_TIER_MB`) in 40 segments is uploaded while a producer sends 1,000 records \
+            per second to another topic, gets a second replica, and is read back from the store with 1 MiB per fetch",
+    run,
+};
+
+const TOPIC: &str = "tiered";
+const SEGMENTS: usize = 40;
+const RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
+const LIMITED_RATE: i64 = 20 << 20;
+const EARLIEST_LOCAL: i64 = -4;
+const PENDING_UPLOAD: i64 = -6;
+const PHASE_TIMEOUT: Duration = Duration::from_secs(600);
+
+struct Run<'a> {
+    lab: &'a Lab,
+    leader: &'a Broker,
+    session: Session,
+    cluster: Cluster,
+    records: u64,
+    outcome: Outcome,
+}
+
+fn run(lab: &mut Lab) -> Result<Outcome> {
+    lab.stop_all();
+    let megabytes = std::env::var("CHRONIK_BENCH_TIER_MB").map_or(Ok(lab.size(10_000, 100)), |text| text.parse())?;
+    let store = Store::start(lab)?;
+    let trio = Trio::launch_with(lab, Peer::Ours, &store.table)?;
+    let leader = trio.first();
+    let (session, cluster) = (Session::open(leader)?, Cluster::connect(&format!("127.0.0.1:{}", leader.port))?);
+    let mut run = Run { lab, leader, session, cluster, records: 0, outcome: Outcome::default() };
+    run.create(PRODUCER_TOPIC)?;
+    let target = run.create(TOPIC)?;
+    run.configure("segment.bytes", &(megabytes * 1_000_000 / SEGMENTS).max(1 << 20).to_string())?;
+    run.records = chronik_load::produce(&target, &batches(100, megabytes * 10_000 / RECORD_BYTES, 4))?.records;
+    // After the next checkpoint the node frees the memory of these appends, which would hide that of tiering.
+    std::thread::sleep(lab.time(Duration::from_secs(15)));
+    let idle_mib = leader.resident_mib()?;
+    let uploading_mib = peak_mib(leader, || run.upload())?;
+    run.add_replica(trio.brokers().nth(1).context("no second node")?)?;
+    run.configure("local.retention.bytes", "1")?;
+    run.until(|run| Ok(run.offset(EARLIEST_LOCAL)? == run.offset(PENDING_UPLOAD)?))?;
+    Disk::under(leader.directory())?.wait_until_idle()?;
+    run.until(|_| Ok(trio.brokers().all(|node| unlinked_bytes(node.id()) < 4 << 20)))?;
+    let reading_mib = peak_mib(leader, || run.read(&store, &target))?;
+    let mut outcome = run.outcome;
+    for (when, mib) in
+        [("before tiering", idle_mib), ("while uploading", uploading_mib), ("while reading", reading_mib)]
+    {
+        outcome.row(&format!("peak resident memory {when}"), "MiB", vec![(Peer::Ours.name(), sample(mib))]);
+    }
+    let added = vec![uploading_mib.max(reading_mib) - idle_mib];
+    outcome.claim(Claim::at_most("tiering-memory", "tiering: additional resident memory", "MiB", added, 64.0, 48.0));
+    outcome.remark(format!(
+        "The partition has {megabytes} MB. {} Reads begin with a cold page cache.",
+        store.description()
+    ));
+    Ok(outcome)
+}
+
+impl Run<'_> {
+    /// Pauses and resumes the upload through its rate limit.
+    fn upload(&mut self) -> Result<()> {
+        self.limit(1)?;
+        self.configure("remote.storage.enable", "true")?;
+        let window = self.lab.time(Duration::from_secs(2));
+        let [mut paused, mut limited, mut unlimited] = <[Samples; 3]>::default();
+        for _ in 0..self.lab.rounds(5) {
+            let mut p99_ms = [0.0; 3];
+            for (rate, p99_ms) in [1, LIMITED_RATE, i64::MAX].into_iter().zip(&mut p99_ms) {
+                self.limit(rate)?;
+                // A paused upload looks at its limit once a second.
+                std::thread::sleep(if rate == i64::MAX { window / 20 } else { window / 2 });
+                *p99_ms = observe(self.leader, |elapsed| Ok(elapsed > window))?.p99_ms;
+            }
+            if self.is_uploaded()? {
+                break;
+            }
+            [&mut paused, &mut limited, &mut unlimited]
+                .into_iter()
+                .zip(p99_ms)
+                .for_each(|(samples, ms)| samples.add(ms));
+        }
+        for (name, how, samples) in
+            [("tiering-p99", "without a limit", unlimited), ("tiering-p99-limited", "at 20 MiB/s", limited)]
+        {
+            let what = format!("tiering: p99 of a synced producer during an upload {how}");
+            self.outcome.claim(Claim::at_most(
+                name,
+                &format!("{what}, relative to no upload"),
+                "×",
+                samples.over(&paused),
+                1.1,
+                1.05,
+            ));
+            self.outcome.row(&what, "ms", vec![(Peer::Ours.name(), samples), ("upload paused", paused.clone())]);
+        }
+        self.until(Self::is_uploaded)
+    }
+
+    fn add_replica(&mut self, node: &Broker) -> Result<()> {
+        let partitions = vec![message!(ReassignablePartition { partition_index: 0, replicas: Some(vec![1, 2]) })];
+        let topics = vec![message!(ReassignableTopic { name: TOPIC.into(), partitions })];
+        let began = Instant::now();
+        self.session
+            .ask(&message!(AlterPartitionReassignmentsRequest { topics }), 0, |response| response.error_code)?;
+        self.until(|run| {
+            Ok(run.cluster.placement(TOPIC)?.partitions.iter().any(|partition| partition.isr.contains(&2)))
+        })?;
+        self.outcome.row(
+            "new replica: time until it is in sync",
+            "s",
+            vec![(Peer::Ours.name(), sample(began.elapsed().as_secs_f64()))],
+        );
+        let log = std::fs::read_to_string(node.directory().join("broker.log"))?;
+        let line = log.lines().find(|line| line.contains("replica copied from the store"));
+        let copied = line.and_then(|line| {
+            line.split_once("end_offset")?.1.split(|c: char| !c.is_ascii_digit()).find_map(|word| word.parse().ok())
+        });
+        let share = 100.0 * (1.0 - copied.unwrap_or(0.0) / self.records as f64);
+        let what = "tiering: share of a new replica that comes from the leader";
+        self.outcome.claim(Claim::at_most("tiering-replica", what, "%", vec![share], 10.0, 5.0));
+        Ok(())
+    }
+
+    fn read(&mut self, store: &Store, target: &Target) -> Result<()> {
+        let (records, offsets) = (self.offset(EARLIEST_LOCAL)?, self.cluster.offsets(target)?);
+        let load = |groups| ConsumeLoad {
+            groups,
+            partition_max_bytes: PIECE_DEFAULT,
+            once: true,
+            ..ConsumeLoad::new(Until::Records(records / groups.min(4) as u64))
+        };
+        store.evict()?;
+        let began = Instant::now();
+        let plain = sample(store.read_all()? as f64 / 1e6 / began.elapsed().as_secs_f64());
+        store.evict()?;
+        let consumed = chronik_load::consume(target, &load(1), &offsets)?;
+        let ours = sample(consumed.wire_bytes as f64 / 1e6 / consumed.seconds);
+        let what = "tiering: sequential read relative to a plain client of the store";
+        self.outcome.claim(Claim::at_least("tiering-read", what, "×", ours.over(&plain), 0.8, 1.0));
+        self.outcome.row("sequential read", "MB/s", vec![(Peer::Ours.name(), ours), ("plain client", plain)]);
+        // For the memory with many readers.
+        chronik_load::consume(target, &load(32), &offsets)?;
+        Ok(())
+    }
+
+    fn create(&mut self, name: &str) -> Result<Target> {
+        let assignments = vec![message!(CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![1] })];
+        let topics = vec![message!(CreatableTopic {
+            name: name.into(),
+            num_partitions: -1,
+            replication_factor: -1,
+            assignments
+        })];
+        self.session.ask(&message!(CreateTopicsRequest { topics }), 5, |response| response.topics[0].error_code)?;
+        Ok(self.cluster.wait_for_topic(name, 1)?)
+    }
+
+    fn configure(&mut self, name: &str, value: &str) -> Result<()> {
+        self.session.configure(Resource::Topic, TOPIC, name, value)
+    }
+
+    fn limit(&mut self, bytes_per_second: i64) -> Result<()> {
+        self.session.configure(Resource::Broker, "", RATE, &bytes_per_second.to_string())
+    }
+
+    fn offset(&mut self, timestamp: i64) -> Result<u64> {
+        let partitions = vec![message!(ListOffsetsPartition { timestamp })];
+        let topics = vec![message!(ListOffsetsTopic { name: TOPIC.into(), partitions })];
+        let request = message!(ListOffsetsRequest { replica_id: -1, topics });
+        let response = self.session.ask(&request, 11, |response| response.topics[0].partitions[0].error_code)?;
+        Ok(response.topics[0].partitions[0].offset.try_into()?)
+    }
+
+    fn is_uploaded(&mut self) -> Result<bool> {
+        Ok(self.records - self.offset(PENDING_UPLOAD)? <= (self.records / SEGMENTS as u64).max(1024))
+    }
+
+    fn until(&mut self, holds: impl Fn(&mut Self) -> Result<bool>) -> Result<()> {
+        let began = Instant::now();
+        while !holds(self)? {
+            ensure!(began.elapsed() < PHASE_TIMEOUT, "tiering has not finished a phase in {PHASE_TIMEOUT:?}");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the peak of the node's resident memory during `work`, as the kernel has recorded it.
+fn peak_mib(node: &Broker, work: impl FnOnce() -> Result<()>) -> Result<f64> {
+    std::fs::write(format!("/proc/{}/clear_refs", node.id()), "5")?;
+    work()?;
+    let status = std::fs::read_to_string(format!("/proc/{}/status", node.id()))?;
+    Ok(crate::machine::status_number(&status, "VmHWM:")? as f64 / 1024.0)
+}
+
+fn sample(value: f64) -> Samples {
+    let mut samples = Samples::default();
+    samples.add(value);
+    samples
+}

@@ -1,0 +1,116 @@
+//! The object store of the figure: a directory, or MinIO on loopback if `CHRONIK_BENCH_MINIO` names its program.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Result, ensure};
+
+use crate::lab::Lab;
+use crate::process::{Broker, free_port};
+
+const BUCKET: &str = "bench";
+const KEY_ID: &str = "test-key-id";
+const SECRET: &str = "test-secret-key";
+
+pub(super) struct Store {
+    directory: PathBuf,
+    minio: Option<Broker>,
+    /// The table `[tier]` of a node's file.
+    pub(super) table: String,
+}
+
+impl Store {
+    pub(super) fn start(lab: &mut Lab) -> Result<Store> {
+        let (directory, home) = (lab.scratch("store"), lab.scratch("minio"));
+        fs::create_dir_all(directory.join(BUCKET))?;
+        let Some(program) = std::env::var_os("CHRONIK_BENCH_MINIO") else {
+            let table = format!("[tier]\nurl = \"file://{}/{BUCKET}\"\n", directory.display());
+            return Ok(Store { directory, minio: None, table });
+        };
+        let (port, credentials) = (free_port()?, home.join("credentials"));
+        fs::create_dir_all(&home)?;
+        fs::write(
+            &credentials,
+            format!("[default]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\n"),
+        )?;
+        let mut command = Command::new(program);
+        command.args(["server", "--address", &format!("127.0.0.1:{port}")]).arg(&directory).env("HOME", &home);
+        command.envs([
+            ("MINIO_ROOT_USER", KEY_ID),
+            ("MINIO_ROOT_PASSWORD", SECRET),
+            ("MINIO_UPDATE", "off"),
+            ("MINIO_BROWSER", "off"),
+        ]);
+        let minio = Broker::start(command, port, home)?;
+        minio.wait()?;
+        let table = format!(
+            "[tier]\nurl = \"s3://{BUCKET}\"\nendpoint = \"http://127.0.0.1:{port}\"\ncredentials_file = {credentials:?}\n"
+        );
+        Ok(Store { directory, minio: Some(minio), table })
+    }
+
+    pub(super) fn description(&self) -> &'static str {
+        match self.minio {
+            Some(_) => "The store is MinIO on the same machine and disk. The plain client is curl with one connection.",
+            None => "The store is a directory on the same disk. The plain client reads its files one after the other.",
+        }
+    }
+
+    /// Drops the store's files from the page cache.
+    pub(super) fn evict(&self) -> Result<()> {
+        for path in find(&self.directory.join(BUCKET), Path::is_file)? {
+            rustix::fs::fadvise(File::open(path)?, 0, None, rustix::fs::Advice::DontNeed)?;
+        }
+        Ok(())
+    }
+
+    /// Reads all parts in order, without a node. Returns their size.
+    pub(super) fn read_all(&self) -> Result<u64> {
+        let parts = find(&self.directory.join(BUCKET), |path| path.extension().is_some_and(|end| end == "part"))?;
+        let Some(minio) = &self.minio else {
+            let mut buffer = vec![0; 8 << 20];
+            return parts.iter().map(|path| Ok(File::open(path)?.read(&mut buffer)? as u64)).sum();
+        };
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-sSf",
+            "--fail-early",
+            "--noproxy",
+            "*",
+            "--aws-sigv4",
+            "aws:amz:us-east-1:s3",
+            "-u",
+            &format!("{KEY_ID}:{SECRET}"),
+        ]);
+        curl.args(["-w", "%{stderr}%{size_download}\n"]).stdout(Stdio::null());
+        for path in &parts {
+            curl.arg(format!("http://127.0.0.1:{}/{}", minio.port, path.strip_prefix(&self.directory)?.display()));
+        }
+        let output = curl.output()?;
+        let sizes = String::from_utf8(output.stderr)?;
+        ensure!(output.status.success(), "curl failed: {sizes}");
+        sizes.lines().map(|line| Ok(line.parse::<u64>()?)).sum()
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        self.minio = None;
+        let _ = fs::remove_dir_all(&self.directory);
+    }
+}
+
+fn find(directory: &Path, is_wanted: fn(&Path) -> bool) -> Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        match entry?.path() {
+            path if is_wanted(&path) => found.push(path),
+            path if path.is_dir() => found.extend(find(&path, is_wanted)?),
+            _ => {}
+        }
+    }
+    found.sort();
+    Ok(found)
+}
