@@ -1,4 +1,4 @@
-//! The checks after each step, and at the end.
+//! The checks during a run and at its end.
 
 use chronik_state::metadata::Image;
 
@@ -11,15 +11,19 @@ fn ensure(holds: bool, failure: impl FnOnce() -> String) -> Result<(), String> {
 }
 
 impl World {
-    pub(super) fn check(&mut self) -> Result<(), String> {
+    /// Notes the records below the leader's high watermark.
+    pub(super) fn acknowledge(&mut self) {
+        let Some(replica) = self.leader().map(|leader| &self.nodes[leader].replica) else { return };
+        let next = self.acknowledged.last_key_value().map_or(0, |(offset, _)| offset + 1);
+        self.acknowledged.extend(replica.records.range(next.min(replica.high_watermark)..replica.high_watermark));
+    }
+
+    pub(super) fn check(&self) -> Result<(), String> {
         let image = self.controller.image();
         let in_store = self.read_tier(image)?;
         ensure(self.images.last().map(Image::tier) == Some(image.tier()), || "a snapshot is whole: it differs".into())?;
         if let Some(leader) = self.leader() {
             let replica = &self.nodes[leader].replica;
-            for (offset, epoch) in replica.records.range(..replica.high_watermark) {
-                self.acknowledged.entry(*offset).or_insert(*epoch);
-            }
             for (offset, epoch) in self.acknowledged.range(self.deleted_until..) {
                 let is_read = match *offset < replica.start {
                     true => in_store.binary_search(&(*offset, *epoch)).is_ok(),

@@ -27,6 +27,8 @@ pub(super) struct Node {
     pub(super) leads_in: Option<LeaderEpoch>,
     pub(super) upload: Option<Upload>,
     pub(super) is_paused: bool,
+    /// As a follower it does not reach its leader.
+    pub(super) is_cut_off: bool,
 }
 
 pub(super) struct Upload {
@@ -84,7 +86,7 @@ impl World {
         let (leader_id, epoch) = leadership(&self.nodes[id].image)?;
         let is_current = self.leader() == Some(leader_id);
         let [follower, leader] = self.nodes.get_disjoint_mut([id, leader_id]).ok()?;
-        leader.leads_in.filter(|own| *own == epoch)?;
+        leader.leads_in.filter(|own| *own == epoch && !follower.is_cut_off)?;
         if is_current {
             leader.replica.high_watermark = leader.replica.end();
         }

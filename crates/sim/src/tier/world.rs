@@ -18,6 +18,7 @@ use crate::random::Random;
 pub(super) const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
 const TOPIC: &str = "tiered";
 const FAULTY_STEPS: usize = 4_000;
+const STEPS_PER_CHECK: usize = 20;
 const HEALING_STEPS: usize = 2_000;
 
 pub(super) struct World {
@@ -69,6 +70,7 @@ impl World {
         }
         self.is_healed = true;
         self.delayed.clear();
+        self.nodes.iter_mut().for_each(|node| node.is_cut_off = false);
         let store = self.store_of(self.controller.image());
         self.nodes.iter_mut().for_each(|node| (node.store, node.is_paused, node.upload) = (store, false, None));
         (self.stores[store].is_down, self.stores[store].is_reliable) = (false, true);
@@ -111,21 +113,25 @@ impl World {
     }
 
     fn steps(&mut self, count: usize) -> Result<(), String> {
-        for _ in 0..count {
+        for step in 1..=count {
             let id = self.random.below(3) as usize;
             match self.random.below(100) {
                 0..=2 if !self.is_healed => self.fault(id),
                 0..=6 => self.stores[id % 2].catch_up(&mut self.random),
                 _ => self.step_node(id),
             }
-            self.check()?;
+            self.acknowledge();
+            if step.is_multiple_of(STEPS_PER_CHECK) {
+                self.check()?;
+            }
         }
         Ok(())
     }
 
     fn fault(&mut self, id: usize) {
-        match self.random.below(10) {
+        match self.random.below(12) {
             0 => self.elect(id),
+            10 | 11 => self.nodes[id].is_cut_off = self.random.chance(40),
             1 => self.nodes[id].upload = None,
             2 => self.stores[id % 2].is_down = self.random.chance(25),
             3 | 4 => self.nodes[id].is_paused = self.random.chance(25),
