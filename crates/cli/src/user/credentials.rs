@@ -27,7 +27,8 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) type Credentials = Vec<(Hash, u32)>;
 
 pub(super) async fn list(cluster: &Cluster, to: To<'_>) -> Result<BTreeMap<String, Credentials>, Failure> {
-    let request = message!(DescribeUserScramCredentialsRequest { users: None });
+    // Null means all users too, but Apache Kafka 4.3 then closes the connection instead of answering a denial.
+    let request = message!(DescribeUserScramCredentialsRequest { users: Some(Vec::new()) });
     let response = cluster.ask(to, &request, VERSIONS, |response| response.error_code).await?;
     if response.error_code != 0 {
         let what = "the users cannot be listed".to_owned();
