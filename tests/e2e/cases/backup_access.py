@@ -2,10 +2,12 @@
 
 from harness import commands
 from harness.backups import destroy
-from harness.context import eventually
+from harness.context import equal, eventually
 from harness.identities import write_private
 from harness.registry import case
 from harness.security import ADMIN, start_secured
+
+from cases.backup import configs
 
 DENIED = 5
 
@@ -34,3 +36,29 @@ def only_a_super_user_moves_credentials(cx):
     run_as(cx, security, ADMIN, "backup restore")
     logins = [(mechanism, node) for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512") for node in security.nodes]
     eventually(lambda: all(security.accepts("alice", *login) for login in logins), "alice can log in")
+
+
+@case(fresh=True, only_chronik=True)
+def acls_come_back(cx):
+    security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
+    security.add_user("alice")
+    for topic in ("orders", "payroll"):
+        commands.run(cx, "produce", cx.topic(name=topic), stdin="record\n")
+    commands.run(cx, "acl", "add", "--user", "alice", "--consumer", "--topic", "ord", "--group", "g", "--prefixed")
+    commands.run(cx, "acl", "add", "--user", "alice", "--operation", "DescribeConfigs", "--topic", "*")
+    commands.run(cx, "acl", "add", "--user", "alice", "--operation", "Describe", "--topic", "*")
+    run_as(cx, security, "alice", "backup create orders --skip settings,users,acls,quotas")
+    run_as(cx, security, "alice", "backup create payroll --skip settings,users,acls,quotas", code=DENIED)
+    run_as(cx, security, "alice", "backup restore --prefix mine.", code=DENIED)
+
+    def state():
+        return commands.document(cx, "acl", "list"), configs(cx, "topic", "orders")
+
+    before = state()
+    assert all(before), before
+    run_as(cx, security, ADMIN, "backup create")
+    destroy(cx, security.nodes)
+    cx.broker.start()
+    run_as(cx, security, ADMIN, "backup restore")
+    equal(state(), before)
+    equal(run_as(cx, security, "alice", "consume orders --exit").out, "record\n")

@@ -73,7 +73,7 @@ def commands_and_leaders_are_killed_with_s3(cx):
 
     restore = ("restore", "--rename", f"{topic}=copy")
     process = backups.start_held("GET", *restore)
-    cx.wait_for_topic("copy", 1)
+    cluster.wait_in_sync("copy")
     wait_for_end(cx, "copy", CHUNK_RECORDS)
     process.kill()
     store.heal()

@@ -7,10 +7,11 @@ import subprocess
 import zlib
 from collections import namedtuple
 
-from confluent_kafka import OFFSET_BEGINNING, KafkaError, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, KafkaError, KafkaException, TopicPartition
 
 from harness import commands
 from harness.context import OwnProcess, eventually
+from harness.offsets import COORDINATOR_MOVES, committed_offsets
 from harness.records import produce_all
 
 MIB = 1 << 20
@@ -84,12 +85,20 @@ def records(cx, topic, partitions=1, offset=OFFSET_BEGINNING, **settings):
 
 def commit(cx, group, topic, offset, metadata=""):
     consumer = cx.consumer(group)
-    consumer.commit(offsets=[TopicPartition(topic, 0, offset, metadata)], asynchronous=False)
+
+    def attempt():
+        try:
+            return consumer.commit(offsets=[TopicPartition(topic, 0, offset, metadata)], asynchronous=False)
+        except KafkaException as error:
+            assert error.args[0].code() in COORDINATOR_MOVES, error
+            return None
+
+    eventually(attempt, f"{group} commits its offset", timeout_s=60)
     consumer.close()
 
 
 def committed(cx, group, topic):
     consumer = cx.consumer(group)
-    [found] = consumer.committed([TopicPartition(topic, 0)], timeout=60)
+    [found] = committed_offsets(consumer, [TopicPartition(topic, 0)])
     consumer.close()
     return found.offset, found.metadata or ""

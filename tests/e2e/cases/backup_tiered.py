@@ -1,0 +1,30 @@
+"""Backups of tiered topics."""
+
+from harness import http, tiering
+from harness.backups import MIB, Backups, destroy
+from harness.context import equal, eventually
+from harness.registry import case
+from harness.store import Directory
+
+
+@case(tiering.SETTINGS, fresh=True, only_chronik=True)
+def a_backup_outlives_its_tiered_topic(cx):
+    store = Directory(cx)
+    node, backups = tiering.single_node(cx, store), Backups(cx, store)
+    topic = tiering.TieredTopic(cx, store)
+    topic.fill(400)
+    topic.delete_before(15)
+    backups("create")
+    metrics = http.scrape(node)
+    for kind in ("put", "get"):
+        assert metrics("chronik_store_requests_total", type=kind) > 0
+        assert metrics("chronik_store_bytes_total", type=kind) > 2 * MIB
+    topic.delete()
+    eventually(lambda: not topic.keys(), "the segments are deleted")
+    destroy(cx, [node])
+    node.start()
+    backups("restore")
+    topic.seal()
+    topic.until(tiering.EARLIEST_LOCAL, lambda offset: offset > 200)
+    equal(topic.offset(tiering.EARLIEST), 15)
+    topic.check(start=15)
