@@ -8,7 +8,7 @@ from harness.store import Directory
 
 
 @case(tiering.SETTINGS, fresh=True, only_chronik=True)
-def a_backup_outlives_its_tiered_topic(cx):
+def a_backup_outlives_its_topic(cx):
     store = Directory(cx)
     node, backups = tiering.single_node(cx, store), Backups(cx, store)
     topic = tiering.TieredTopic(cx, store)
