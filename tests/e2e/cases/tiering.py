@@ -144,6 +144,20 @@ def tiering_is_switched_on_and_off(cx):
 
 
 @tiering_case
+def broker_configs_apply(cx):
+    node, _, topic = in_directory(cx, {"local.retention.bytes": None})
+    rate = "remote.log.manager.copy.max.bytes.per.second"
+    topic.alter({rate: "1", "log.local.retention.bytes": "1"}, node)
+    topic.write(250)
+    eventually(lambda: metric(node, "upload_lag_seconds") > 0.5, "the upload is throttled")
+    equal([topic.offset(LATEST_TIERED), topic.offset(EARLIEST_LOCAL)], [-1, 0])
+    topic.alter({rate: "100000000"}, node)
+    topic.until_tiered()
+    topic.alter({"log.local.retention.ms": "1"}, node)
+    topic.until(EARLIEST_LOCAL, lambda offset: offset == topic.end)
+
+
+@tiering_case
 def damage_and_wrong_stores(cx):
     node, store, topic = in_directory(cx)
     topic.fill(300)

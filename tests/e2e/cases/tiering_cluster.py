@@ -163,7 +163,7 @@ def a_follower_is_promoted(cx):
     topic.fill(250)
     # The admin client still talks to the former leader.
     topic.delete_before(300)
-    failures = metric(leader, "failures_total", op="delete")
-    eventually(lambda: metric(leader, "failures_total", op="delete") > failures, "the former leader tries to delete")
+    failures = metric(leader, "failures_total", type="delete")
+    eventually(lambda: metric(leader, "failures_total", type="delete") > failures, "the former leader tries to delete")
     leader.says("has taken over the segments")
     topic.check()

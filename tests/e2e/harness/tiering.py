@@ -58,7 +58,8 @@ class TieredTopic:
     def __init__(self, cx, store, configs=None, replicas=None):
         self.cx, self.store, self.name, self.end = cx, store, cx.name(), 0
         placement = {"replica_assignment": [replicas]} if replicas else {}
-        topic = NewTopic(self.name, 1, config=CONFIGS | (configs or {}), **placement)
+        configs = {name: text for name, text in (CONFIGS | (configs or {})).items() if text is not None}
+        topic = NewTopic(self.name, 1, config=configs, **placement)
         cx.admin().create_topics([topic])[self.name].result(30)
         if cx.nodes > 1:
             cx.cluster.wait_in_sync(self.name)
@@ -134,9 +135,10 @@ class TieredTopic:
         equal(len(values), self.end - start, "the number of records")
         equal([at for at, found in enumerate(values, start) if found != value(at)], [], "the offsets of wrong records")
 
-    def alter(self, configs):
+    def alter(self, configs, broker=None):
         entries = [ConfigEntry(*pair, incremental_operation=AlterConfigOpType.SET) for pair in configs.items()]
-        resource = ConfigResource("topic", self.name, incremental_configs=entries)
+        owner = ("broker", str(broker.node_id)) if broker else ("topic", self.name)
+        resource = ConfigResource(*owner, incremental_configs=entries)
         self.cx.admin().incremental_alter_configs([resource])[resource].result(30)
 
     def delete_before(self, offset):

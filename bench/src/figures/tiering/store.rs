@@ -1,4 +1,5 @@
 //! The object store of the figure: a directory, or MinIO on loopback if `CHRONIK_BENCH_MINIO` names its program.
+//! `CHRONIK_BENCH_STORE` names a directory on another disk, so that the store's syncs do not delay those of the node.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -10,6 +11,7 @@ use anyhow::{Result, ensure};
 use crate::lab::Lab;
 use crate::process::{Broker, free_port};
 
+const PLACE: &str = "CHRONIK_BENCH_STORE";
 const BUCKET: &str = "bench";
 const KEY_ID: &str = "test-key-id";
 const SECRET: &str = "test-secret-key";
@@ -23,7 +25,9 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn start(lab: &mut Lab) -> Result<Store> {
-        let (directory, home) = (lab.scratch("store"), lab.scratch("minio"));
+        let own = |parent| Path::new(&parent).join(format!("chronik-store-{}", std::process::id()));
+        let directory = std::path::absolute(std::env::var_os(PLACE).map_or_else(|| lab.scratch("store"), own))?;
+        let home = lab.scratch("minio");
         fs::create_dir_all(directory.join(BUCKET))?;
         let Some(program) = std::env::var_os("CHRONIK_BENCH_MINIO") else {
             let table = format!("[tier]\nurl = \"file://{}/{BUCKET}\"\n", directory.display());
@@ -51,10 +55,13 @@ impl Store {
         Ok(Store { directory, minio: Some(minio), table })
     }
 
-    pub(super) fn description(&self) -> &'static str {
+    pub(super) fn description(&self) -> String {
+        let place = std::env::var(PLACE).map_or("on the disk of the nodes".to_owned(), |path| format!("in `{path}`"));
         match self.minio {
-            Some(_) => "The store is MinIO on the same machine and disk. The plain client is curl with one connection.",
-            None => "The store is a directory on the same disk. The plain client reads its files one after the other.",
+            Some(_) => {
+                format!("The store is MinIO on this machine, {place}. The plain client is curl with one connection.")
+            }
+            None => format!("The store is a directory {place}. The plain client reads its files one after the other."),
         }
     }
 

@@ -419,7 +419,7 @@ pub(crate) const TIER_COPIED_BYTES: Metric = Metric {
     ..counter("chronik_tier_replica_copied_bytes_total")
 };
 pub(crate) const TIER_FAILURES: Metric = Metric {
-    labels: &["op"],
+    labels: &["type"],
     help: "Number of failed attempts of tiering: upload, read or delete.",
     ..counter("chronik_tier_failures_total")
 };

@@ -61,6 +61,7 @@ fn the_nearer_layer_wins() {
 fn settings_of_a_topic_nobody_configured() {
     let settings = TopicSettings::resolve(&ConfigMap::new(), BrokerLayers::of_node(&ConfigMap::new()));
     let expected = TopicSettings {
+        tier: None,
         delete: true,
         is_restoring: false,
         compact: false,
@@ -110,8 +111,11 @@ fn throttled_leaders_are_listed_or_all() {
 
 #[test]
 fn every_effective_config_reaches_the_settings() {
-    let base = TopicSettings::resolve(&ConfigMap::new(), BrokerLayers::of_node(&ConfigMap::new()));
-    for key in TOPIC_CONFIGS.iter().filter(|key| key.effective) {
+    // The exception only permits a change of `remote.storage.enable`, and is no setting of a replica.
+    for key in TOPIC_CONFIGS.iter().filter(|key| key.effective && key.name != "remote.log.delete.on.disable") {
+        let needs_tiering = key.name.starts_with("local.") || key.name.starts_with("remote.log.");
+        let mut topic = configs(if needs_tiering { &[("remote.storage.enable", "true")] } else { &[] });
+        let base = TopicSettings::resolve(&topic, BrokerLayers::of_node(&ConfigMap::new()));
         let other = match key.rule {
             Rule::OneOf(words) | Rule::ListOf(words) => {
                 words.iter().copied().find(|word| Some(*word) != key.default).unwrap()
@@ -124,7 +128,7 @@ fn every_effective_config_reaches_the_settings() {
             _ if key.config_type == ConfigType::Boolean => "true",
             _ => "2097152",
         };
-        let topic = configs(&[(key.name, other)]);
+        topic.extend(configs(&[(key.name, other)]));
         assert_eq!(validate_topic_configs(&topic), Ok(()));
         let settings = TopicSettings::resolve(&topic, BrokerLayers::of_node(&ConfigMap::new()));
         assert_ne!(settings, base, "{} is called effective but changes nothing", key.name);
