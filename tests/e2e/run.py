@@ -66,6 +66,8 @@ def run_child(case, arguments):
     context = Context(arguments.against, arguments.directory, case.settings, arguments.port, case.nodes)
     code = 0
     try:
+        # Under nohup the nodes would inherit an ignored SIGHUP, and never reload.
+        signal.signal(signal.SIGHUP, signal.SIG_DFL)
         case.run(context)
     except registry.Skipped as skipped:
         print(skipped)

@@ -1,8 +1,6 @@
 """ACLs: the walk over all APIs, sessions and subscriptions, settings, restarts and commands."""
 
-import signal
-
-from harness import acl_walk, acls, commands, http, wire
+from harness import acl_walk, acls, commands, http, transactions
 from harness.acls import (
     ALL,
     CLUSTER,
@@ -21,6 +19,8 @@ from harness.acls import (
     Right,
     Secured,
     User,
+    anonymous,
+    reload,
 )
 from harness.broker import free_port
 from harness.cluster import tolerant
@@ -30,11 +30,13 @@ from harness.registry import case
 from harness.security import Security
 
 TOPIC_DENIED, INVALID_REQUEST, SECURITY_DISABLED = DENIED[TOPIC], 42, 54
+EXIT_DENIED = 5
 ALL_GROUPS = Right(READ, GROUP, "*")
 
 
 def walk_all_apis(secured, mechanisms):
     users = [secured.user(f"user-{number}", mechanism) for number, mechanism in enumerate(mechanisms)]
+    users.append(anonymous(*secured.nodes))
     walk = acl_walk.Walk(secured.admin, is_chronik=True)
     walk.check_complete()
     walk.without_rights(users)
@@ -145,14 +147,26 @@ def responses_show_only_what_the_client_may_know(cx):
     equal(operations("Metadata", of_cluster, "Cluster", 10), {DESCRIBE, DESCRIBE_CONFIGS})
 
 
-def reload(node, **table):
-    node.tables["acl"] = table
-    node.prepare()
-    node.process.send_signal(signal.SIGHUP)
-
-
-def anonymous(node):
-    return User("User:ANONYMOUS", [wire.Connection(node.port)])
+@case(acl_walk.SETTINGS, nodes=3, only_chronik=True)
+def the_documented_rights_suffice_for_clients_and_the_status(cx):
+    secured = Secured(cx)
+    admin, user = secured.admin, anonymous(*secured.nodes)
+    admin.create_topic("t")
+    on_topic = [Right(operation, TOPIC, "t") for operation in (READ, WRITE)]
+    admin.give(user, *on_topic, ALL_GROUPS, Right(WRITE, acls.TRANSACTIONAL_ID, "tx"))
+    writer = transactions.producer(cx, "tx")
+    transactions.begin(writer, "t", b"a")
+    writer.commit_transaction(60)
+    for protocol in ("classic", "consumer"):
+        reader = cx.consumer(group_protocol=protocol)
+        reader.subscribe(["t"])
+        equal(eventually(lambda reader=reader: reader.consume(1, 0.1), "the record arrives")[0].value(), b"a")
+        reader.close()
+    for command in (["cluster", "status"], ["cluster", "list-nodes"], ["cluster", "rebalance", "--dry-run"], ["acl", "list"]):
+        commands.run(cx, *command, code=EXIT_DENIED)
+    admin.give(user, *(Right(operation, *on) for operation in (DESCRIBE, DESCRIBE_CONFIGS) for on in [(), (TOPIC, "*")]))
+    commands.run(cx, "cluster", "list-nodes")
+    eventually(lambda: commands.run(cx, "cluster", "status", code=None).code == 0, "the cluster is healthy")
 
 
 @case(fresh=True, only_chronik=True)
@@ -227,7 +241,7 @@ def a_restarted_node_never_applies_its_old_acls(cx):
     user, (*others, leader) = secured.user("app"), secured.nodes
     secured.admin.give(user, Right(DESCRIBE))
     leader.stop()
-    Administrator(others).give(user, Right(DESCRIBE_CONFIGS))
+    Administrator(others, secured.security).give(user, Right(DESCRIBE_CONFIGS))
     leader.launch()
     user = secured.log_in("app", leader)
     equal(errors(user.ask("DescribeAcls", acls.EVERY_ACL)), {DENIED[CLUSTER]})

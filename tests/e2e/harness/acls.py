@@ -1,5 +1,6 @@
 """ACLs for the cases: a principal's connections to all nodes, and the rights that an administrator gives it."""
 
+import signal
 import socket
 from typing import NamedTuple
 
@@ -7,7 +8,7 @@ from harness import sasl, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.messages import Caller, errors, values_of
-from harness.security import password_of, start_secured
+from harness.security import ADMIN, password_of, start_secured
 
 TOPIC, GROUP, CLUSTER, TRANSACTIONAL_ID = range(2, 6)
 READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS, IDEMPOTENT = range(3, 13)
@@ -68,8 +69,11 @@ class User:
 
 
 class Administrator(User):
-    def __init__(self, nodes):
-        super().__init__("User:ANONYMOUS", [wire.Connection(node.port) for node in nodes])
+    def __init__(self, nodes, security=None):
+        if security:
+            super().__init__(f"User:{ADMIN}", [security.log_in(node=node) for node in nodes])
+        else:
+            super().__init__("User:ANONYMOUS", [wire.Connection(node.port) for node in nodes])
 
     def give(self, user, *rights):
         """Replaces the ACLs of a user, and waits until all nodes have the new ones."""
@@ -99,7 +103,12 @@ class Secured:
         self.security = start_secured(cx, acl={"enabled": True})
         leader = cx.cluster.metadata_leader() if cx.nodes > 1 else cx.broker
         self.nodes = [*(node for node in self.security.nodes if node is not leader), leader]
-        self.admin = Administrator(self.nodes)
+        self.admin = Administrator(self.nodes, self.security)
+        # Otherwise a node that sends its own requests as an anonymous client would go unnoticed.
+        for node in self.nodes:
+            del node.settings["super.users"]
+            reload(node, enabled=True)
+            anonymous(node).ask("DescribeAcls", EVERY_ACL, until=errors)
 
     def user(self, name, mechanism=MECHANISMS[0]):
         """Creates a user, and logs it in on all nodes."""
@@ -114,6 +123,16 @@ class Secured:
         connection.socket = socket.create_connection(("127.0.0.1", port), 60, (source, 0))
         sasl.Exchange(connection, MECHANISMS[0]).log_in(name, password_of(name))
         return User(f"User:{name}", [connection])
+
+
+def reload(node, **table):
+    node.tables["acl"] = table
+    node.prepare()
+    node.process.send_signal(signal.SIGHUP)
+
+
+def anonymous(*nodes):
+    return User("User:ANONYMOUS", [wire.Connection(node.port) for node in nodes])
 
 
 def new_topic(name):

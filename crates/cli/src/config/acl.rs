@@ -45,7 +45,7 @@ pub(super) const KAFKA_ALLOW_EVERYONE: Key = Key {
     ..ALLOW_EVERYONE
 };
 
-pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> AclSettings {
+pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> AclSettings {
     let is_true = |value: &Value| *value != Value::Boolean(false);
     let mut either = |own, of_kafka| under_one_name(settings, own, of_kafka, problems);
     let enabled = either(&ENABLED, &KAFKA_AUTHORIZER);

@@ -1,7 +1,7 @@
 //! From flags, environment and file to the settings of a node: read in layers, checked as a whole, refused with all
 //! that is wrong at once.
 
-mod acl;
+pub(crate) mod acl;
 mod addresses;
 mod cluster;
 mod environment;

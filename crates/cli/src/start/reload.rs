@@ -144,6 +144,8 @@ impl Reload {
         }
         live.iter().for_each(|key| self.running.take(key, &loaded.settings));
         let mut config = loaded.broker.clone();
+        // `sasl.admin_user` stays a super user until the restart that replaces it.
+        config.acl = config::acl::config(&self.running, &mut Vec::new());
         config.connections_max = descriptors::raise_limit(&loaded.settings).connections;
         while !self.observer.reconfigure(&config).await {
             tokio::time::sleep(LOOK_EVERY).await;
