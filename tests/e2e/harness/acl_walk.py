@@ -26,7 +26,8 @@ class Walk:
         absent = Names("absent")
         # An id can only be learnt from a node, so the answer to an unknown one gives nothing away.
         absent.topic_id = self.names.topic_id
-        pairs = zip(steps(self.names), steps(absent))
+        self.apis = admin.callers[0].versions
+        pairs = [(step, twin) for step, twin in zip(steps(self.names), steps(absent)) if step.api in self.apis]
         self.twins = {step: twin for step, twin in pairs if is_chronik or "Tags" not in step.body}
 
     def create_resources(self):
@@ -51,7 +52,7 @@ class Walk:
 
     def check_complete(self):
         """Fails if the node serves an API or a version that no step covers."""
-        for api, served in self.admin.callers[0].versions.items():
+        for api, served in self.apis.items():
             covered = {version for step in self.twins if step.api == api for version in self.versions(step)}
             assert api in OPEN or covered == set(served), f"{api} needs a step in acl_steps.py for versions {served}"
 
@@ -109,7 +110,7 @@ class Walk:
         return [(field, value.replace("absent", "secret") if isinstance(value, str) else value) for field, value in kept]
 
     def versions(self, step):
-        return [version for version in self.admin.callers[0].versions[step.api] if covers(step.versions, version)]
+        return [version for version in self.apis[step.api] if covers(step.versions, version)]
 
     def state(self):
         """Returns everything that a step could change."""
@@ -126,6 +127,6 @@ class Walk:
             admin.do("ListConfigResources", {"ResourceTypes": [2, 16, 32]}),
             admin.do("DescribeAcls", acls.EVERY_ACL),
             admin.do("DescribeUserScramCredentials", {}),
-            admin.do("DescribeClientQuotas", {}),
+            "DescribeClientQuotas" in self.apis and admin.do("DescribeClientQuotas", {}),
             admin.do("ApiVersions", {"ClientSoftwareName": "e2e", "ClientSoftwareVersion": "1"})["FinalizedFeatures"],
         ]
