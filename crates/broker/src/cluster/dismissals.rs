@@ -66,7 +66,7 @@ mod tests {
     fn a_process_that_stood_still_asks_first() {
         let begun = Instant::now();
         let mut dismissals = Dismissals::after(Duration::from_secs(3), begun);
-        assert_eq!(due_in(&mut dismissals, begun, 0..5), []);
+        assert_eq!(due_in(&mut dismissals, begun, 0..5), [0_u64; 0]);
         assert_eq!(due_in(&mut dismissals, begun, 60..70), [66]);
     }
 }

@@ -64,7 +64,7 @@ async fn answer(reactor: &Rc<Reactor>, request: &FetchRequest, version: i16) -> 
     let mut bytes = BytesMut::new();
     for run in runs {
         match run {
-            Run::Bytes(some) => bytes.extend_from_slice(&some),
+            Run::Bytes(some) | Run::Cached(some) => bytes.extend_from_slice(&some),
             Run::Memory(some) => bytes.extend_from_slice(&some),
             Run::File(range) => {
                 let mut some = vec![0; range.length];
