@@ -205,6 +205,7 @@ def the_settings_work_under_both_names(cx):
     for number, (table, of_kafka, expected) in enumerate(
         [
             ({"enabled": True}, {}, denied),
+            ({"log_only": False}, {"allow.everyone.if.no.acl.found": False}, {SECURITY_DISABLED}),
             ({"super_users": "User:ops"}, {}, denied),
             ({"super_users": "User:ops", "enabled": False}, {}, {SECURITY_DISABLED}),
             ({"super_users": "User:CN=a,O=b; User:ANONYMOUS"}, {}, set()),

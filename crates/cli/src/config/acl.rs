@@ -4,11 +4,11 @@ use chronik_state::access::acl::{ALL_PRINCIPALS, AclSettings};
 
 use super::problem::{Code, Place, Problem};
 use super::schema::{self, KAFKA, Key, key};
-use super::settings::{Origin, Settings};
+use super::settings::Settings;
 use super::value::{Kind, Mismatch, Reason, Value};
 
 pub(super) const ENABLED: Key = Key {
-    unset: "`true` if `sasl.admin_user` or another key of this table is set",
+    unset: "`true` if `sasl.admin_user` is set, or another key of this table differs from its default",
     about: "Whether requests are checked against [ACLs](acls.md). If not, every client may do everything, and ACLs \
             cannot be managed.",
     ..key("acl", "enabled")
@@ -106,6 +106,7 @@ fn under_one_name<'a>(
     given(settings, own).or(given(settings, of_kafka))
 }
 
+/// A default that is written out, as by `config show`, counts as not given: it must not enable ACLs.
 fn given<'a>(settings: &'a Settings, key: &Key) -> Option<&'a Value> {
-    Some(settings.entry(key)).filter(|entry| entry.origin != Origin::Default)?.value.as_ref()
+    settings.entry(key).value.as_ref().filter(|value| key.default != Some(value.to_string().as_str()))
 }
