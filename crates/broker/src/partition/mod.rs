@@ -54,12 +54,17 @@ pub(crate) struct Partition {
     /// Exclusive end of what readers may see. A copy of the machine's, which owns it; written under the role's lock.
     high_watermark: AtomicI64,
     settings: ArcSwap<TopicSettings>,
-    tiered: ArcSwapOption<Tiered>,
     waiters: Waiters,
     /// Of a partition with several replicas: nobody else pays for it.
     link: OnceLock<Box<Link>>,
-    /// Made when something comes or goes for the first time.
-    traffic: OnceLock<Box<Traffic>>,
+    used: OnceLock<Box<Used>>,
+}
+
+/// The state that a partition gets with its first traffic or tiered record.
+#[derive(Default)]
+struct Used {
+    traffic: Traffic,
+    tiered: ArcSwapOption<Tiered>,
 }
 
 /// What ties a partition with several replicas to the thread that replicates.
@@ -107,10 +112,9 @@ impl Partition {
             role: Mutex::new(Role::unassigned(log.log_end_offset())),
             log,
             settings: ArcSwap::new(settings),
-            tiered: ArcSwapOption::empty(),
             waiters: Waiters::default(),
             link: OnceLock::new(),
-            traffic: OnceLock::new(),
+            used: OnceLock::new(),
         })
     }
 
@@ -249,12 +253,12 @@ impl Partition {
 
     /// What comes and goes is counted here.
     pub(crate) fn traffic(&self) -> &Traffic {
-        self.traffic.get_or_init(Box::default)
+        &self.used.get_or_init(Box::default).traffic
     }
 
     /// What has come and gone; none if nothing has.
     pub(crate) fn traffic_so_far(&self) -> Option<&Traffic> {
-        self.traffic.get().map(AsRef::as_ref)
+        self.used.get().map(|used| &used.traffic)
     }
 
     /// Wakes `waiter` at each change that a reader could see, and tells it that the partition with this number changed.

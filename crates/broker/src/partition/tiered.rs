@@ -30,12 +30,12 @@ pub(super) enum Source {
 
 impl Partition {
     pub(crate) fn tiered(&self) -> Option<Arc<Tiered>> {
-        self.tiered.load_full()
+        self.used.get()?.tiered.load_full()
     }
 
     pub(crate) fn set_tiered(&self, tiered: Option<Arc<Tiered>>) {
-        if tiered.is_some() || self.tiered.load().is_some() {
-            self.tiered.store(tiered);
+        if tiered.is_some() || self.tiered().is_some() {
+            self.used.get_or_init(Box::default).tiered.store(tiered);
         }
     }
 
@@ -47,7 +47,7 @@ impl Partition {
     /// Returns the log start offset that clients see.
     pub(crate) fn start_offset(&self) -> Offset {
         let local_start = self.log.log_start_offset();
-        self.tiered.load().as_ref().map_or(local_start, |tiered| tiered.log.readable_from(local_start))
+        self.tiered().map_or(local_start, |tiered| tiered.log.readable_from(local_start))
     }
 
     pub(crate) fn first_untiered_offset(&self) -> Offset {
