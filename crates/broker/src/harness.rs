@@ -111,7 +111,10 @@ async fn talk(node: &Node, dealt: &UnboundedSender<Accepted>, requests: &[u8]) -
     let stream = TcpStream::from(OwnedFd::from(theirs));
     assert!(node.connection_begins(), "every connection before it has ended");
     let address = SocketAddr::from(ADDRESS);
-    assert!(dealt.send(Accepted { stream, peer: address, local: address, listener: 0 }).is_ok(), "the reactor runs");
+    assert!(
+        dealt.send(Accepted { stream, peer: address, local: address, listener: 0, permit: None }).is_ok(),
+        "the reactor runs"
+    );
     let (mut reading, mut writing) = tokio::net::UnixStream::from_std(ours).expect("a runtime").into_split();
     let mut answers = Vec::new();
     let asking = async {

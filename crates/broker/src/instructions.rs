@@ -61,7 +61,11 @@ impl Bench {
             let (stream, peer) = listener.accept().await.unwrap();
             stream.set_nodelay(true).unwrap();
             let local = stream.local_addr().unwrap();
-            assert!(dealt.send(Accepted { stream: stream.into_std().unwrap(), peer, local, listener: 0 }).is_ok());
+            assert!(
+                dealt
+                    .send(Accepted { stream: stream.into_std().unwrap(), peer, local, listener: 0, permit: None })
+                    .is_ok()
+            );
             client
         });
         let mut bench = Bench { runtime, node, dealt, client, answer: BytesMut::new() };

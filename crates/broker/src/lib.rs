@@ -27,6 +27,7 @@ mod node;
 mod observe;
 mod partition;
 mod pattern;
+mod quota;
 mod recover;
 mod repair;
 mod replication;

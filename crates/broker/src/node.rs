@@ -28,6 +28,7 @@ use crate::net::reactor::Signal;
 use crate::net::sockets::Sockets;
 use crate::net::tally::Tallies;
 use crate::partition::registry::Registry;
+use crate::quota::QuotaManager;
 use crate::replication::Replication;
 use crate::security::Security;
 use crate::settings::Settings;
@@ -63,6 +64,7 @@ pub(crate) struct Node {
     pub(crate) shares: Shares,
     pub(crate) request_memory: RequestMemory,
     pub(crate) denials: crate::dispatch::authorize::Denials,
+    pub(crate) quotas: QuotaManager,
     pub(crate) tallies: Tallies,
     pub(crate) signals: Vec<Signal>,
     /// Writes large groups in a reactor's place.

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
-use chronik_state::metadata::configs::broker_config;
+use chronik_state::access::quota::QuotaSettings;
+use chronik_state::metadata::configs::{BrokerLayers, Rule, broker_config};
 use thiserror::Error;
 
 /// A value that does not fit its setting.
@@ -125,6 +126,13 @@ pub const NAMES: &[&str] = &[
     "share.coordinator.state.topic.num.partitions",
     "share.coordinator.state.topic.segment.bytes",
     "group.share.max.share.sessions",
+    "max.connection.creation.rate",
+    "max.connections.per.ip",
+    "max.connections.per.ip.overrides",
+    "quota.window.num",
+    "quota.window.size.seconds",
+    "controller.quota.window.num",
+    "controller.quota.window.size.seconds",
 ];
 
 impl Settings {
@@ -170,6 +178,7 @@ impl Settings {
             share_topic_segment_bytes: reader.described("share.coordinator.state.topic.segment.bytes"),
             share_sessions_max: reader.described("group.share.max.share.sessions"),
         };
+        reader.check_quotas();
         if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }
     }
 }
@@ -186,7 +195,18 @@ impl Reader<'_> {
         let value = self.kafka.get(name).map_or(key.default.unwrap_or_default(), String::as_str);
         match (key.rule.check(name, key.config_type, value), value.trim().to_ascii_lowercase().parse()) {
             (Ok(()), Ok(parsed)) => parsed,
+            _ if key.rule == Rule::AddressLimits => self.refuse(name, "IP addresses with counts, such as 10.0.0.7:500", T::default()),
             _ => self.refuse(name, "a value of the type and range that Kafka allows", T::default()),
+        }
+    }
+
+    /// Checks the settings that [`QuotaSettings`] reads whenever the configs of the broker change.
+    fn check_quotas(&mut self) {
+        for name in NAMES.iter().filter(|name| name.starts_with("max.connection") || name.contains("quota.window")) {
+            self.described::<String>(name);
+        }
+        if QuotaSettings::resolve(BrokerLayers::of_node(self.kafka)).refuses_all_addresses() {
+            self.refuse("max.connections.per.ip", "at least 1, or addresses in max.connections.per.ip.overrides", ());
         }
     }
 

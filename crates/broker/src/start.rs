@@ -471,6 +471,7 @@ impl Prepared {
             versions: Versions::default(),
             coordinator: Coordinator::default(),
             transactions: Default::default(),
+            quotas: crate::quota::QuotaManager::new(&config.kafka),
             fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
             shares: Default::default(),
             request_memory: RequestMemory::new(config.request_memory_bytes),

@@ -173,6 +173,13 @@ fn what_kafka_calls_by_name_is_told_to_clients_as_it_was_set() {
         ("group.max.session.timeout.ms", "60000"),
         ("group.initial.rebalance.delay.ms", "0"),
         ("group.max.size", "5"),
+        ("max.connection.creation.rate", "100"),
+        ("max.connections.per.ip", "100"),
+        ("max.connections.per.ip.overrides", "10.0.0.7:5"),
+        ("quota.window.num", "100"),
+        ("quota.window.size.seconds", "100"),
+        ("controller.quota.window.num", "100"),
+        ("controller.quota.window.size.seconds", "100"),
     ];
     // The keys of compaction, transactions and the new groups are set to their defaults: the source shows that they arrive.
     let families = ["group.consumer.", "group.share.", "group.streams.", "log.clean", "offsets.topic.segment", "share.", "transaction"];

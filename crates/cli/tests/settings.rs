@@ -56,6 +56,8 @@ const SHOWN: &[(&str, &[&str])] = &[
     ("tests/e2e/cases/group_answers.py::a_members_life_in_every_version", &["group.max.session.timeout.ms", "group.min.session.timeout.ms"]),
     ("tests/e2e/cases/group_answers.py::members_come_and_go", &["group.initial.rebalance.delay.ms"]),
     ("tests/e2e/cases/group_answers.py::silence_and_restart", &["group.max.size"]),
+    ("tests/e2e/cases/quotas.py::connections_are_limited_by_address_and_rate", &["max.connection.creation.rate", "max.connections.per.ip", "max.connections.per.ip.overrides"]),
+    ("crates/state/src/access/quota/tests.rs::the_windows_set_the_bursts_and_the_longest_throttle_for_request_time", &["quota.window.num", "quota.window.size.seconds", "controller.quota.window.num", "controller.quota.window.size.seconds"]),
     ("tests/e2e/cases/librdkafka_records.py::timestamps_are_kept", &["log.message.timestamp.type", "message.timestamp.type"]),
     ("tests/e2e/cases/tiering.py::broker_configs_apply", &["log.local.retention.bytes", "log.local.retention.ms", "remote.log.manager.copy.max.bytes.per.second"]),
     ("tests/e2e/cases/tiering.py::reads_lookups_and_retention", &["local.retention.bytes", "local.retention.ms"]),
@@ -68,8 +70,7 @@ const SHOWN: &[(&str, &[&str])] = &[
 ];
 
 /// Configs of a broker that only tell what holds anyway.
-const TOLD_ONLY: &[&str] =
-    &["chronik.program", "inter.broker.listener.name", "max.connections.per.ip", "offsets.topic.replication.factor"];
+const TOLD_ONLY: &[&str] = &["chronik.program", "inter.broker.listener.name", "offsets.topic.replication.factor"];
 
 /// Settings of Kafka that a file may have and that DescribeConfigs does not tell.
 const INTERNAL: &[&str] = &["producer.id.expiration.check.interval.ms"];

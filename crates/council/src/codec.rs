@@ -9,6 +9,7 @@
 
 mod acl;
 mod members;
+mod quota;
 mod users;
 mod tier;
 
@@ -85,7 +86,7 @@ fn moves(record: &Record) -> bool {
 
 #[derive(Clone, PartialEq, Message)]
 struct Stored {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 26, 30, 40, 41")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 26, 30, 40, 41")]
     kind: Option<Kind>,
 }
 
@@ -117,6 +118,8 @@ enum Kind {
     Rebalance(members::Rebalance),
     #[prost(message, tag = "23")]
     MoveOrigin(members::MoveOrigin),
+    #[prost(message, tag = "24")]
+    Quota(quota::Quota),
     #[prost(message, tag = "30")]
     User(users::User),
     #[prost(message, tag = "40")]
@@ -380,6 +383,7 @@ impl From<&Record> for Kind {
             Record::UnregisterBroker(id) => Kind::UnregisterBroker(*id),
             Record::User(record) => Kind::User(record.into()),
             Record::Rebalance(record) => Kind::Rebalance(record.into()),
+            Record::Quota(record) => Kind::Quota(record.into()),
             Record::MoveOrigin(record) => Kind::MoveOrigin(record.into()),
             Record::Succession(record) => Kind::Succession(Succession {
                 leaders: record.leaders.iter().map(|id| id.to_vec()).collect(),
@@ -494,6 +498,7 @@ impl TryFrom<Kind> for Record {
             Kind::UnregisterBroker(id) => Record::UnregisterBroker(id),
             Kind::User(message) => Record::User(message.try_into()?),
             Kind::Rebalance(message) => Record::Rebalance(message.try_into()?),
+            Kind::Quota(message) => Record::Quota(message.try_into()?),
             Kind::MoveOrigin(message) => Record::MoveOrigin(message.try_into()?),
             Kind::Succession(Succession { leaders, brokers, starts }) => {
                 let leaders = leaders.iter().map(|leader| id(leader)).collect::<Result<_, _>>()?;

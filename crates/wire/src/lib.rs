@@ -21,6 +21,7 @@ pub mod messages;
 pub mod produce;
 mod reader;
 pub mod stored_users;
+mod throttle;
 mod tier_status;
 mod transaction_age;
 mod writer;
@@ -36,5 +37,6 @@ pub use frame::{
 };
 pub use kafka_wire_core::{StrBytes, Uuid};
 pub use leader_silence::{leader_silence, of_leader_silence};
+pub use throttle::throttle_time_position;
 pub use tier_status::{tier_status, with_tier_status};
 pub use transaction_age::{of_transaction_age, transaction_age};

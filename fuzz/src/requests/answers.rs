@@ -100,6 +100,8 @@ apis! {
     ApiVersions ApiVersionsRequest ApiVersionsResponse;
     ConsumerGroupDescribe ConsumerGroupDescribeRequest ConsumerGroupDescribeResponse;
     ConsumerGroupHeartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
+    AlterClientQuotas AlterClientQuotasRequest AlterClientQuotasResponse;
+    DescribeClientQuotas DescribeClientQuotasRequest DescribeClientQuotasResponse;
     CreateAcls CreateAclsRequest CreateAclsResponse;
     DeleteAcls DeleteAclsRequest DeleteAclsResponse;
     DescribeAcls DescribeAclsRequest DescribeAclsResponse;

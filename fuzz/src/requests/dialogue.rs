@@ -130,6 +130,8 @@ pub(super) fn everything() -> Vec<u8> {
             UpdateFeatures: update_features();
             SaslHandshake: message!(SaslHandshakeRequest { mechanism: "PLAIN".into() });
             SaslAuthenticate: message!(SaslAuthenticateRequest { auth_bytes: Bytes::from_static(b"\0user\0secret") });
+            AlterClientQuotas: message!(AlterClientQuotasRequest { entries: vec![Default::default()] });
+            DescribeClientQuotas: message!(DescribeClientQuotasRequest { components: vec![Default::default()] });
             CreateAcls: message!(CreateAclsRequest { creations: vec![Default::default()] });
             DeleteAcls: message!(DeleteAclsRequest { filters: vec![Default::default()] });
             DescribeAcls: message!(DescribeAclsRequest {});

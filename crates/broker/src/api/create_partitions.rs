@@ -17,6 +17,7 @@ use crate::dispatch::authorize::Operation;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
+use crate::quota::mutations::Mutations;
 
 serves!(CreatePartitions, InHandler);
 
@@ -32,8 +33,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
             .map(|assignments| assignments.iter().map(|assignment| assignment.broker_ids.clone()).collect()),
     });
     let command = CreatePartitions { topics: topics.collect(), validate_only: body.validate_only };
+    let mut mutations = Mutations::of(&request);
     let metadata = &request.node().metadata;
-    let results = metadata.submit(request.reactor, |controller| controller.create_partitions(&command)).await;
+    let results = metadata
+        .submit(request.reactor, |controller| mutations.limit(controller, controller.create_partitions(&command)))
+        .await;
     let results: Vec<Result<(), Failure>> = match results {
         Ok(results) => results.into_iter().map(|result| result.map_err(Failure::from)).collect(),
         Err(error) => {
@@ -45,7 +49,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let denied = denied.iter().map(|topic| (topic, Err(ErrorCode::TopicAuthorizationFailed.into())));
     let once = body.topics.iter().zip(results).chain(denied).filter(|(topic, _)| answered.insert(topic.name.clone()));
     let results = once.map(|(topic, result)| response(&topic.name, result)).collect();
-    request.reply(&message!(CreatePartitionsResponse { results }))
+    request.reply(&message!(CreatePartitionsResponse { results, throttle_time_ms: mutations.throttle_time_ms() }))
 }
 
 fn response(name: &StrBytes, result: Result<(), Failure>) -> CreatePartitionsTopicResult {

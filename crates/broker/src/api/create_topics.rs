@@ -26,6 +26,7 @@ use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::{DECIDED_TOGETHER, Turns};
 use crate::node::random_id;
+use crate::quota::mutations::Mutations;
 
 serves!(CreateTopics, InHandler);
 
@@ -34,8 +35,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let denied: Vec<_> =
         body.topics.extract_if(.., |topic| request.access().check_create_topic(&topic.name).is_err()).collect();
     let command = CreateTopics { topics: body.topics.iter().map(wanted).collect(), validate_only: body.validate_only };
+    let mut mutations = Mutations::of(&request);
     let mut turns = Turns::default();
-    let results = create(&request, &command, &mut turns).await;
+    let results = create(&request, &command, &mut mutations, &mut turns).await;
     let (mut answered, mut topics) = (BTreeSet::new(), Vec::new());
     let denied = denied.iter().map(|topic| (topic, Err(ErrorCode::TopicAuthorizationFailed.into())));
     for (topic, result) in body.topics.iter().zip(results).chain(denied) {
@@ -49,13 +51,16 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
     // Each has all of its configs with it.
     let configs = topics.iter().flat_map(|topic| &topic.configs).map(Vec::len).sum();
-    request.reply_large(message!(CreateTopicsResponse { topics }), configs).await
+    request
+        .reply_large(message!(CreateTopicsResponse { topics, throttle_time_ms: mutations.throttle_time_ms() }), configs)
+        .await
 }
 
 /// One result for each topic. An error of the metadata ends the request: the rest fails for the same reason.
 async fn create(
     request: &Request<'_>,
     command: &CreateTopics,
+    mutations: &mut Mutations<'_>,
     turns: &mut Turns,
 ) -> Vec<Result<CreatedTopic, Failure>> {
     let mut results = Vec::with_capacity(command.topics.len());
@@ -64,7 +69,10 @@ async fn create(
         let rest = &command.topics[results.len()..];
         let part = &rest[..decided_together(rest)];
         let metadata = &request.node().metadata;
-        match metadata.submit(request.reactor, |controller| creation.decide(controller, part)).await {
+        match metadata
+            .submit(request.reactor, |controller| mutations.limit(controller, creation.decide(controller, part)))
+            .await
+        {
             Ok(created) => results.extend(created.into_iter().map(|result| result.map_err(Failure::from))),
             Err(error) => results.resize(command.topics.len(), Err(Failure::from(error))),
         }

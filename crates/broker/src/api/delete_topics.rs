@@ -20,6 +20,7 @@ use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
+use crate::quota::mutations::Mutations;
 
 serves!(DeleteTopics, InHandler);
 
@@ -33,14 +34,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         false
     });
     let keys: Vec<TopicKey> = asked.iter().filter_map(|topic| topic.key().ok()).collect();
-    let mut deleted = delete(&request, &keys).await.into_iter();
+    let mut mutations = Mutations::of(&request);
+    let mut deleted = delete(&request, &keys, &mut mutations).await.into_iter();
     for topic in &asked {
         let result = topic.key().and_then(|_| deleted.next().expect("one result a key"));
         if topic.key().is_err() || answered.insert((topic.name.clone(), topic.id)) {
             responses.push(topic.response(result, request.version()));
         }
     }
-    request.reply(&message!(DeleteTopicsResponse { responses }))
+    request.reply(&message!(DeleteTopicsResponse { responses, throttle_time_ms: mutations.throttle_time_ms() }))
 }
 
 /// A topic as the request has it.
@@ -118,7 +120,11 @@ fn asked(body: &DeleteTopicsRequest, version: i16) -> Vec<Asked> {
     }
 }
 
-async fn delete(request: &Request<'_>, keys: &[TopicKey]) -> Vec<Result<Arc<Topic>, Failure>> {
+async fn delete(
+    request: &Request<'_>,
+    keys: &[TopicKey],
+    mutations: &mut Mutations<'_>,
+) -> Vec<Result<Arc<Topic>, Failure>> {
     let refused = |failure: Failure| keys.iter().map(|_| Err(failure.clone())).collect();
     if !request.node().settings.delete_topics {
         let text = "Topic deletion is disabled.".to_owned();
@@ -126,7 +132,10 @@ async fn delete(request: &Request<'_>, keys: &[TopicKey]) -> Vec<Result<Arc<Topi
         return refused(Failure { code, message: Some(text) });
     }
     let metadata = &request.node().metadata;
-    match metadata.submit(request.reactor, |controller| controller.delete_topics(keys)).await {
+    match metadata
+        .submit(request.reactor, |controller| mutations.limit(controller, controller.delete_topics(keys)))
+        .await
+    {
         Ok(results) => results.into_iter().map(|result| result.map_err(Failure::from)).collect(),
         Err(error) => refused(Failure::from(error)),
     }

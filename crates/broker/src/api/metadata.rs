@@ -28,6 +28,7 @@ use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::turn::Turns;
 use crate::node::random_id;
+use crate::quota::mutations::Mutations;
 
 serves!(Metadata, InHandler);
 
@@ -186,7 +187,9 @@ async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes,
     let can_be_created = |name: &&StrBytes| {
         image.topic(name).is_none() && topic_name::validate(name).is_ok() && !topic_name::is_internal(name)
     };
-    let missing: Vec<StrBytes> = names.iter().filter(can_be_created).cloned().collect();
+    let mut missing: Vec<StrBytes> = names.iter().filter(can_be_created).cloned().collect();
+    let mut mutations = Mutations::of(request);
+    missing.retain(|_| mutations.admit(request.node().settings.default_partitions as usize));
     if missing.is_empty() {
         return BTreeMap::new();
     }

@@ -40,6 +40,7 @@ use crate::node::{Node, now_ms};
 use crate::partition::Waiter;
 use crate::partition::append::{Refused, Taken};
 use crate::partition::examine::{self, Effort, Origin, SHORT_BYTES, Sound};
+use crate::quota::requests::charge_produce;
 use verify::Verified;
 
 /// What became of a produce request.
@@ -183,7 +184,8 @@ pub(crate) async fn serve(
         return Ok(Produced::TakesLong(Box::new(Begun { since, examined, verified, position, open, partitions })));
     }
     tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
-    work.answer(connection, &request, &header, answers, waiter)
+    let throttle_time_ms = charge_produce(&reactor.node, connection, &header, frame.len());
+    work.answer(connection, &request, &header, throttle_time_ms, answers, waiter)
 }
 
 /// Why a partition took nothing, and which records were at fault (KIP-467).
@@ -379,6 +381,7 @@ impl Work<'_> {
         connection: &Connection,
         request: &ProduceRequest<'_>,
         header: &RequestHeader,
+        throttle_time_ms: i32,
         answers: &mut BytesMut,
         waiter: &mut Option<Arc<Waiter>>,
     ) -> Result<Produced, Closed> {
@@ -391,6 +394,7 @@ impl Work<'_> {
         }
         let mut response = request.response();
         response.partitions = self.partitions;
+        response.throttle_time_ms = throttle_time_ms;
         if !self.open.is_empty() {
             let patience = Duration::from_millis(request.timeout_ms().max(0).unsigned_abs().into());
             // Who has gone is noticed when the answer is due.

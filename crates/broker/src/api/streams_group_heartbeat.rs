@@ -27,6 +27,7 @@ use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::node::random_id;
+use crate::quota::mutations::Mutations;
 
 serves!(StreamsGroupHeartbeat, InHandler);
 
@@ -79,7 +80,16 @@ async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), 
         partitions += i64::from(topic.partitions);
         partitions <= CREATED_PARTITIONS_MAX
     });
-    let topics = missing.iter().take(fitting.count().max(1)).map(|topic| CreatableTopic {
+    let mut mutations = Mutations::of(request);
+    let admitted = missing
+        .iter()
+        .take(fitting.count().max(1))
+        .take_while(|topic| mutations.admit(topic.partitions as usize))
+        .count();
+    if admitted == 0 {
+        return Err(chronik_state::metadata::MetadataError::ThrottlingQuotaExceeded.into());
+    }
+    let topics = missing[..admitted].iter().map(|topic| CreatableTopic {
         name: topic.name.clone(),
         topic_id: TopicId(random_id()),
         partitions: topic.partitions,

@@ -28,7 +28,8 @@ const CREATE_TOPICS: i16 = 5;
 pub(crate) fn is_for_leader(api: ApiKey) -> bool {
     matches!(
         api,
-        ApiKey::AlterConfigs
+        ApiKey::AlterClientQuotas
+            | ApiKey::AlterConfigs
             | ApiKey::AlterPartitionReassignments
             | ApiKey::AlterUserScramCredentials
             | ApiKey::CreateAcls

@@ -121,6 +121,7 @@ impl From<MetadataError> for Failure {
     fn from(error: MetadataError) -> Self {
         let code = match &error {
             MetadataError::InvalidTopic(_) => ErrorCode::InvalidTopicException,
+            MetadataError::ThrottlingQuotaExceeded => ErrorCode::ThrottlingQuotaExceeded,
             MetadataError::TopicAlreadyExists(_) => ErrorCode::TopicAlreadyExists,
             MetadataError::UnknownTopicOrPartition(_) => ErrorCode::UnknownTopicOrPartition,
             MetadataError::UnknownTopicId(_) => ErrorCode::UnknownTopicId,

@@ -48,6 +48,7 @@ pub(crate) struct Connection {
     /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
     pub(crate) software: Box<str>,
     gone: Rc<Gone>,
+    pub(crate) throttle: Rc<crate::quota::Throttle>,
     /// Of the request that was served last: a part of it was refused.
     failed: Cell<bool>,
     /// The share sessions that end with this connection.
@@ -110,6 +111,7 @@ impl Connection {
             sasl: None,
             software: Box::default(),
             gone: Rc::default(),
+            throttle: Rc::default(),
             failed: Cell::new(false),
             share_sessions: Vec::new(),
         }

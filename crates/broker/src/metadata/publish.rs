@@ -31,6 +31,7 @@ impl Metadata {
         node.storage.allow_references(image.allows_references());
         node.replication.on_brokers(node.config.node_id, &image);
         node.replication.on_configs(&node.config, &image);
+        crate::quota::on_image(node, &image);
         let is_held = |id: &LogId| image.partition(id.topic, id.partition).is_some_and(|partition| partition.replicas.contains(&node.config.node_id));
         node.partitions.ids().iter().filter(|id| !is_held(id)).for_each(|id| remove_partition(node, id.topic, id.partition));
         // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
@@ -84,6 +85,7 @@ impl Metadata {
             }
             turns.step().await;
         }
+        crate::quota::on_records(node, &image, records);
         let image = Arc::new(image);
         let before = self.image.swap(Arc::clone(&image));
         self.published.send_replace(());

@@ -259,6 +259,26 @@ pub(crate) const ACL_DENIALS: Metric = Metric {
     help: "Operations that ACLs denied, or with `acl.log_only` would have denied, by type of resource.",
     ..counter("chronik_acl_denials_total")
 };
+pub(crate) const QUOTA_THROTTLES: Metric = Metric {
+    labels: &["type"],
+    help: "Throttled requests by the name of the quota. For `connection_creation_rate`: pauses of a listener.",
+    ..counter("chronik_quota_throttles_total")
+};
+pub(crate) const QUOTA_THROTTLE_TIME: Metric = Metric {
+    labels: &["type"],
+    unit: SECONDS,
+    help: "Sum of the throttle times, by the name of the quota.",
+    ..counter("chronik_quota_throttle_seconds_total")
+};
+pub(crate) const QUOTA_REFUSED_CONNECTIONS: Metric = Metric {
+    labels: &["type"],
+    help: "Connections refused by a limit of their address: `max.connections.per.ip` or `connection_creation_rate`.",
+    ..counter("chronik_quota_refused_connections_total")
+};
+pub(crate) const QUOTA_BUCKETS: Metric = Metric {
+    help: "Combinations of client and quota whose usage the node tracks; at most 65,536.",
+    ..gauge("chronik_quota_buckets")
+};
 pub(crate) const SHARE_RECORDS: Metric = Metric {
     labels: &["event"],
     help: "Records of share groups in the partitions that this node leads: delivered, accepted, released, rejected, \
@@ -719,6 +739,10 @@ pub static METRICS: &[&Metric] = &[
     &ACLS,
     &ACL_ENFORCED,
     &ACL_DENIALS,
+    &QUOTA_THROTTLES,
+    &QUOTA_THROTTLE_TIME,
+    &QUOTA_REFUSED_CONNECTIONS,
+    &QUOTA_BUCKETS,
     &SHARE_RECORDS,
     &SHARE_SESSIONS,
     &SHARE_LOCKED_RECORDS,

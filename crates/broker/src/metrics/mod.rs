@@ -13,6 +13,7 @@ mod histogram;
 mod lags;
 mod members;
 mod process;
+pub(crate) mod quotas;
 mod scrape;
 mod security;
 mod shares;

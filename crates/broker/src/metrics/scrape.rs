@@ -39,6 +39,7 @@ pub(crate) async fn scrape(node: &Node, restart_required: bool, usage: Option<&P
     let image = node.metadata.image();
     health(&mut text, node, &image);
     kafka(&mut text, node);
+    super::quotas::quotas(&mut text, node);
     super::store::write(&mut text, node);
     super::acls::write(&mut text, node);
     super::shares::shares(&mut text, node);

@@ -40,6 +40,7 @@ use crate::metrics::Outcome;
 use crate::net::sockets::Listed;
 use crate::node::Node;
 use crate::partition::Waiter;
+use crate::quota::{self, connections::AddressPermit};
 use crate::security;
 
 /// Produce requests that one connection may have waiting for their sync.
@@ -130,7 +131,7 @@ pub(crate) async fn serve(reactor: Rc<Reactor>, accepted: Accepted) {
         });
     };
     let closed = match Connection::new(reactor, &node, accepted) {
-        Ok(mut connection) => connection.run().await,
+        Ok(mut connection) => Rc::clone(&connection.context.throttle).measure(&node.quotas, pin!(connection.run())).await,
         Err(error) => Closed::Io(error),
     };
     match closed {
@@ -144,6 +145,7 @@ struct Connection<'a> {
     reactor: Rc<Reactor>,
     /// Before the socket, which must not be closed while it is listed.
     _listed: Listed<'a>,
+    _permit: Option<AddressPermit>,
     stream: TcpStream,
     tls: Option<Box<TlsSession>>,
     context: dispatch::Connection,
@@ -201,6 +203,8 @@ enum Blocked {
     Release,
     /// The log takes nothing more for the moment.
     Room { bytes: usize },
+    /// The client has exceeded a quota.
+    Muted,
 }
 
 impl<'a> Connection<'a> {
@@ -211,6 +215,7 @@ impl<'a> Connection<'a> {
         Ok(Connection {
             context,
             _listed: node.sockets.list(&stream),
+            _permit: accepted.permit,
             visit: node.guests.visit(accepted.peer.ip()),
             stream,
             tls: None,
@@ -303,6 +308,10 @@ impl<'a> Connection<'a> {
                     self.wait_for_release().await?;
                     continue;
                 }
+                Blocked::Muted => {
+                    Box::pin(self.wait_while_muted()).await?;
+                    continue;
+                }
                 Blocked::Room { bytes } => {
                     self.wait_for_room(bytes).await?;
                     continue;
@@ -351,6 +360,9 @@ impl<'a> Connection<'a> {
         let Some(buffer) = &mut self.buffer else {
             return Ok(Step::Blocked(Blocked::Bytes { frame_bytes: None }));
         };
+        if self.context.throttle.is_muted(self.now) && !buffer.is_empty() {
+            return Ok(Step::Blocked(Blocked::Muted));
+        }
         let limit = frame_limit(buffer, self.reactor.node.settings.request_bytes_max);
         let length = match buffer.front(limit) {
             Front::Frame(length) => length,
@@ -370,7 +382,11 @@ impl<'a> Connection<'a> {
             buffer.consume(length);
             let (api_key, taken) = (api_key(&body), self.now);
             api_key.into_iter().for_each(|api_key| self.visit.asks(api_key));
-            let reply = self.serve(body).await;
+            let charged = quota::requests::header(&self.reactor.node, &body);
+            let mut reply = self.serve(body).await;
+            if let Some(header) = charged {
+                reply = reply.map(|reply| quota::requests::charge(&self.reactor.node, &self.context, &header, reply));
+            }
             self.now = Instant::now();
             self.count(api_key, outcome(&self.context, &reply), taken);
             self.push_reply(reply?);
@@ -566,6 +582,18 @@ impl<'a> Connection<'a> {
         tokio::select! {
             () = node.wait_for_room(bytes) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
+        }
+    }
+
+    /// Sends the responses to earlier requests, then reads nothing until the throttle time has passed.
+    async fn wait_while_muted(&mut self) -> Result<(), Closed> {
+        self.wait_for_release().await?;
+        self.settle().await?;
+        tokio::select! {
+            () = self.context.throttle.unmuted(&self.reactor.node.quotas) => Ok(()),
+            _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
+            () = tokio::time::sleep(self.idle_max) => Err(Closed::Idle),
+            () = wanted_back(&self.share, self.now) => Err(Closed::Standstill),
         }
     }
 

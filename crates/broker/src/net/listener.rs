@@ -14,6 +14,7 @@ use super::reactor::Accepted;
 use super::spare::Spare;
 use super::tally::{self, Event};
 use crate::node::Node;
+use crate::quota::connections::{AddressPermit, pace};
 
 /// Connections that the kernel keeps for us while we are busy.
 const BACKLOG: i32 = 1024;
@@ -74,8 +75,10 @@ pub(crate) async fn accept_loop(node: Arc<Node>, (index, listener): (usize, TcpL
         match accepted {
             Ok((stream, peer)) => match next_reactor(&node, turn, reactors.len()) {
                 Some(next) => {
+                    let Some(permit) = AddressPermit::take(&node, peer.ip()) else { continue };
                     turn = next;
-                    deal(&node, &reactors[turn], stream, peer, index);
+                    deal(&node, &reactors[turn], stream, peer, index, permit);
+                    pace(&node, &node.security.listeners[index]).await;
                 }
                 None => debug!(%peer, "connection closed: the disk of this node does not answer, and other nodes lead its partitions"),
             },
@@ -100,7 +103,7 @@ fn next_reactor(node: &Node, turn: usize, count: usize) -> Option<usize> {
     turns.find(|index| !node.disk.hangs() || !node.signals[*index].is_at_disk())
 }
 
-fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize) {
+fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {
     if !node.connection_begins() {
         tally::count(node, Event::Refused, || {
             warn!(%peer, limit = node.live.load().connections_max, "connection refused: the limit of connections is reached");
@@ -111,7 +114,7 @@ fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::ne
     // An IPv4 client of a listener for both is an IPv4 client.
     let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
     if let Err(error) = prepared.map(|(stream, local)| {
-        if reactor.send(Accepted { stream, peer: canonical(peer), local: canonical(local), listener }).is_err() {
+        if reactor.send(Accepted { stream, peer: canonical(peer), local: canonical(local), listener, permit: Some(permit) }).is_err() {
             node.connection_ended();
         }
     }) {

@@ -128,6 +128,8 @@ pub(crate) struct Accepted {
     pub(crate) local: SocketAddr,
     /// The index of its listener.
     pub(crate) listener: usize,
+    /// Counts it for its address; none in tests without a listener.
+    pub(crate) permit: Option<crate::quota::connections::AddressPermit>,
 }
 
 impl Reactor {

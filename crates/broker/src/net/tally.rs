@@ -20,6 +20,8 @@ const FAILED_LOGINS_LOGGED: u64 = 30;
 pub(crate) enum Event {
     /// The limit of connections is reached.
     Refused,
+    /// The address of a connection has reached a limit.
+    AddressRefused,
     /// A client begins with a TLS handshake.
     Tls,
     /// A client asks for a SASL mechanism.
@@ -30,7 +32,7 @@ pub(crate) enum Event {
 
 /// The tallies of a node.
 #[derive(Default)]
-pub(crate) struct Tallies([Tally; 4]);
+pub(crate) struct Tallies([Tally; 5]);
 
 /// One kind of event.
 #[derive(Default)]
@@ -79,6 +81,9 @@ pub(crate) fn count(node: &Arc<Node>, event: Event, log: impl FnOnce()) {
             match event {
                 Event::Refused => {
                     warn!(more, "connections refused in the last minute: the limit of connections is reached")
+                }
+                Event::AddressRefused => {
+                    warn!(more, "connections refused in the last minute by a limit of their address")
                 }
                 Event::Tls => warn!(more, "connections closed in the last minute because of a TLS handshake"),
                 Event::FailedLogin => {

@@ -57,6 +57,8 @@ pub struct ListenerConfig {
     pub client_certificates: ClientCertificates,
     /// A limit within that of the node.
     pub connections_max: Option<usize>,
+    /// The most connections that it accepts per second.
+    pub connection_rate_max: Option<u32>,
 }
 
 /// A port that other machines can use without authentication.
@@ -99,6 +101,7 @@ impl Config {
             tls: self.security.tls.clone(),
             client_certificates: self.security.client_certificates,
             connections_max: None,
+            connection_rate_max: None,
         };
         std::iter::once(default).chain(self.security.listeners.iter().cloned()).collect()
     }

@@ -38,6 +38,8 @@ pub(crate) struct Listener {
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) mechanisms: Vec<Mechanism>,
     pub(crate) connections: AtomicUsize,
+    /// The usage of `connection_rate_max`.
+    pub(crate) accepted: parking_lot::Mutex<chronik_state::access::quota::Bucket>,
     pub(crate) pending: pending::PendingLogins,
     pub(crate) logins: Counter,
     pub(crate) failed_logins: Counter,
@@ -58,6 +60,7 @@ impl Security {
                 mechanisms: config.security.mechanisms_of(listener.protocol),
                 config: listener,
                 connections: AtomicUsize::new(0),
+                accepted: Default::default(),
                 pending: pending::PendingLogins::default(),
                 logins: Counter::default(),
                 failed_logins: Counter::default(),

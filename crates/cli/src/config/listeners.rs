@@ -14,7 +14,7 @@ use super::{node, security};
 
 pub(crate) const TABLE: &str = "listeners";
 pub(super) const REQUIRED: [&str; 3] = ["name", "address", "protocol"];
-pub(super) const FIELDS: [(&str, Kind); 10] = [
+pub(super) const FIELDS: [(&str, Kind); 11] = [
     ("name", Kind::Text),
     ("address", Kind::Address),
     ("advertise", Kind::Address),
@@ -25,6 +25,7 @@ pub(super) const FIELDS: [(&str, Kind); 10] = [
     ("ca_file", Kind::Path),
     ("crl_file", Kind::Path),
     ("connections_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
+    ("connection_rate_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
 ];
 /// The metadata has the other addresses of a node under these names.
 const RESERVED: [&str; 3] = [DEFAULT_LISTENER, "WAL", "RAFT"];
@@ -116,6 +117,7 @@ pub(super) fn add(broker: &mut Config, settings: &Settings, problems: &mut Vec<P
             protocol: tls.protocol(),
             tls: tls.files(),
             client_certificates: tls.client_certificates(),
+            connection_rate_max: listener.text("connection_rate_max").and_then(|number| number.parse().ok()),
             connections_max: listener.text("connections_max").and_then(|number| number.parse().ok()),
         };
         broker.security.listeners.push(config);

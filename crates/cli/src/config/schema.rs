@@ -774,6 +774,13 @@ pub(crate) static KEYS: &[&Key] = &[
     &described("group.streams.num.standby.replicas", NO_UNIT),
     &described("group.streams.max.standby.replicas", NO_UNIT),
     &described("group.streams.initial.rebalance.delay.ms", MS),
+    &described("max.connection.creation.rate", NO_UNIT),
+    &described("max.connections.per.ip", NO_UNIT),
+    &Key { unset: "no overrides", ..described("max.connections.per.ip.overrides", NO_UNIT) },
+    &described("quota.window.num", NO_UNIT),
+    &described("quota.window.size.seconds", "seconds"),
+    &described("controller.quota.window.num", NO_UNIT),
+    &described("controller.quota.window.size.seconds", "seconds"),
 ];
 
 impl Key {
@@ -866,6 +873,7 @@ const fn described(name: &'static str, unit: &'static str) -> Key {
         (_, Rule::Between(min, max)) => Kind::Integer { min, max, unit },
         (_, Rule::OneOf(choices)) => Kind::Choice(choices),
         (_, Rule::ListOf(choices)) => Kind::Choices(choices),
+        (_, Rule::AddressLimits) => Kind::Text,
         (_, Rule::Fraction) => Kind::Number { min: 0.0, max: 1.0 },
         (ConfigType::Double, Rule::AtLeast(min)) => Kind::Number { min: min as f64, max: f64::MAX },
         _ => panic!("the file has no kind of value for this config"),

@@ -2,6 +2,7 @@
 
 pub mod acl;
 mod principal;
+pub mod quota;
 pub mod session;
 pub mod users;
 

@@ -7,6 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::access::quota::{QuotaSettings, is_connection_limit};
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
 use crate::metadata::configs::{
@@ -241,7 +242,8 @@ impl Controller {
                     let text = "Broker-level min.insync.replicas cannot be altered while ELR is enabled.";
                     return Err(MetadataError::InvalidConfig(text.into()));
                 }
-                validate_dynamic_broker_configs(configs)
+                validate_dynamic_broker_configs(configs)?;
+                self.validate_connection_limits(name, configs)
             }
             ConfigResourceKind::ClientMetrics if name.is_empty() => {
                 Err(MetadataError::InvalidRequest("Subscription name can't be empty".into()))
@@ -254,6 +256,19 @@ impl Controller {
                 validate_group_configs(configs, layers(&self.settings, &self.image)).map_err(MetadataError::InvalidConfig)
             }
         }
+    }
+
+    fn validate_connection_limits(&self, broker: &str, configs: &ConfigMap) -> Result<(), MetadataError> {
+        let mut layers = layers(&self.settings, &self.image);
+        *if broker.is_empty() { &mut layers.cluster } else { &mut layers.broker } = configs;
+        let refusal = if !self.image.is_level_5() && configs.keys().any(|name| is_connection_limit(name)) {
+            "Dynamic connection limits need chronik.version 5. Upgrade all nodes and finalize the upgrade."
+        } else if QuotaSettings::resolve(layers).refuses_all_addresses() {
+            "No client could connect: max.connections.per.ip can be 0 only with max.connections.per.ip.overrides."
+        } else {
+            return Ok(());
+        };
+        Err(MetadataError::InvalidRequest(refusal.into()))
     }
 
     fn check_broker_name(&self, name: &str) -> Result<(), MetadataError> {

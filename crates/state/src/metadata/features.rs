@@ -198,7 +198,7 @@ impl Controller {
         let mut records = self.image.to_records();
         records.retain(|record| !matches!(record, Record::Tier(_)));
         match records.iter().map(Record::level).max().filter(|needed| *needed > level)? {
-            5.. => Some("Delete all users, ACLs and quotas, and the topics with tiered records or an unfinished restore first."),
+            5.. => Some("Delete all users, ACLs, quotas and dynamic connection limits, and the topics with tiered records or an unfinished restore first."),
             4 => Some("Delete the configs of groups and client metrics, and raise the other features to their highest levels first."),
             _ => Some("A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes."),
         }

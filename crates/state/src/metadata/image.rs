@@ -9,6 +9,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::access::acl::Acls;
+use crate::access::quota::Quotas;
 use crate::group::topics::id_hash;
 use crate::access::users::Users;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
@@ -32,6 +33,7 @@ pub struct Image {
     users: Users,
     group_configs: ConfigsByName,
     client_metrics: ConfigsByName,
+    quotas: Quotas,
     topics: SharedMap<TopicId, Arc<Topic>>,
     topic_ids: SharedMap<Arc<str>, TopicId>,
     /// Names that hold '.' or '_', by the form in which they could collide in a metric's name.
@@ -199,6 +201,11 @@ impl Image {
         self.group_configs.iter().map(|(group_id, _)| &**group_id)
     }
 
+    /// Returns the quotas of users, client ids and addresses.
+    pub fn quotas(&self) -> &Quotas {
+        &self.quotas
+    }
+
     /// Returns the configs of a client metrics subscription (KIP-714).
     pub fn client_metrics_configs(&self, name: &str) -> &ConfigMap {
         configs_of(&self.client_metrics, name)
@@ -268,6 +275,7 @@ impl Image {
             Record::RemoveTopic(record) => self.apply_remove_topic(record),
             Record::User(record) => self.users.apply(record),
             Record::Config(record) => self.apply_config(record),
+            Record::Quota(record) => self.quotas.apply(record),
             Record::ProducerIds(record) => self.next_producer_id = self.next_producer_id.max(record.next),
             Record::UnregisterBroker(id) => _ = Arc::make_mut(&mut self.brokers).remove(id),
             Record::Rebalance(record) => self.rebalance = *record,
@@ -301,6 +309,7 @@ impl Image {
             push_configs(&mut records, &resource, configs);
         }
         Users::default().records_towards(&self.users, &mut records);
+        Quotas::default().records_towards(&self.quotas, &mut records);
         Image::default().named_configs_towards(self, &mut records);
         self.topics().for_each(|topic| topic.push_records(&mut records));
         records.extend((self.rebalance != RebalanceRecord::default()).then_some(Record::Rebalance(self.rebalance)));
@@ -327,6 +336,7 @@ impl Image {
         }
         self.acls.records_towards(&after.acls, &mut records);
         self.brokers_towards(after, &mut records);
+        self.quotas.records_towards(&after.quotas, &mut records);
         for name in self.broker_configs.keys().chain(after.broker_configs.keys()).collect::<BTreeSet<_>>() {
             let resource = ConfigResource { kind: ConfigResourceKind::Broker, name: name.clone() };
             configs_towards(&mut records, &resource, self.broker_configs(name), after.broker_configs(name));

@@ -110,6 +110,9 @@ pub enum MetadataError {
     /// A broker's disk is older than what the cluster knows of it. No client hears this.
     #[error("{0}")]
     StaleDirectory(String),
+    /// THROTTLING_QUOTA_EXCEEDED
+    #[error("The client has exceeded its controller_mutation_rate. Retry after the throttle time.")]
+    ThrottlingQuotaExceeded,
     /// ELECTION_NOT_NEEDED: who should lead does.
     #[error("Leader election not needed for topic partition.")]
     ElectionNotNeeded,

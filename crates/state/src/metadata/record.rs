@@ -40,6 +40,8 @@ pub enum Record {
     Acl(Acl),
     /// An ACL was deleted.
     RemoveAcl(Acl),
+    /// The quotas of a user, a client id or an address were changed.
+    Quota(crate::access::quota::QuotaRecord),
     /// Producer ids below `next` have been handed out.
     ProducerIds(ProducerIdsRecord),
     /// Who has led where one node leads everything, and which brokers are left.

@@ -94,6 +94,8 @@ impl Record {
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,
             Record::User(_) => 5,
             Record::Config(config) if config.name == crate::backup::RESTORE_CONFIG => 5,
+            Record::Quota(_) => 5,
+            Record::Config(config) if crate::access::quota::is_connection_limit(&config.name) => 5,
             Record::Config(config) => config.resource.kind.level(),
             Record::Cluster(_)
             | Record::FeatureLevel(_)

@@ -2,5 +2,6 @@
 
 mod hostile;
 mod support;
+mod throttle;
 mod vectors;
 mod views;

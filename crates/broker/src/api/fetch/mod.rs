@@ -33,6 +33,7 @@ use crate::net::turn::Turns;
 use crate::node::{Node, now_ms};
 use crate::partition::Partition;
 use crate::partition::read::{Given, NotGiven, Wanted};
+use crate::quota::requests::fetch_bytes_max;
 use sessions::{Exchange, Target};
 
 serves!(Fetch, InHandler);
@@ -53,7 +54,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let targets = exchange.targets();
     let mut reading = Reading {
         node: request.node(),
-        bytes_max: (body.max_bytes.max(0) as usize).min(request.node().settings.fetch_bytes_max),
+        bytes_max: (body.max_bytes.max(0) as usize).min(fetch_bytes_max(&request)),
         bytes_min: body.min_bytes.max(0) as usize,
         committed_only: body.isolation_level == 1,
         targets: &targets,

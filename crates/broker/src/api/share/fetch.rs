@@ -25,6 +25,7 @@ use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
+use crate::quota::requests::fetch_bytes_max;
 use crate::share::fetch::{Budget, Deliveries, Delivery, Fetch};
 use crate::share::session::{Acknowledgements, Outcomes, Session};
 
@@ -71,7 +72,7 @@ async fn serve(
     let closes = body.share_session_epoch == CLOSING_EPOCH;
     let budget = Budget {
         records: body.max_records.max(0) as usize,
-        bytes: (body.max_bytes.max(0) as usize).min(request.node().settings.fetch_bytes_max),
+        bytes: (body.max_bytes.max(0) as usize).min(fetch_bytes_max(request)),
         is_strict: body.share_acquire_mode == RECORD_LIMIT,
         is_unused: true,
     };

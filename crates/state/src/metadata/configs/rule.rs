@@ -82,6 +82,8 @@ pub enum Rule {
     ThrottledReplicas,
     /// An [`OffsetReset`].
     OffsetReset,
+    /// `address:count` pairs.
+    AddressLimits,
 }
 
 impl Rule {
@@ -131,6 +133,10 @@ impl Rule {
 
     fn check_word(&self, value: &str) -> Result<(), (String, String)> {
         match self {
+            Rule::AddressLimits if crate::access::quota::parse_overrides(value).is_none() => Err((
+                value.to_string(),
+                "Value must be IP addresses with counts, such as 10.0.0.7:500,10.0.0.8:0".into(),
+            )),
             Rule::OffsetReset if OffsetReset::parse(value).is_none() => {
                 Err((value.to_string(), "Value must be earliest, latest or by_duration:PnDTnHnMn.nS".into()))
             }
