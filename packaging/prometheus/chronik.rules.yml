@@ -172,6 +172,21 @@ groups:
           summary: "{{ $labels.instance }}: uploads are {{ $value | humanizeDuration }} behind"
           description: The disk fills up until they catch up. Look for a slow object store, a low upload limit, or open transactions.
 
+      - alert: ChronikNodeRefused
+        expr: sum by (cluster, instance, error) (rate(chronik_node_connections_refused_total{error!="handshake"}[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: connections between nodes are refused ({{ $labels.error }})"
+          description: The logs of both nodes name the cause and the fix.
+
+      - alert: ChronikNodeCertificateExpires
+        expr: min by (cluster, instance) (chronik_node_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: the certificate for other nodes expires within 14 days"
+          description: Replace the files of the certificate. The node reads them without a restart.
+
       - alert: ChronikClientsDangle
         expr: sum by (cluster, instance) (increase(chronik_kafka_dangling_clients_total[10m])) > 3
         labels: { severity: warning }

@@ -48,6 +48,27 @@ impl Problem {
         }
     }
 
+    pub(crate) fn needs_tls(fix: &str) -> Problem {
+        let (detail, fix) = ("this path is served only over TLS".to_owned(), fix.to_owned());
+        Problem { status: StatusCode::FORBIDDEN, code: "TLS_REQUIRED", title: "TLS required", detail, fix }
+    }
+
+    pub(crate) fn unauthenticated() -> Problem {
+        Problem {
+            status: StatusCode::UNAUTHORIZED,
+            code: "UNAUTHENTICATED",
+            title: "authentication required",
+            detail: "the credentials are missing or wrong".to_owned(),
+            fix: "send the credentials of a Kafka client: a password (Basic), a token (Bearer) or a certificate".to_owned(),
+        }
+    }
+
+    pub(crate) fn forbidden(principal: &str) -> Problem {
+        let detail = format!("{principal} may not describe the cluster");
+        let fix = "add an ACL that allows this principal the operation Describe on the cluster".to_owned();
+        Problem { status: StatusCode::FORBIDDEN, code: "FORBIDDEN", title: "access denied", detail, fix }
+    }
+
     pub(crate) fn starting(reasons: &[Reason]) -> Problem {
         let detail = reasons.iter().map(|reason| reason.detail.as_str()).collect::<Vec<_>>().join("; ");
         Problem {

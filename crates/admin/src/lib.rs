@@ -2,6 +2,7 @@
 //!
 //! One thread, which sleeps until somebody asks. It looks at the node through [`chronik_broker::Observer`] and changes nothing.
 
+mod access;
 mod answers;
 mod routes;
 mod server;
@@ -9,6 +10,7 @@ mod server;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 
+pub use access::Access;
 use chronik_broker::Observer;
 use tracing::warn;
 
@@ -22,10 +24,10 @@ pub enum Surface {
 }
 
 /// A port that is taken, and what it is for.
-#[derive(Debug)]
 pub struct Port {
     listener: TcpListener,
     surface: Surface,
+    access: Access,
 }
 
 impl Port {
@@ -33,8 +35,8 @@ impl Port {
     ///
     /// # Errors
     /// As the system gives them.
-    pub fn bind(address: SocketAddr, surface: Surface) -> io::Result<Port> {
-        Ok(Port { listener: chronik_broker::bind(address)?, surface })
+    pub fn bind(address: SocketAddr, surface: Surface, access: Access) -> io::Result<Port> {
+        Ok(Port { listener: chronik_broker::bind(address)?, surface, access })
     }
 
     /// Where it is, with the port that the system gave.

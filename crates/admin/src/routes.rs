@@ -8,12 +8,13 @@ use bytes::Bytes;
 use chronik_broker::{ClusterReport, Observer};
 use http_body_util::Full;
 use hyper::body::{Body, Incoming};
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Method, Request, Response, StatusCode};
 use serde::Serialize;
 use tokio::sync::Mutex;
 
 use crate::Surface;
+use crate::access::{Access, Peer};
 use crate::answers::{self, Cluster, Problem};
 
 /// An answer, whole.
@@ -63,16 +64,20 @@ async fn fresh<T: Clone>(place: &Mutex<Option<(Instant, T)>>, make: impl Future<
     Some(answer)
 }
 
+/// The state that the connections of one port share.
+pub(crate) struct Site {
+    pub(crate) surface: Surface,
+    pub(crate) access: Access,
+    pub(crate) observer: Observer,
+    pub(crate) shelf: Arc<Shelf>,
+}
+
 /// Answers a request; there is always an answer.
-pub(crate) async fn answer(
-    request: Request<Incoming>,
-    surface: Surface,
-    observer: Observer,
-    shelf: Arc<Shelf>,
-) -> Result<Answer, Infallible> {
-    Ok(match check(&request, surface) {
+pub(crate) async fn answer(request: Request<Incoming>, peer: Peer, site: Arc<Site>) -> Result<Answer, Infallible> {
+    let refusal = site.access.check(&request, peer, &site.observer).await.err();
+    Ok(match refusal.or_else(|| check(&request, site.surface)) {
         Some(problem) => refused(&problem),
-        None => look(request.uri().path(), &observer, &shelf).await,
+        None => look(request.uri().path(), &site.observer, &site.shelf).await,
     })
 }
 
@@ -127,7 +132,12 @@ fn starting(observer: &Observer) -> Answer {
 fn refused(problem: &Problem) -> Answer {
     let mut answer = with(problem.status, PROBLEM, problem.to_json().to_string());
     if problem.status == StatusCode::METHOD_NOT_ALLOWED {
-        answer.headers_mut().insert(hyper::header::ALLOW, hyper::header::HeaderValue::from_static("GET, HEAD"));
+        answer.headers_mut().insert(hyper::header::ALLOW, HeaderValue::from_static("GET, HEAD"));
+    }
+    if problem.status == StatusCode::UNAUTHORIZED {
+        for challenge in [r#"Basic realm="chronik", charset="UTF-8""#, r#"Bearer realm="chronik""#] {
+            answer.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+        }
     }
     answer
 }
@@ -149,7 +159,7 @@ fn document(report: &ClusterReport) -> Document {
 fn with(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Answer {
     let mut answer = Response::new(Full::new(body.into()));
     *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static(content_type));
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     answer
 }
 

@@ -10,17 +10,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use chronik_broker::Observer;
+use chronik_security::tokio_rustls::TlsAcceptor;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, LocalOptions};
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
 
-use crate::routes::{self, Shelf};
-use crate::{Port, Surface};
+use crate::Port;
+use crate::access::Peer;
+use crate::routes::{self, Shelf, Site};
 
 /// Connections at one time. When one more comes, the oldest ends that has not asked anything yet, or else the oldest: whoever holds
 /// connections open keeps nobody out.
@@ -35,17 +38,21 @@ const HEADERS_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 64;
 /// How long accepting rests after the process ran out of descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// The first byte of a TLS handshake.
+const TLS_HANDSHAKE: u8 = 22;
 /// Of the thread.
 pub(crate) const STACK_BYTES: usize = 512 << 10;
 
 pub(crate) fn run(ports: Vec<Port>, observer: Observer) -> io::Result<()> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
+    // The broker spawns local tasks when it reports a failed login.
+    let runtime = Builder::new_current_thread().enable_all().build_local(LocalOptions::default())?;
     runtime.block_on(async move {
         let shelf = Arc::new(Shelf::default());
         let mut accepting = Vec::new();
         for port in ports {
             let listener = tokio::net::TcpListener::from_std(port.listener)?;
-            accepting.push(tokio::spawn(accept(listener, port.surface, observer.clone(), Arc::clone(&shelf))));
+            let site = Site { surface: port.surface, access: port.access, observer: observer.clone(), shelf: Arc::clone(&shelf) };
+            accepting.push(tokio::spawn(accept(listener, Arc::new(site))));
         }
         for task in accepting {
             // It ends only by a panic, which has said so itself.
@@ -61,7 +68,7 @@ struct Open {
     has_asked: Arc<AtomicBool>,
 }
 
-async fn accept(listener: tokio::net::TcpListener, surface: Surface, observer: Observer, shelf: Arc<Shelf>) {
+async fn accept(listener: tokio::net::TcpListener, site: Arc<Site>) {
     let mut open: VecDeque<Open> = VecDeque::new();
     loop {
         match listener.accept().await {
@@ -74,7 +81,7 @@ async fn accept(listener: tokio::net::TcpListener, surface: Surface, observer: O
                     }
                 }
                 let has_asked = Arc::new(AtomicBool::new(false));
-                let serving = serve(stream, peer, surface, observer.clone(), Arc::clone(&shelf), Arc::clone(&has_asked));
+                let serving = serve(stream, peer, Arc::clone(&site), Arc::clone(&has_asked));
                 open.push_back(Open { task: tokio::spawn(serving).abort_handle(), has_asked });
             }
             Err(error) => {
@@ -85,17 +92,34 @@ async fn accept(listener: tokio::net::TcpListener, surface: Surface, observer: O
     }
 }
 
-async fn serve(
-    stream: TcpStream,
-    peer: SocketAddr,
-    surface: Surface,
-    observer: Observer,
-    shelf: Arc<Shelf>,
-    has_asked: Arc<AtomicBool>,
-) {
+/// A plain or a TLS connection.
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// A port with TLS also reads plain requests: it serves open probes, and tells other clients to use TLS.
+async fn handshake(stream: TcpStream, address: SocketAddr, site: &Site) -> io::Result<(Box<dyn Stream>, Peer)> {
+    let mut first = [0];
+    if let Some(certificates) = &site.access.certificates
+        && stream.peek(&mut first).await? > 0
+        && first == [TLS_HANDSHAKE]
+    {
+        let stream = TlsAcceptor::from(certificates.server_config()).accept(stream).await?;
+        let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first().cloned());
+        return Ok((Box::new(stream), Peer { address, has_tls: true, certificate }));
+    }
+    Ok((Box::new(stream), Peer { address, has_tls: false, certificate: None }))
+}
+
+async fn serve(stream: TcpStream, peer: SocketAddr, site: Arc<Site>, has_asked: Arc<AtomicBool>) {
+    let shaken = timeout(HEADERS_WITHIN, handshake(stream, peer, &site)).await;
+    let (stream, client) = match shaken.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+        Ok(shaken) => shaken,
+        Err(error) => return debug!(%peer, %error, "HTTP connection closed in its TLS handshake"),
+    };
     let service = service_fn(move |request| {
         has_asked.store(true, Ordering::Relaxed);
-        routes::answer(request, surface, observer.clone(), Arc::clone(&shelf))
+        routes::answer(request, client.clone(), Arc::clone(&site))
     });
     let connection = http1::Builder::new()
         .keep_alive(false)

@@ -5,12 +5,12 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
-use chronik_admin::{Port, Surface};
+use chronik_admin::{Access, Port, Surface};
 use chronik_broker::Observer;
 use serde_json::Value;
 
 fn serve(surface: Surface) -> SocketAddr {
-    let port = Port::bind(SocketAddr::from(([127, 0, 0, 1], 0)), surface).expect("a port");
+    let port = Port::bind(SocketAddr::from(([127, 0, 0, 1], 0)), surface, Access::default()).expect("a port");
     let address = port.address().expect("it has one");
     chronik_admin::spawn(vec![port], Observer::default()).expect("a thread");
     address

@@ -53,4 +53,5 @@ pub use metrics::{Detail, Kind, METRICS, Metric, ProcessUsage, Stability};
 pub use observe::{ClusterReport, NodeReport, Observer, OwnReport, Reason};
 pub use recover::{PreparedRecovery, RecoverError};
 pub use security::config::{DEFAULT_LISTENER, ListenerConfig, OpenPort, SecurityConfig};
+pub use security::http::{HttpClient, HttpLogin, HttpRefusal, HttpSecurity};
 pub use start::{ListenerKind, Ready, RunError, StartError, run};

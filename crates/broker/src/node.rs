@@ -6,6 +6,7 @@ use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use chronik_log::{Lsn, Storage};
+use chronik_security::nodes::Transport;
 use chronik_state::health::Shortage;
 use tokio::sync::{Notify, watch};
 use tracing::error;
@@ -56,6 +57,8 @@ pub(crate) struct Node {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) partitions: Registry,
     pub(crate) replication: Replication,
+    /// Makes and admits the connections to other nodes.
+    pub(crate) transport: Arc<Transport>,
     /// Which programs the other nodes run.
     pub(crate) versions: Versions,
     pub(crate) coordinator: Coordinator,

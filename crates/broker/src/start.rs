@@ -10,6 +10,7 @@ use std::thread::JoinHandle;
 
 use chronik_log::disk::{Disk, RealDisk, is_full};
 use chronik_log::{Identity, Recovered, Storage, StorageOptions, UpkeepError, mark};
+use chronik_security::nodes::Transport;
 use chronik_state::metadata::LastRun;
 use thiserror::Error;
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
@@ -361,6 +362,7 @@ struct Prepared {
     config: Config,
     settings: Settings,
     security: Security,
+    transport: Arc<Transport>,
     identity: Identity,
     listeners: Listeners,
     listening: Vec<SocketAddr>,
@@ -378,6 +380,7 @@ impl Prepared {
             listener::bind(address).map_err(|source| StartError::Listen { address, listener, source })
         };
         let security = Security::new(&config)?;
+        let transport = Arc::new(config.security.nodes.as_ref().map(Transport::open).transpose()?.unwrap_or_default());
         let mut listeners = Vec::new();
         for (index, listener) in security.listeners.iter().enumerate() {
             for address in &listener.config.listen {
@@ -393,7 +396,7 @@ impl Prepared {
             config.node_id = found.or(drawn).unwrap_or(config.node_id);
         }
         let (identity, storage, recovered) = open_directory(disk, &config, &settings)?;
-        Ok(Prepared { storage, recovered, config, settings, security, identity, listeners, listening, peers, replication })
+        Ok(Prepared { storage, recovered, config, settings, security, transport, identity, listeners, listening, peers, replication })
     }
 
     /// Waits until there is a cluster to be part of. At once where this was so before, or the node is alone.
@@ -401,13 +404,13 @@ impl Prepared {
         if self.config.follows() && self.identity.cluster_id.is_empty() {
             let address = self.replication.listening().map(tracing::field::display);
             info!(address, "waiting for the leader to connect");
-            let cluster_id = self.replication.first_leader().await.map_err(StartError::System)?;
+            let cluster_id = self.replication.first_leader(&self.transport).await.map_err(StartError::System)?;
             self.identity.join(self.storage.disk(), &self.config.data_dir, &cluster_id)?;
             return Ok(Some(Bootstrapped { cluster_id, members: BTreeMap::new() }));
         }
         let Some((cluster, listener)) = self.config.cluster.as_ref().zip(self.peers.as_ref()) else { return Ok(None) };
         let is_single = metadata::is_of_single_node(self.storage.disk(), &self.config.data_dir, &self.identity)?;
-        let founded = bootstrap::bootstrap(&self.storage, &self.config, cluster, &self.identity, is_single, listener).await?;
+        let founded = bootstrap::bootstrap(&self.storage, &self.config, cluster, &self.identity, is_single, &self.transport, listener).await?;
         Ok(Some(founded))
     }
 
@@ -421,7 +424,7 @@ impl Prepared {
     }
 
     fn assemble(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
-        let Prepared { storage, recovered, mut config, settings, security, identity, listeners, listening, peers, replication } = self;
+        let Prepared { storage, recovered, mut config, settings, security, transport, identity, listeners, listening, peers, replication } = self;
         if config.sync == SyncPolicy::Interval {
             // Tools that copy a topic copy what is no default, and other brokers do not know this name.
             config.kafka.entry("chronik.sync".to_owned()).or_insert_with(|| "interval".to_owned());
@@ -497,6 +500,7 @@ impl Prepared {
             config,
             settings,
             security,
+            transport,
             storage,
             metadata,
             directory_id: directory_id(&identity.directory_id),

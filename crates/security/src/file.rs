@@ -4,11 +4,15 @@ use std::fs::File;
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
 
 use thiserror::Error;
 
 /// Enough for a revocation list with 300,000 certificates.
 const FILE_BYTES_MAX: u64 = 16 << 20;
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A file that cannot be used. The texts never quote its content.
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
@@ -31,6 +35,35 @@ impl FileError {
 /// Tells whether every user of the machine may read the file. Its group does not count: that is how services get it.
 pub fn is_readable_by_others(path: &Path) -> bool {
     path.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o004 != 0)
+}
+
+/// Starts a thread that applies the changes of files to `target` while that lives. `path` names them in an error.
+///
+/// Compares contents, because Kubernetes swaps symbolic links and `cp -p` keeps times. A change counts when two checks in
+/// a row see it, so that a file that is being written is not taken.
+pub(crate) fn follow<T: Send + Sync + 'static, C: PartialEq + Send + 'static>(
+    path: &Path,
+    target: &Arc<T>,
+    first: C,
+    read: impl Fn() -> Result<C, FileError> + Send + 'static,
+    apply: impl Fn(&T, Result<C, FileError>) + Send + 'static,
+) -> Result<(), FileError> {
+    let target = Arc::downgrade(target);
+    let spawned = thread::Builder::new().name("credentials".to_owned()).spawn(move || {
+        let (mut seen, mut is_handled) = (Ok(first), true);
+        loop {
+            thread::sleep(CHECK_INTERVAL);
+            let Some(target) = target.upgrade() else { return };
+            let current = read();
+            if current != seen {
+                (seen, is_handled) = (current, false);
+            } else if !is_handled {
+                is_handled = true;
+                apply(&target, current);
+            }
+        }
+    });
+    spawned.map(drop).map_err(|error| FileError::new(path, error, "raise the limit of threads (ulimit -u)"))
 }
 
 /// Returns the text without a byte order mark. `fix_binary` is the advice for a file that is not text.

@@ -5,6 +5,7 @@
 
 pub mod authority;
 mod file;
+pub mod nodes;
 pub mod oauth;
 pub mod principal_rules;
 mod protocol;

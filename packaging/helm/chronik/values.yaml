@@ -17,6 +17,25 @@ clusterDomain: cluster.local
 # Environment variables for all nodes (`chronik-server config env` lists them). Values are strings: CHRONIK_STORAGE__SYNC: "interval"
 env: {}
 
+# See docs/operate/security-nodes.md. The three Secrets must exist, and may be one and the same.
+security:
+  # Protocol of port 9092: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.
+  protocol: PLAINTEXT
+  # Name of a Secret with tls.crt, tls.key and ca.crt. The certificate is for server and client use.
+  tlsSecret: ""
+  # That Secret also has ca.crl.
+  revocationList: false
+  # none, requested or required.
+  clientCertificates: none
+  # Name of a Secret with cluster.secret. It secures the connections between nodes.
+  clusterSecret: ""
+  # A running cluster goes through accept, connect and require, one upgrade each.
+  betweenNodes: require
+  # Name of a Secret with admin.password, the password of the super user `adminUser`.
+  adminSecret: ""
+  adminUser: admin
+  acls: false
+
 persistence:
   # Each node has a volume of this size. Volumes are kept when the release is uninstalled.
   size: 20Gi

@@ -234,6 +234,8 @@ def toml_value(value):
     """Settings are text, as in a properties file; TOML tells numbers and truth from text."""
     if isinstance(value, list):
         return f"[{', '.join(map(toml_value, value))}]"
+    if isinstance(value, list):
+        return f"[{', '.join(map(toml_value, value))}]"
     if isinstance(value, bool):
         return str(value).lower()
     if value in ("true", "false") or str(value).lstrip("-").isdigit():

@@ -17,8 +17,8 @@ JOB = "job"
 class Installation:
     """`release` holds the applied manifests. Clients of the case connect to the first pod."""
 
-    def __init__(self, cx, *values):
-        release = Release(NAME, NAMESPACE, *values)
+    def __init__(self, cx, *values, secrets=None):
+        release = Release(NAME, NAMESPACE, *values, secrets=secrets)
         machines = Containers(cx.directory, [*PODS, JOB], bootstrap=f"{PODS[0]}:{release.port('kafka')}")
         self.machines = cx.use(cx.use_cluster(machines))
         machines.know({release.host(pod): machines.addresses[pod] for pod in PODS})
@@ -29,7 +29,8 @@ class Installation:
     def render(self, *values):
         """Returns the manifests of an upgrade to these values."""
         claims = [f"data-{pod}" for pod in PODS if self._volume(pod).exists()]
-        return Release(NAME, NAMESPACE, *values, upgrades=Kubernetes(self.release.objects, NAMESPACE, claims))
+        installed = Kubernetes(self.release.objects, NAMESPACE, claims)
+        return Release(NAME, NAMESPACE, *values, upgrades=installed, secrets=self.release.secrets)
 
     def upgrade(self, *values):
         release = self.render(*values)

@@ -22,8 +22,9 @@ class Refused(Exception):
 class Release:
     """The chart, rendered for one release. `upgrades` is the `Kubernetes` in which the release is installed."""
 
-    def __init__(self, name, namespace, *values, domain="cluster.local", upgrades=None):
-        self.namespace, self.domain = namespace, domain
+    def __init__(self, name, namespace, *values, domain="cluster.local", upgrades=None, secrets=None):
+        """`secrets` has the files of each Secret in the namespace."""
+        self.namespace, self.domain, self.secrets = namespace, domain, secrets
         settings = [word for value in values for word in ("--set", value)]
         if upgrades:
             settings += ["--is-upgrade", "--dry-run=server", "--disable-openapi-validation"]
@@ -49,29 +50,37 @@ class Release:
         """What the kubelet starts for one of them."""
         spec = self.set["spec"]["template"]["spec"]
         (container,) = spec["containers"]
-        files = {}
-        for mount in container["volumeMounts"]:
-            for volume in spec["volumes"]:
-                if volume["name"] == mount["name"]:
-                    data = self.named("ConfigMap", volume["configMap"]["name"])["data"]
-                    files |= {f"{mount['mountPath']}/{name}": text for name, text in data.items()}
         (claim,) = self.set["spec"]["volumeClaimTemplates"]
         (data,) = [mount for mount in container["volumeMounts"] if mount["name"] == claim["metadata"]["name"]]
         return Container(
             command=command_of(container),
             environment={variable["name"]: value_of(variable, pod) for variable in container["env"]},
             volume=data["mountPath"],
-            files=files,
+            files=self._files(spec),
             read_only=container["securityContext"]["readOnlyRootFilesystem"],
         )
+
+    def _files(self, spec):
+        """Returns the files that ConfigMaps and Secrets give to the container of a pod."""
+        files, volumes = {}, {volume["name"]: volume for volume in spec.get("volumes", [])}
+        for mount in spec["containers"][0].get("volumeMounts", []):
+            volume, data = volumes.get(mount["name"], {}), {}
+            if "configMap" in volume:
+                data |= self.named("ConfigMap", volume["configMap"]["name"])["data"]
+            for source in volume.get("projected", {}).get("sources", []):
+                secret = self.secrets[source["secret"]["name"]]
+                data |= {item["path"]: secret[item["key"]] for item in source["secret"]["items"]}
+            files |= {f"{mount['mountPath']}/{name}": text for name, text in data.items()}
+        return files
 
     def jobs(self, hook):
         """Returns the containers of the Jobs that helm runs at this hook."""
         image, containers = Image(), []
         for job in self.of_kind("Job"):
             if job["metadata"]["annotations"]["helm.sh/hook"] == hook:
-                (container,) = job["spec"]["template"]["spec"]["containers"]
-                containers.append(Container(command_of(container), image.environment, image.volume, read_only=True))
+                spec = job["spec"]["template"]["spec"]
+                command, files = command_of(*spec["containers"]), self._files(spec)
+                containers.append(Container(command, image.environment, image.volume, files, read_only=True))
         return containers
 
     def port(self, name):

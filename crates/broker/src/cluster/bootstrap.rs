@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::TcpListener;
+use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_consensus::{Membership, SavedSnapshot};
@@ -16,6 +17,7 @@ use chronik_log::disk::Disk;
 use chronik_log::snapshot::SnapshotError;
 use chronik_log::vote::{self, Vote, VoteError};
 use chronik_log::{Identity, IdentityError, Storage};
+use chronik_security::nodes::Transport;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Record};
 use chronik_state::metadata::{LevelRange, members};
 use thiserror::Error;
@@ -25,10 +27,11 @@ use tonic::{Request, Response, Status, Streaming, async_trait};
 use tracing::{info, warn};
 
 use super::Member;
-use super::links::{client, endpoint};
+use super::links::client;
 use super::members::report::ENDPOINTS;
 use super::messages::*;
 use super::service::{self, Peer};
+use super::transport::endpoint;
 use super::waiting::Waiting;
 use crate::config::{self, ClusterConfig, Config, HostPort};
 use crate::dns;
@@ -92,6 +95,7 @@ pub(crate) async fn bootstrap(
     cluster: &ClusterConfig,
     identity: &Identity,
     is_single: bool,
+    transport: &Arc<Transport>,
     listener: &TcpListener,
 ) -> Result<Bootstrapped, BootstrapError> {
     let disk = storage.disk();
@@ -112,13 +116,11 @@ pub(crate) async fn bootstrap(
     let listener = listener.try_clone().map_err(BootstrapError::Service)?;
     let (stop, stopped) = oneshot::channel::<()>();
     let greeter = Greeter { own: own.clone(), cluster_id: is_single.then(|| identity.cluster_id.clone()) };
-    let serving = tokio::spawn(async move {
-        let stopped = async {
-            let _ = stopped.await;
-        };
-        service::serve(greeter, listener, stopped).await
-    });
-    let introduced = gather(cluster, &own, is_single).await;
+    let stopped = async {
+        let _ = stopped.await;
+    };
+    let serving = tokio::spawn(service::serve(greeter, Arc::clone(transport), listener, stopped));
+    let introduced = gather(transport, cluster, &own, is_single).await;
     let founded = match introduced.iter().find(|answer| answer.knows_you) {
         _ if is_single => check_peers_of_single(&introduced, config).map(|()| as_it_is),
         Some(member) => join(disk, config, identity, &introduced, member),
@@ -167,7 +169,12 @@ fn check_empty(storage: &Storage, config: &Config) -> Result<(), BootstrapError>
 }
 
 /// Asks everybody until all have answered, or one knows that this directory belongs to its cluster.
-async fn gather(cluster: &ClusterConfig, own: &Introduction, has_data: bool) -> Vec<IntroduceResponse> {
+async fn gather(
+    transport: &Arc<Transport>,
+    cluster: &ClusterConfig,
+    own: &Introduction,
+    has_data: bool,
+) -> Vec<IntroduceResponse> {
     let request = IntroduceRequest { version: VERSION, from: Some(own.clone()), has_data, is_forwarded: false };
     let mut answers: BTreeMap<i32, IntroduceResponse> = BTreeMap::new();
     let mut waiting = Waiting::since(Instant::now());
@@ -179,7 +186,7 @@ async fn gather(cluster: &ClusterConfig, own: &Introduction, has_data: bool) -> 
             let answer = if peer.id == own.node_id {
                 Some(IntroduceResponse { version: VERSION, from: Some(own.clone()), ..IntroduceResponse::default() })
             } else {
-                ask(cluster, peer, &request).await
+                ask(transport, cluster, peer, &request).await
             };
             let said = answer.as_ref().and_then(|answer| answer.from.as_ref()).map(|from| from.node_id);
             let (host, port, id) = (&peer.raft.host, peer.raft.port, peer.id);
@@ -252,10 +259,15 @@ fn disagreement<'a>(answer: &'a IntroduceResponse, own: &Introduction) -> Option
 }
 
 /// The answer of a peer, wherever it is; or of whoever is where the list has it.
-async fn ask(cluster: &ClusterConfig, peer: &config::Peer, request: &IntroduceRequest) -> Option<IntroduceResponse> {
+async fn ask(
+    transport: &Arc<Transport>,
+    cluster: &ClusterConfig,
+    peer: &config::Peer,
+    request: &IntroduceRequest,
+) -> Option<IntroduceResponse> {
     let mut stranger = None;
     for place in dns::places(cluster.dns.as_ref(), peer.id, dns::RAFT, std::slice::from_ref(&peer.raft)).await {
-        match ask_at(&place, request).await {
+        match ask_at(transport, &place, request).await {
             Some(answer) if answer.from.as_ref().is_some_and(|from| from.node_id == peer.id) => return Some(answer),
             answer if place == peer.raft => stranger = answer,
             _ => {}
@@ -264,8 +276,12 @@ async fn ask(cluster: &ClusterConfig, peer: &config::Peer, request: &IntroduceRe
     stranger
 }
 
-pub(super) async fn ask_at(address: &HostPort, request: &IntroduceRequest) -> Option<IntroduceResponse> {
-    let channel = endpoint(address)?.timeout(ANSWER_WITHIN).connect().await.ok()?;
+pub(super) async fn ask_at(
+    transport: &Arc<Transport>,
+    address: &HostPort,
+    request: &IntroduceRequest,
+) -> Option<IntroduceResponse> {
+    let channel = endpoint(transport, address)?.timeout(ANSWER_WITHIN).connect().await.ok()?;
     client(channel).introduce(request.clone()).await.ok().map(Response::into_inner)
 }
 

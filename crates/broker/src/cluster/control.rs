@@ -68,7 +68,7 @@ pub(crate) enum Event {
     /// The metadata knows other brokers, or others of their addresses.
     BrokersChanged,
     /// A client's request of this node.
-    Forward { frame: Bytes, tell: oneshot::Sender<ForwardResponse> },
+    Forward { request: ForwardRequest, tell: oneshot::Sender<ForwardResponse> },
     /// This node coordinates groups that read partitions of another one.
     AskGroupLags { leader: BrokerId, request: GroupLagsRequest, tell: oneshot::Sender<GroupLagsResponse> },
     /// This node has a Kafka request for another node.
@@ -141,7 +141,7 @@ async fn run(node: Arc<Node>, inbox: Inbox) {
         let _ = stopping.wait_for(|stopping| *stopping).await;
     };
     let serving = spawn_local(async move {
-        if let Err(error) = service::serve(service, listener, stopped).await {
+        if let Err(error) = service::serve(service, Arc::clone(&node.transport), listener, stopped).await {
             node.fail(&format_args!("the gRPC service for other nodes failed: {error}"));
         }
     });
@@ -310,9 +310,7 @@ impl Control {
                     }
                 }
                 Event::AskPeer { to, frame, tell } => _ = tell.send(super::peer_request::send(&control, to, frame).await),
-                Event::Forward { frame, tell } => {
-                    let addressee = Some(Addressee { cluster_id: control.node().cluster_id.clone(), node_id: None });
-                    let request = ForwardRequest { version: VERSION, frame, addressee };
+                Event::Forward { request, tell } => {
                     // The client has gone if nobody listens; here as below.
                     if let Some(response) = lifecycle::forward(&control, request).await {
                         let _ = tell.send(response);
@@ -440,7 +438,7 @@ impl Control {
 
     fn update_links(&self) {
         let Introduction { node_id, raft, .. } = bootstrap::introduction(&self.node().config, self.cluster().directory_id);
-        self.links.borrow_mut().update(self.cluster(), &self.node().cluster_id, &self.config, &raft.map(|raft| Sender { node_id, raft }));
+        self.links.borrow_mut().update(self.node(), self.cluster(), &self.config, &raft.map(|raft| Sender { node_id, raft }));
     }
 
     /// When a session that begins now ends.

@@ -360,7 +360,8 @@ pub(super) async fn forwarded(control: &Control, request: ForwardRequest) -> For
         return refuse(Refusal::NotController);
     }
     // Served by whoever leads: it is not passed on twice.
-    match peer_request::serve(&control.reactor, request.frame).await {
+    let frame = request.restricted_frame.unwrap_or(request.frame);
+    match peer_request::serve(&control.reactor, &request.origin.unwrap_or_default(), frame).await {
         Some(frame) => {
             // As for a client of this node's own: who is answered may ask any broker.
             until_seen(control.node(), control.cluster()).await;

@@ -26,10 +26,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tracing::{debug, error, info, warn};
 
-use super::links::{client, endpoint};
+use super::links::client;
+use super::transport::endpoint;
 use super::messages::{DiskSilence, HeartbeatRequest, HeartbeatResponse, Levels, Relief, VERSION};
 use super::{Cluster, Member};
-use crate::config::Dns;
 use crate::dns;
 use crate::node::{Node, steady_ms};
 use crate::task::spawn_local;
@@ -217,8 +217,7 @@ async fn ask(
     let channel = match known {
         Some(channel) => channel,
         None => {
-            let channel =
-                connect(node.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref()), member).await?;
+            let channel = connect(node, member).await?;
             channels.borrow_mut().insert(id, channel.clone());
             channel
         }
@@ -243,10 +242,11 @@ fn request(node: &Node, standing: Standing) -> HeartbeatRequest {
     }
 }
 
-async fn connect(dns: Option<&Dns>, member: &Member) -> Option<Channel> {
+async fn connect(node: &Node, member: &Member) -> Option<Channel> {
+    let dns = node.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
     let listed: Vec<_> = std::iter::once(&member.raft).chain(&member.also).cloned().collect();
     for place in dns::places(dns, member.node_id, dns::RAFT, &listed).await {
-        if let Some(endpoint) = endpoint(&place)
+        if let Some(endpoint) = endpoint(&node.transport, &place)
             && let Ok(channel) = endpoint.connect().await
         {
             return Some(channel);

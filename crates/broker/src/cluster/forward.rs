@@ -11,9 +11,10 @@ use chronik_wire::{ApiKey, ErrorCode, StrBytes, message};
 use rustc_hash::FxHashMap;
 use tokio::time::{Instant, sleep};
 
-use super::messages::{ForwardResponse, Refusal};
+use super::messages::{Addressee, ForwardRequest, ForwardResponse, Refusal, VERSION};
 use super::{Cluster, controller};
 use crate::dispatch::errors::Failure;
+use crate::dispatch::origin::Origin;
 use crate::net::reactor::Reactor;
 use crate::node::Node;
 
@@ -47,12 +48,20 @@ pub(crate) fn is_for_leader(api: ApiKey) -> bool {
 
 /// The leader's answer to a request; nothing if this node is the leader now, or nobody answered in time: then it is served here,
 /// and who does not lead says so.
-pub(crate) async fn pass_on(node: &Node, cluster: &Cluster, frame: &Bytes) -> Option<Bytes> {
+pub(crate) async fn pass_on(node: &Node, cluster: &Cluster, frame: &Bytes, origin: Origin) -> Option<Bytes> {
+    let (frame, restricted_frame) = match origin.needs_acls(node) {
+        // No ACL can allow the request yet, so this node denies it itself.
+        true if !node.metadata.image().is_level_5() => return None,
+        true => (Bytes::new(), Some(frame.clone())),
+        false => (frame.clone(), None),
+    };
+    let addressee = Some(Addressee { cluster_id: node.cluster_id.clone(), node_id: None });
+    let request = ForwardRequest { version: VERSION, frame, addressee, origin: Some(origin), restricted_frame };
     let patience = Duration::from_millis(node.config.cluster.as_ref()?.rpc_timeout_ms);
     let deadline = Instant::now() + patience;
     while !cluster.leads() && Instant::now() < deadline {
         // What was asked may have been done when an answer is lost; clients know that of any broker.
-        let Ok(ForwardResponse { refusal, frame, applied_index }) = cluster.forward(frame.clone()).await else {
+        let Ok(ForwardResponse { refusal, frame, applied_index }) = cluster.forward(request.clone()).await else {
             sleep(PAUSE).await;
             continue;
         };
@@ -68,10 +77,11 @@ pub(crate) async fn pass_on(node: &Node, cluster: &Cluster, frame: &Bytes) -> Op
 }
 
 /// Creates topics that this node finds missing, wherever that is decided. One outcome for each.
+/// The caller has checked the rights of the client that needs them.
 pub(crate) async fn create_topics(reactor: &Rc<Reactor>, command: &CreateTopics) -> Result<Vec<Result<(), Failure>>, Failure> {
     let node = &reactor.node;
     let elsewhere = match &node.cluster {
-        Some(cluster) if !cluster.leads() => pass_on(node, cluster, &request(command)?).await,
+        Some(cluster) if !cluster.leads() => pass_on(node, cluster, &request(command)?, Origin::of_node()).await,
         _ => None,
     };
     if let Some(answer) = elsewhere {

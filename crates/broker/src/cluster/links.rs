@@ -6,24 +6,28 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_consensus::Message;
+use chronik_security::nodes::Transport;
 use chronik_state::ids::BrokerId;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 use tracing::{debug, info};
 
 use super::control::{Denied, Event};
 use super::messages::{IntroduceRequest, Levels, RaftRequest, RaftResponse, Sender, SnapshotRequest, VERSION, not_understood};
-use super::service::{KEEPALIVE, MESSAGE_BYTES_MAX, PeerClient};
+use super::service::{MESSAGE_BYTES_MAX, PeerClient};
+use super::transport::{Endpoint, endpoint};
 use super::{Cluster, Member, rpc_timeout};
 use crate::config::{ClusterConfig, Dns, HostPort};
 use crate::dns;
+use crate::node::Node;
 use crate::task::spawn_local;
 
 /// Messages that wait for a member; one that does not take them has to be told again anyway.
@@ -35,7 +39,6 @@ const UNKNOWN_SENDERS_MAX: usize = 32;
 const UNKNOWN_SENDER_KEPT: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 
 /// All connections of this node to others.
 #[derive(Default)]
@@ -64,7 +67,7 @@ impl Drop for Link {
 
 impl Links {
     /// Connects to members that are new or have moved, and lets go of those that are gone.
-    pub(super) fn update(&mut self, cluster: &Cluster, cluster_id: &str, config: &ClusterConfig, own: &Option<Sender>) {
+    pub(super) fn update(&mut self, node: &Node, cluster: &Cluster, config: &ClusterConfig, own: &Option<Sender>) {
         let rpc_timeout = rpc_timeout(config);
         let mut members = cluster.members.read().clone();
         self.unknown_senders.retain(|id, (_, heard)| !members.contains_key(id) && heard.elapsed() < UNKNOWN_SENDER_KEPT);
@@ -75,7 +78,7 @@ impl Links {
                 continue;
             }
             let listed: Vec<_> = std::iter::once(&member.raft).chain(&member.also).cloned().collect();
-            let Some(first) = listed.iter().find_map(endpoint) else { continue };
+            let Some(first) = listed.iter().find_map(|address| endpoint(&node.transport, address)) else { continue };
             let (messages, receiver) = mpsc::channel(MESSAGES_MAX);
             let connect = || Rc::new(RefCell::new(first.clone().timeout(rpc_timeout).connect_lazy()));
             let (channel, of_clients) = (connect(), connect());
@@ -90,7 +93,8 @@ impl Links {
                 listed,
                 dns: config.dns.clone(),
                 events: cluster.events.clone(),
-                cluster_id: cluster_id.to_owned(),
+                transport: Arc::clone(&node.transport),
+                cluster_id: node.cluster_id.clone(),
                 own: own.clone(),
                 refusal_told: Cell::default(),
             });
@@ -151,20 +155,6 @@ pub(super) fn client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// How to reach a node; nothing for a name that is no name.
-pub(super) fn endpoint(address: &HostPort) -> Option<Endpoint> {
-    let host = if address.host.contains(':') { format!("[{}]", address.host) } else { address.host.clone() };
-    let endpoint = Endpoint::from_shared(format!("http://{host}:{}", address.port)).ok()?;
-    Some(
-        endpoint
-            .tcp_nodelay(true)
-            .connect_timeout(CONNECT_TIMEOUT)
-            .http2_keep_alive_interval(KEEPALIVE)
-            .keep_alive_timeout(KEEPALIVE)
-            .keep_alive_while_idle(true),
-    )
-}
-
 struct Way {
     id: u64,
     is_up: Rc<Cell<bool>>,
@@ -178,6 +168,7 @@ struct Way {
     /// Who knows better.
     dns: Option<Dns>,
     events: mpsc::UnboundedSender<Event>,
+    transport: Arc<Transport>,
     cluster_id: String,
     own: Option<Sender>,
     /// It was said once that somebody there does not listen to this node.
@@ -239,7 +230,7 @@ impl Way {
     /// Where it may be now; never empty.
     async fn endpoints(&self) -> Vec<Endpoint> {
         let places = dns::places(self.dns.as_ref(), self.node_id, dns::RAFT, &self.listed).await;
-        places.iter().filter_map(endpoint).collect()
+        places.iter().filter_map(|address| endpoint(&self.transport, address)).collect()
     }
 
     /// Connects. What DNS says may be the address of another by now, or of every node: messages and requests would go there, and the node count
@@ -396,8 +387,6 @@ fn root(error: &(dyn Error + 'static)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use arc_swap::ArcSwap;
     use chronik_state::metadata::Image;
     use chronik_state::metadata::record::Record;
@@ -451,7 +440,7 @@ mod tests {
                 let _ = call.answer.send(IntroduceResponse { version: VERSION, from, ..IntroduceResponse::default() });
             }
         });
-        local.spawn_local(service::serve(service, listener, std::future::pending()));
+        local.spawn_local(service::serve(service, Arc::default(), listener, std::future::pending()));
         // Nobody listens where the list has it.
         let listed = vec![HostPort { host: "127.0.0.2".to_owned(), port }];
         let dns = Some(dns::tests::knowing([127, 0, 0, 1]).await);
@@ -472,8 +461,8 @@ mod tests {
         let address = HostPort { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() };
         let (raft, mut heard) = mpsc::channel(1);
         let service = Service { events: mpsc::unbounded_channel().0, raft, cluster_id: "c".to_owned(), raft_id: 7, known: Default::default() };
-        let serving = tokio::spawn(service::serve(service, listener, std::future::pending()));
-        let mut peer = client(endpoint(&address).unwrap().connect_lazy());
+        let serving = tokio::spawn(service::serve(service, Arc::default(), listener, std::future::pending()));
+        let mut peer = client(endpoint(&Arc::default(), &address).unwrap().connect_lazy());
         let batch = |version| RaftRequest { version, messages: vec![Message { to: 7, ..Message::default() }], sender: None, cluster_id: "c".to_owned(), levels: None };
 
         let refused = peer.raft(tokio_stream::once(batch(VERSION + 1))).await.unwrap_err();
@@ -500,8 +489,8 @@ mod tests {
         image.apply(&Record::of_version(1));
         let known = Arc::new(ArcSwap::from_pointee(image));
         let service = Service { events: mpsc::unbounded_channel().0, raft, cluster_id: "c".to_owned(), raft_id: 7, known };
-        let serving = tokio::spawn(service::serve(service, listener, std::future::pending()));
-        let mut peer = client(endpoint(&address).unwrap().connect_lazy());
+        let serving = tokio::spawn(service::serve(service, Arc::default(), listener, std::future::pending()));
+        let mut peer = client(endpoint(&Arc::default(), &address).unwrap().connect_lazy());
         let batch = |levels| RaftRequest { version: VERSION, messages: vec![Message { to: 7, ..Message::default() }], sender: None, cluster_id: "c".to_owned(), levels };
 
         let refused = peer.raft(tokio_stream::once(batch(None))).await.unwrap_err();
@@ -522,9 +511,9 @@ mod tests {
     fn way(events: mpsc::UnboundedSender<Event>, ports: &[u16]) -> Way {
         let address = |port: &u16| HostPort { host: "127.0.0.1".to_owned(), port: *port };
         let listed: Vec<_> = ports.iter().map(address).collect();
-        let channel = Rc::new(RefCell::new(endpoint(&listed[0]).unwrap().connect_lazy()));
+        let channel = Rc::new(RefCell::new(endpoint(&Arc::default(), &listed[0]).unwrap().connect_lazy()));
         let rpc_timeout = Duration::from_secs(1);
-        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, own: None, events, cluster_id: String::new(), refusal_told: Cell::default() }
+        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, own: None, events, transport: Arc::default(), cluster_id: String::new(), refusal_told: Cell::default() }
     }
 
     fn snapshot() -> chronik_consensus::Snapshot {

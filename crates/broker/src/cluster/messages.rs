@@ -11,6 +11,7 @@ use prost::Message;
 
 pub(crate) use super::share_state::{ShareStateRequest, ShareStateResponse};
 pub(crate) use super::tier::{AlterTierRequest, AlterTierResponse};
+use crate::dispatch::origin::Origin;
 
 /// What this program speaks.
 pub(crate) const VERSION: u32 = 1;
@@ -442,6 +443,12 @@ pub(crate) struct ForwardRequest {
     /// Absent before version 0.6.
     #[prost(message, optional, tag = "3")]
     pub(crate) addressee: Option<Addressee>,
+    /// For the metadata leader. Absent before version 0.7.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) origin: Option<Origin>,
+    /// Replaces `frame` if ACLs apply, so that a leader before version 0.7 finds no request to serve.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub(crate) restricted_frame: Option<bytes::Bytes>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -9,6 +9,7 @@
 //! that is alone has none of this.
 
 pub(crate) mod bootstrap;
+pub(crate) mod client_port;
 mod contacts;
 pub(crate) mod control;
 pub(crate) mod controller;
@@ -28,6 +29,7 @@ mod service;
 mod sessions;
 pub(crate) mod share_state;
 mod tier;
+mod transport;
 mod waiting;
 
 use std::collections::BTreeMap;
@@ -37,7 +39,6 @@ use std::sync::atomic::AtomicU32;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
 use chronik_consensus::{Membership, Message};
 use chronik_state::health::Shortage;
 use chronik_state::ids::{BrokerId, Offset};
@@ -49,7 +50,7 @@ use crate::config::{ClusterConfig, HostPort};
 use crate::metadata::raft_id;
 use crate::metrics::Elections;
 use contacts::{Contact, Contacts};
-use messages::ForwardResponse;
+use messages::{ForwardRequest, ForwardResponse};
 use sessions::Sessions;
 
 /// The name of a broker's listener for the Raft group, in the metadata.
@@ -282,9 +283,9 @@ impl Cluster {
     }
 
     /// Sends a client's request to the metadata leader, from any thread.
-    pub(crate) async fn forward(&self, frame: Bytes) -> Result<ForwardResponse, Unanswered> {
+    pub(crate) async fn forward(&self, request: ForwardRequest) -> Result<ForwardResponse, Unanswered> {
         let (tell, told) = oneshot::channel();
-        self.events.send(control::Event::Forward { frame, tell }).map_err(|_| Unanswered)?;
+        self.events.send(control::Event::Forward { request, tell }).map_err(|_| Unanswered)?;
         told.await.map_err(|_| Unanswered)
     }
 

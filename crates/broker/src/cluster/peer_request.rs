@@ -12,7 +12,8 @@ use tokio::sync::oneshot;
 use super::control::{Control, Event};
 use super::lifecycle;
 use super::messages::{Addressee, ForwardRequest, ForwardResponse, VERSION};
-use crate::dispatch::{self, Connection, Reply};
+use crate::dispatch::origin::Origin;
+use crate::dispatch::{self, Reply};
 use crate::metrics::Rpc;
 use crate::net::reactor::Reactor;
 use crate::node::Node;
@@ -46,7 +47,7 @@ where
 
 async fn exchange(reactor: &Rc<Reactor>, to: BrokerId, frame: Bytes) -> Option<Bytes> {
     if to == reactor.node.config.node_id {
-        return serve(reactor, frame).await;
+        return serve(reactor, &Origin::of_node(), frame).await;
     }
     exchange_with_other(&reactor.node, to, frame).await
 }
@@ -61,22 +62,23 @@ pub(crate) async fn exchange_with_other(node: &Node, to: BrokerId, frame: Bytes)
 pub(super) async fn send(control: &Control, to: BrokerId, frame: Bytes) -> Option<Bytes> {
     let mut client = control.peer(to)?;
     let addressee = Addressee { cluster_id: control.node().cluster_id.clone(), node_id: Some(to) };
-    let request = ForwardRequest { version: VERSION, frame, addressee: Some(addressee) };
+    let request = ForwardRequest { version: VERSION, frame, addressee: Some(addressee), ..ForwardRequest::default() };
     Some(lifecycle::asked(control, Rpc::PeerRequest, client.forward(request)).await?.frame)
 }
 
 /// Answers with an empty frame if the request is malformed or meant for another node.
 pub(super) async fn answer(control: &Control, to: BrokerId, frame: Bytes) -> ForwardResponse {
-    let frame = if to == control.node().config.node_id { serve(&control.reactor, frame).await } else { None };
+    let frame = if to == control.node().config.node_id {
+        serve(&control.reactor, &Origin::of_node(), frame).await
+    } else {
+        None
+    };
     ForwardResponse { frame: frame.unwrap_or_default(), ..ForwardResponse::default() }
 }
 
 /// Serves a request that came without a client connection.
-pub(super) async fn serve(reactor: &Rc<Reactor>, frame: Bytes) -> Option<Bytes> {
-    let nowhere = ([0, 0, 0, 0], 0).into();
-    let mut connection = Connection::new(nowhere, nowhere);
-    connection.caller = dispatch::Caller::Node;
-    match dispatch::serve_here(reactor, &mut connection, frame).await {
+pub(super) async fn serve(reactor: &Rc<Reactor>, origin: &Origin, frame: Bytes) -> Option<Bytes> {
+    match dispatch::serve_here(reactor, &mut origin.connection(), frame).await {
         Ok(Reply::Bytes(frame)) => Some(frame),
         Ok(Reply::Runs(_)) | Err(_) => None,
     }

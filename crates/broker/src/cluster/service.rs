@@ -14,14 +14,15 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use chronik_consensus::Message;
+use chronik_security::nodes::{Incoming, Transport};
 use chronik_state::metadata::Image;
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
-use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use super::control::Event;
 use super::messages::*;
+use super::transport::Connections;
 use super::tier::{self, TierEvent};
 
 /// The largest message between nodes: a snapshot of the metadata of a very large cluster.
@@ -250,14 +251,12 @@ impl Peer for Box<dyn Peer> {
 }
 
 /// Serves `service` on `listener` until `stopped`. What goes wrong with one connection is that one's misfortune.
-pub(super) async fn serve(service: impl Peer, listener: TcpListener, stopped: impl Future<Output = ()> + Send) -> Result<(), tonic::transport::Error> {
-    let listener = listener.set_nonblocking(true).and_then(|()| tokio::net::TcpListener::from_std(listener));
-    let incoming = TcpListenerStream::new(listener.expect("a listener that was bound by this process"));
+pub(super) async fn serve(service: impl Peer, transport: Arc<Transport>, listener: TcpListener, stopped: impl Future<Output = ()> + Send) -> Result<(), tonic::transport::Error> {
+    let incoming = Connections(Incoming::new(&transport, listener).expect("a listener that was bound by this process"));
     let service: Box<dyn Peer> = Box::new(service);
     let stopped: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(stopped);
     let server = PeerServer::new(service).max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX);
     tonic::transport::Server::builder()
-        .tcp_nodelay(true)
         .concurrency_limit_per_connection(CALLS_MAX)
         .max_concurrent_streams(Some(CALLS_MAX as u32))
         .http2_keepalive_interval(Some(KEEPALIVE))

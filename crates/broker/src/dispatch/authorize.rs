@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_state::access::Principal;
-use chronik_state::access::acl::{Client, Verdict};
+use chronik_state::access::acl::{AclSettings, Client, Verdict};
 pub(crate) use chronik_state::access::acl::{Operation, Resource};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::{Image, Topic};
@@ -62,10 +62,10 @@ pub(crate) fn is_super_user(node: &Node, principal: &Principal) -> bool {
 /// Holds back a request while the ACLs of this node may be out of date. Clients retry after a closed connection, but give up
 /// after an authorization error. Only the follower of a configured leader accepts connections in that state.
 pub(super) async fn until_current(node: &Node, connection: &Connection) -> Result<(), BadRequest> {
+    let is_checked =
+        |principal| connection.forwarder_acl.is_some() || (is_enforced(node) && !is_super_user(node, principal));
     match &connection.caller {
-        Caller::Client(principal)
-            if !node.metadata.is_current() && is_enforced(node) && !is_super_user(node, principal) =>
-        {
+        Caller::Client(principal) if !node.metadata.is_current() && is_checked(principal) => {
             let current = Box::pin(tokio::time::timeout(METADATA_WAIT, node.metadata.until_current()));
             current.await.map_err(|_| BadRequest::StaleAcls)
         }
@@ -102,7 +102,7 @@ impl Request<'_> {
 impl<'a> Access<'a> {
     pub(crate) fn of(node: &'a Node, connection: &'a Connection) -> Self {
         let client = match &connection.caller {
-            Caller::Client(principal) if node.config.acl.enabled || connection.enforces_acls => {
+            Caller::Client(principal) if node.config.acl.enabled || connection.forwarder_acl.is_some() => {
                 Some(Client { principal: principal.as_str(), address: connection.peer.ip() })
             }
             _ => None,
@@ -210,11 +210,16 @@ impl<'a> Access<'a> {
         if !metadata.is_current() && !live.acl.super_users.contains(client.principal) {
             return Verdict::NotAllowed;
         }
-        live.acl.evaluate(metadata.borrow_image().acls(), client, operation, resource)
+        let evaluate = |acl: &AclSettings| acl.evaluate(metadata.borrow_image().acls(), client, operation, resource);
+        match self.connection.and_then(|connection| connection.forwarder_acl.as_deref()).map(evaluate) {
+            Some(verdict) if verdict != Verdict::Allowed || !is_enforced(self.node) => verdict,
+            _ => evaluate(&live.acl),
+        }
     }
 
     fn only_logs(&self) -> bool {
-        self.node.live.load().acl.log_only && !self.connection.is_some_and(|connection| connection.enforces_acls)
+        self.node.live.load().acl.log_only
+            && self.connection.is_none_or(|connection| connection.forwarder_acl.is_none())
     }
 
     #[cold]

@@ -2,7 +2,8 @@
 
 pub(crate) mod authorize;
 pub(crate) mod errors;
-mod of_groups;
+pub(crate) mod of_groups;
+pub(crate) mod origin;
 pub(crate) mod table;
 
 use std::cell::Cell;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use chronik_state::access::Principal;
+use chronik_state::access::acl::AclSettings;
 use chronik_wire::messages::{KafkaDecode, KafkaEncode, KafkaMessage, KafkaRequest, KafkaResponse};
 use chronik_wire::{ApiKey, DecodeError, EncodeError, FrameError, RequestHeader};
 use thiserror::Error;
@@ -24,6 +26,7 @@ use crate::net::output::Run;
 use crate::net::reactor::Reactor;
 use crate::node::Node;
 use crate::security::sasl::Sasl;
+use origin::Origin;
 
 /// A request is decoded elsewhere from this size on: that takes about as long as the hand-over.
 const LARGE_BYTES: usize = 16 << 10;
@@ -41,8 +44,8 @@ pub(crate) struct Connection {
     /// The host name in the client's TLS handshake. Unlike the local address, it fits the node's certificate.
     pub(crate) server_name: Option<Box<str>>,
     pub(crate) caller: Caller,
-    /// The request was forwarded by a node that enforces ACLs. This node then does too, whatever its own settings.
-    pub(crate) enforces_acls: bool,
+    /// The settings of a forwarding node that enforces ACLs. They apply here too, whatever the own settings are.
+    pub(crate) forwarder_acl: Option<Box<AclSettings>>,
     /// Present on a listener with SASL.
     pub(crate) sasl: Option<Box<Sasl>>,
     /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
@@ -107,7 +110,7 @@ impl Connection {
             listener: 0,
             server_name: None,
             caller: Caller::Client(Principal::anonymous()),
-            enforces_acls: false,
+            forwarder_acl: None,
             sasl: None,
             software: Box::default(),
             gone: Rc::default(),
@@ -218,7 +221,7 @@ pub(crate) async fn serve(reactor: &Rc<Reactor>, connection: &mut Connection, fr
     if !forward::is_for_leader(header.api_key) {
         return serve_here(reactor, connection, frame).await;
     }
-    if let Some(answer) = forward::pass_on(&reactor.node, cluster, &frame).await {
+    if let Some(answer) = forward::pass_on(&reactor.node, cluster, &frame, Origin::of(&reactor.node, connection)).await {
         return Ok(Reply::Bytes(answer));
     }
     let reply = serve_here(reactor, connection, frame).await?;

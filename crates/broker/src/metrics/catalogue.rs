@@ -214,6 +214,23 @@ pub(crate) const CERTIFICATE_EXPIRY: Metric = Metric {
     help: "Unix time at which the certificate of a listener with TLS expires.",
     ..gauge("chronik_certificate_expiry_timestamp_seconds")
 };
+pub(crate) const NODE_CONNECTIONS: Metric = Metric {
+    labels: &["type"],
+    help: "Open connections to and from other nodes: `plain` or `secured`.",
+    ..gauge("chronik_node_connections")
+};
+pub(crate) const NODE_REFUSALS: Metric = Metric {
+    labels: &["direction", "error"],
+    help: "Connections between nodes that either side has refused, for the `mode`, a `certificate`, the `secret` or an unfinished `handshake`.",
+    ..counter("chronik_node_connections_refused_total")
+};
+pub(crate) const NODE_CERTIFICATE_EXPIRY: Metric = Metric {
+    unit: "seconds",
+    help: "Unix time at which the certificate for connections between nodes expires.",
+    ..gauge("chronik_node_certificate_expiry_timestamp_seconds")
+};
+pub(crate) const HTTP_FAILED_LOGINS: Metric =
+    Metric { help: "HTTP requests with wrong credentials.", ..counter("chronik_http_authentication_failures_total") };
 pub(crate) const OPEN_PORTS: Metric = Metric {
     labels: &["state"],
     help: "Ports that other machines can use without authentication. The state is `acknowledged` with \
@@ -674,6 +691,10 @@ pub static METRICS: &[&Metric] = &[
     &AUTHENTICATIONS,
     &CERTIFICATE_EXPIRY,
     &OPEN_PORTS,
+    &NODE_CONNECTIONS,
+    &NODE_REFUSALS,
+    &NODE_CERTIFICATE_EXPIRY,
+    &HTTP_FAILED_LOGINS,
     &DANGLING_CLIENTS,
     &FSYNC_DURATION,
     &ISR_SHRINKS,

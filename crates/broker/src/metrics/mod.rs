@@ -12,6 +12,7 @@ mod exporters;
 mod histogram;
 mod lags;
 mod members;
+mod nodes;
 mod process;
 pub(crate) mod quotas;
 mod scrape;

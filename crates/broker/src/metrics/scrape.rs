@@ -82,6 +82,7 @@ fn health(text: &mut Text, node: &Node, image: &Image) {
     text.one(&OFFLINE_PARTITIONS, health.counts.offline as f64);
     text.one(&UNDER_REPLICATED, health.counts.under_replicated as f64);
     text.one(&UNDER_MIN_ISR, health.counts.under_min_in_sync as f64);
+    super::nodes::nodes(text, node);
     members::members(text, node, image, &health);
     super::compaction::compaction(text, node);
 }

@@ -117,7 +117,7 @@ impl Run {
         }
     }
 
-    fn memory(&self) -> Option<&[u8]> {
+    pub(crate) fn memory(&self) -> Option<&[u8]> {
         match self {
             Run::Bytes(bytes) | Run::Cached(bytes) => Some(bytes),
             Run::Memory(slice) => Some(slice),

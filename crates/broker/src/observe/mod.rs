@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use crate::config::Config;
 use crate::metrics::{self, ProcessUsage};
 use crate::node::Node;
+use crate::security::http::{self, HttpClient, HttpRefusal};
 use crate::start;
 pub use report::{ClusterReport, NodeReport, OwnReport};
 
@@ -68,6 +69,15 @@ impl Observer {
 
     fn node(&self) -> Option<Arc<Node>> {
         self.shared.node.get()?.upgrade()
+    }
+
+    /// Checks that the sender of an HTTP request may read the state of the cluster.
+    ///
+    /// # Errors
+    /// [`HttpRefusal`].
+    pub async fn admit(&self, client: &HttpClient) -> Result<(), HttpRefusal> {
+        let node = self.node().ok_or(HttpRefusal::Starting)?;
+        http::admit(&node, client).await
     }
 
     /// Why no client should be sent here now; nothing if one may be.

@@ -4,16 +4,15 @@ use bytes::Bytes;
 use chronik_log::batch::batches;
 use chronik_log::{CompactError, MendError, PartitionLog, Place, UpkeepError};
 
-use super::peer::{self, Answer};
-use crate::config::HostPort;
+use super::peer::{self, Answer, Route};
 use crate::node::{Node, now_ms};
 
-/// Repairs the damage at `place`. `records` are the batches that the replica at `address` has there.
+/// Repairs the damage at `place`. `records` are the batches that the replica on `route` has there.
 pub(super) async fn repair(
     node: &Node,
     log: &PartitionLog,
     place: Place,
-    address: &HostPort,
+    route: &Route,
     records: Bytes,
 ) -> Result<(), MendError> {
     let is_allowed = node.metadata.image().allows_compaction();
@@ -28,7 +27,7 @@ pub(super) async fn repair(
             mended => return mended,
         }
     }
-    match copy(log, place, address, &records).await {
+    match copy(node, log, place, route, &records).await {
         Ok(()) => Ok(()),
         // The log cannot be opened because its active segment is damaged, which no pass of this replica has rewritten.
         Err(CompactError::Read(_)) => log.mend(place, &records, now_ms()),
@@ -38,13 +37,19 @@ pub(super) async fn repair(
     }
 }
 
-async fn copy(log: &PartitionLog, place: Place, address: &HostPort, records: &[u8]) -> Result<(), CompactError> {
+async fn copy(
+    node: &Node,
+    log: &PartitionLog,
+    place: Place,
+    route: &Route,
+    records: &[u8],
+) -> Result<(), CompactError> {
     let mut copy = log.copy_segment(place, now_ms())?;
     if copy.next_offset().is_some() {
         copy.extend(records)?;
     }
     while let Some(offset) = copy.next_offset() {
-        match peer::fetch(address, log.id(), offset).await {
+        match peer::fetch(node, route, log.id(), offset).await {
             Ok(Answer::Records(records)) => copy.extend(&records)?,
             Ok(Answer::None) => return Err(CompactError::Unlike),
             Ok(Answer::Later) | Err(_) => return Err(CompactError::Interrupted),

@@ -237,19 +237,19 @@ async fn mend_at(node: &Node, log: &PartitionLog, at: Place) -> Result<BrokerId,
     let Some(partition) = image.partition(log.id().topic, log.id().partition) else { return Err(Outcome::Later) };
     let mut all_lack_them = true;
     for id in others(partition, node.config.node_id) {
-        let addresses = image.broker(id).map(|broker| peer::addresses(broker)).unwrap_or_default();
+        let routes = if let Some(broker) = image.broker(id) { peer::routes(node, broker).await } else { Vec::new() };
         let mut answer = None;
-        for address in addresses {
-            match peer::fetch(&address, log.id(), at.offset).await {
+        for route in routes {
+            match peer::fetch(node, &route, log.id(), at.offset).await {
                 Ok(found) => {
-                    answer = Some((found, address));
+                    answer = Some((found, route));
                     break;
                 }
                 Err(error) => debug!(node = id, "records to replace damaged ones could not be fetched: {error}"),
             }
         }
         match answer {
-            Some((Answer::Records(bytes), address)) => match copy::repair(node, log, at, &address, bytes).await {
+            Some((Answer::Records(bytes), route)) => match copy::repair(node, log, at, &route, bytes).await {
                 Ok(()) => return Ok(id),
                 Err(MendError::Fatal(fatal)) => {
                     node.fail(&fatal);

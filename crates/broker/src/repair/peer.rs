@@ -1,23 +1,29 @@
-//! Records of another replica, fetched as a consumer does: any version of the program gives them, whether it leads the partition or follows.
+//! Records of another replica, by a Fetch request, whether it leads the partition or follows.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use chronik_state::ids::{LogId, Offset};
+use chronik_state::ids::{BrokerId, LogId, Offset};
 use chronik_state::metadata::record::BrokerRecord;
 use chronik_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_wire::messages::{FetchRequest, FetchResponse};
 use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::cluster::client_port;
 use crate::config::HostPort;
+use crate::dispatch::origin::Origin;
+use crate::dns;
+use crate::node::Node;
+use crate::replication::requests::{self, LeaderLink};
 use crate::replication::wal_address;
 
 /// Topics have ids from this version on: a topic that was created anew under the same name is another one.
 const FETCH_VERSION: i16 = 13;
+/// Bytes of the length before a frame.
+const LENGTH_BYTES: usize = 4;
 const CLIENT_ID: &str = "chronik-repair";
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The first batch comes whole, however large it is.
@@ -36,8 +42,29 @@ pub(super) enum Answer {
     Later,
 }
 
+/// A way to send requests to another replica.
+pub(super) enum Route {
+    WalPort(BrokerId, HostPort),
+    Leader(Arc<LeaderLink>),
+    ClientPort(HostPort),
+}
+
+/// Returns the routes in the order in which they are tried.
+pub(super) async fn routes(node: &Node, broker: &BrokerRecord) -> Vec<Route> {
+    let mut routes = Vec::from_iter(LeaderLink::of(node).filter(|link| link.leader() == broker.id).map(Route::Leader));
+    if let Some(listed) = wal_address(broker) {
+        let dns = node.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
+        let places = dns::places(dns, broker.id, dns::WAL, &[listed]).await;
+        routes.extend(places.into_iter().map(|place| Route::WalPort(broker.id, place)));
+    }
+    if client_port::is_usable(node) {
+        routes.extend(addresses(broker).into_iter().map(Route::ClientPort));
+    }
+    routes
+}
+
 /// Where a broker may serve its clients. What they are told need not hold between nodes, but the port mostly does.
-pub(super) fn addresses(broker: &BrokerRecord) -> Vec<HostPort> {
+fn addresses(broker: &BrokerRecord) -> Vec<HostPort> {
     let Some(kafka) = broker.endpoints.iter().find(|endpoint| endpoint.name == "PLAINTEXT") else { return Vec::new() };
     let told = HostPort { host: kafka.host.clone(), port: kafka.port };
     let between_nodes = wal_address(broker).map(|wal| HostPort { host: wal.host, port: kafka.port });
@@ -46,9 +73,10 @@ pub(super) fn addresses(broker: &BrokerRecord) -> Vec<HostPort> {
 }
 
 /// Asks for the records from `offset` on.
-pub(super) async fn fetch(address: &HostPort, log: LogId, offset: Offset) -> io::Result<Answer> {
-    let frame =
-        timeout(PATIENCE, exchange(address, &request(log, offset))).await.map_err(|_| io::ErrorKind::TimedOut)??;
+pub(super) async fn fetch(node: &Node, route: &Route, log: LogId, offset: Offset) -> io::Result<Answer> {
+    let frame = timeout(PATIENCE, exchange(node, route, &request(log, offset)))
+        .await
+        .map_err(|_| io::ErrorKind::TimedOut)??;
     let (_, response) = decode_response::<FetchResponse>(frame, FETCH_VERSION).map_err(io::Error::other)?;
     let partition = response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
     let Some(partition) = partition.filter(|_| response.error_code == 0) else { return Ok(Answer::Later) };
@@ -68,19 +96,17 @@ fn request(log: LogId, offset: Offset) -> FetchRequest {
     message!(FetchRequest { max_wait_ms: 0, min_bytes: 0, max_bytes: BYTES, session_epoch: -1, topics: vec![topic] })
 }
 
-async fn exchange(address: &HostPort, request: &FetchRequest) -> io::Result<Bytes> {
-    let mut stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
+async fn exchange(node: &Node, route: &Route, request: &FetchRequest) -> io::Result<Bytes> {
     let mut buffer = BytesMut::new();
     encode_request(&mut buffer, 1, Some(CLIENT_ID), request, FETCH_VERSION).map_err(io::Error::other)?;
-    stream.write_all(&buffer).await?;
-    let length = usize::try_from(stream.read_i32().await?).ok().filter(|length| *length <= FRAME_BYTES_MAX);
-    let length = length.ok_or(io::ErrorKind::InvalidData)?;
-    // Grows with what comes, not with what was announced.
-    let mut frame = BytesMut::new();
-    while frame.len() < length {
-        if (&mut stream).take((length - frame.len()) as u64).read_buf(&mut frame).await? == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
+    let frame = buffer.freeze().slice(LENGTH_BYTES..);
+    let response = match route {
+        Route::WalPort(id, address) => requests::ask_at(node, *id, address, frame).await?,
+        Route::Leader(link) => link.ask(frame, Origin::of_node()).await.unwrap_or_default(),
+        Route::ClientPort(HostPort { host, port }) => client_port::ask(host, *port, &frame, FRAME_BYTES_MAX).await?,
+    };
+    if response.len() < LENGTH_BYTES {
+        return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    Ok(frame.freeze())
+    Ok(response.slice(LENGTH_BYTES..))
 }

@@ -12,13 +12,12 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf, BytesMut};
 use chronik_log::ReadError;
+use chronik_security::nodes::NodeStream;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use thiserror::Error;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::Notify;
 use tokio::time::{timeout, timeout_at};
 
@@ -193,8 +192,8 @@ impl Channel {
     }
 
     /// Serves the connection to its end.
-    pub(super) async fn serve(&self, hub: &Rc<Hub>, mut stream: TcpStream) -> Ended {
-        let (reading, writing) = stream.split();
+    pub(super) async fn serve(&self, hub: &Rc<Hub>, stream: NodeStream) -> Ended {
+        let (reading, writing) = tokio::io::split(stream);
         tokio::select! {
             biased;
             why = self.is_closed() => Ended::Closed(why),
@@ -212,7 +211,7 @@ impl Channel {
         }
     }
 
-    async fn read(&self, hub: &Hub, mut stream: ReadHalf<'_>) -> Result<std::convert::Infallible, Ended> {
+    async fn read(&self, hub: &Hub, mut stream: ReadHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
         let mut buffer = BytesMut::new();
         let mut turn_began = Instant::now();
         // A frame holds one batch at least, and a batch came as one request.
@@ -275,7 +274,7 @@ impl Channel {
                 hub.partition(id).into_iter().for_each(|partition| partition.on_session_over(self.peer, session));
                 Ok(())
             }
-            (Message::Hello(_), _) => Err(Ended::OutOfPlace("a second hello")),
+            (Message::Hello(_) | Message::Requests(_), _) => Err(Ended::OutOfPlace("a second hello")),
             (Message::Guide(_), _) => Err(Ended::OutOfPlace("metadata on a connection for records")),
             (_, Direction::Leads) => Err(Ended::OutOfPlace("a message from a leader, sent to the leader")),
             (_, Direction::Follows) => Err(Ended::OutOfPlace("a message from a follower, sent to the follower")),
@@ -359,7 +358,7 @@ impl Channel {
         Ok(())
     }
 
-    async fn write(&self, hub: &Hub, mut stream: WriteHalf<'_>) -> Result<std::convert::Infallible, Ended> {
+    async fn write(&self, hub: &Hub, mut stream: WriteHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
         let mut out = BytesMut::new();
         let mut heartbeat_at = tokio::time::Instant::now() + hub.times.heartbeat;
         loop {
@@ -375,6 +374,7 @@ impl Channel {
             while !out.is_empty() {
                 timeout(patience, stream.write_buf(&mut out)).await.map_err(|_| Ended::NotReading(patience))??;
             }
+            timeout(patience, stream.flush()).await.map_err(|_| Ended::NotReading(patience))??;
             heartbeat_at = tokio::time::Instant::now() + hub.times.heartbeat;
             if out.capacity() > BUFFER_BYTES_MAX {
                 out = BytesMut::new();

@@ -2,24 +2,23 @@
 
 use std::cell::Cell;
 use std::io;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use chronik_security::nodes::{Incoming, NodeStream};
 use chronik_state::ids::BrokerId;
+use prost::Message as _;
 use thiserror::Error;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use super::channel::{Channel, Direction};
-use super::frame::{self, Damaged, Hello, Message};
+use super::frame::{Damaged, Hello, Message};
 use super::guide::{self, Parted};
 use super::receiver;
+use super::requests::{self, Opening};
 use super::thread::Hub;
 use crate::config::{Dns, HostPort};
 use crate::dns;
@@ -133,9 +132,8 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
     }
 }
 
-async fn dial(hub: &Hub, id: BrokerId, address: &HostPort) -> Result<(TcpStream, i64), Refused> {
-    let mut stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
-    stream.set_nodelay(true)?;
+async fn dial(hub: &Hub, id: BrokerId, address: &HostPort) -> Result<(NodeStream, i64), Refused> {
+    let mut stream = hub.node.transport.connect(&address.host, address.port).await?;
     say_hello(hub, id, &mut stream).await?;
     let hello = hear_hello(&mut stream).await?;
     check(hub, &hello)?;
@@ -147,7 +145,7 @@ async fn dial(hub: &Hub, id: BrokerId, address: &HostPort) -> Result<(TcpStream,
 
 /// Takes connections of other nodes until the task is ended.
 pub(super) async fn accept(hub: Rc<Hub>, listener: std::net::TcpListener) {
-    let listener = match tokio::net::TcpListener::from_std(listener) {
+    let mut listener = match Incoming::new(&hub.node.transport, listener) {
         Ok(listener) => listener,
         Err(error) => {
             return hub
@@ -158,12 +156,12 @@ pub(super) async fn accept(hub: Rc<Hub>, listener: std::net::TcpListener) {
     let unknown = Rc::new(Cell::new(0));
     loop {
         match listener.accept().await {
-            Ok((stream, peer)) if unknown.get() < UNKNOWN_MAX => {
+            Ok(stream) if unknown.get() < UNKNOWN_MAX => {
                 unknown.set(unknown.get() + 1);
-                spawn_local(welcome(Rc::clone(&hub), stream, peer, Rc::clone(&unknown)));
+                spawn_local(welcome(Rc::clone(&hub), stream, Rc::clone(&unknown)));
             }
-            Ok((_, peer)) => {
-                warn!(%peer, limit = UNKNOWN_MAX, "connection closed: too many connections that have not sent a hello")
+            Ok(stream) => {
+                warn!(peer = %stream.peer(), limit = UNKNOWN_MAX, "connection closed: too many connections that have not sent a hello")
             }
             Err(error) => {
                 warn!(%error, "a connection from another node could not be accepted");
@@ -173,11 +171,13 @@ pub(super) async fn accept(hub: Rc<Hub>, listener: std::net::TcpListener) {
     }
 }
 
-async fn welcome(hub: Rc<Hub>, mut stream: TcpStream, peer: SocketAddr, unknown: Rc<Cell<usize>>) {
+async fn welcome(hub: Rc<Hub>, mut stream: NodeStream, unknown: Rc<Cell<usize>>) {
+    let peer = stream.peer();
     let known = timeout(HANDSHAKE_MAX, answer_first(&hub, &mut stream)).await.unwrap_or(Err(Refused::Slow));
     unknown.set(unknown.get() - 1);
     match known {
         Ok(First::Guide(frame)) => receiver::follow(&hub, stream, peer, &frame).await,
+        Ok(First::Requests(opening)) => requests::accept(&hub, stream, &opening).await,
         Ok(First::Hello(hello)) => {
             let channel = Channel::new(hello.from, hello.broker_epoch, Direction::Follows);
             debug!(%peer, node = hello.from, "node {} replicates its partitions to this node", hello.from);
@@ -192,7 +192,7 @@ async fn welcome(hub: Rc<Hub>, mut stream: TcpStream, peer: SocketAddr, unknown:
     }
 }
 
-async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, stream: TcpStream) {
+async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, stream: NodeStream) {
     /// However it ends: the task may be dropped.
     struct Serving<'a>(&'a Rc<Hub>, &'a Rc<Channel>);
     impl Drop for Serving<'_> {
@@ -219,15 +219,17 @@ enum First {
     Hello(Hello),
     /// Of one that leads everything, and looks for its follower.
     Guide(Vec<u8>),
+    /// A connection for Kafka requests.
+    Requests(Opening),
 }
 
-async fn answer_first(hub: &Hub, stream: &mut TcpStream) -> Result<First, Refused> {
-    stream.set_nodelay(true)?;
+async fn answer_first(hub: &Hub, stream: &mut NodeStream) -> Result<First, Refused> {
     // Of a stranger nothing long is read.
     let frame = guide::hear(stream, 0, HANDSHAKE_MAX).await?;
     let hello = match guide::decode(&frame)? {
         Message::Hello(hello) => hello,
         Message::Guide(_) => return Ok(First::Guide(frame)),
+        Message::Requests(body) => return check_opening(hub, body).map(First::Requests),
         _ => return Err(Refused::NoHello),
     };
     check(hub, &hello)?;
@@ -235,18 +237,16 @@ async fn answer_first(hub: &Hub, stream: &mut TcpStream) -> Result<First, Refuse
     Ok(First::Hello(hello))
 }
 
-async fn say_hello(hub: &Hub, to: BrokerId, stream: &mut TcpStream) -> Result<(), Refused> {
-    let mut bytes = BytesMut::new();
+async fn say_hello(hub: &Hub, to: BrokerId, stream: &mut NodeStream) -> Result<(), Refused> {
     let hello = {
         let peers = hub.peers();
         let broker_epoch = peers.own_epoch.ok_or(Refused::Unregistered)?;
         Hello { cluster_id: peers.cluster_id.clone(), from: hub.node.config.node_id, to, broker_epoch }
     };
-    frame::encode(&Message::Hello(hello), &mut bytes);
-    Ok(stream.write_all(&bytes).await?)
+    Ok(guide::say_bytes(stream, &Message::Hello(hello)).await?)
 }
 
-async fn hear_hello(stream: &mut TcpStream) -> Result<Hello, Refused> {
+async fn hear_hello(stream: &mut NodeStream) -> Result<Hello, Refused> {
     let frame = guide::hear(stream, 0, HANDSHAKE_MAX).await?;
     match guide::decode(&frame)? {
         Message::Hello(hello) => Ok(hello),
@@ -272,6 +272,20 @@ fn check(hub: &Hub, hello: &Hello) -> Result<(), Refused> {
         return Err(Refused::Incarnation { id: hello.from, said: hello.broker_epoch, known });
     }
     Ok(())
+}
+
+fn check_opening(hub: &Hub, body: &[u8]) -> Result<Opening, Refused> {
+    let opening = Opening::decode(body).map_err(Parted::from)?;
+    let peers = hub.peers();
+    // A new follower has no metadata yet.
+    let cluster_id = if peers.cluster_id.is_empty() { &hub.node.cluster_id } else { &peers.cluster_id };
+    if opening.cluster_id != *cluster_id {
+        return Err(Refused::OtherCluster(opening.cluster_id));
+    }
+    if opening.to != hub.node.config.node_id {
+        return Err(Refused::OtherNode { from: opening.from, to: opening.to });
+    }
+    Ok(opening)
 }
 
 /// The time between two attempts.

@@ -7,12 +7,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use chronik_council::decision;
+use chronik_security::nodes::NodeStream;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::record::{BrokerRecord, Endpoint};
 use chronik_state::metadata::{BrokerRegistration, Controller, Decision, Image, Restart};
 use chronik_state::partition::leader::Proposal;
-use tokio::net::TcpStream;
+use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
@@ -20,6 +21,7 @@ use tracing::{debug, info, warn};
 use super::connect::{HANDSHAKE_MAX, Pause};
 use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, Parted, identity};
+use super::requests::Offer;
 use super::thread::Hub;
 use super::{ENDPOINT, settle_proposals, wal_address};
 use crate::cluster::messages::Levels;
@@ -69,16 +71,16 @@ pub(super) async fn look_after(hub: Rc<Hub>, address: HostPort) {
 }
 
 /// From greeting to end. `found` is set once the follower is one.
-async fn guide(hub: &Hub, address: &HostPort, found: &mut Option<Follower>) -> Result<Infallible, Parted> {
-    let connecting = timeout(HANDSHAKE_MAX, TcpStream::connect((address.host.as_str(), address.port)));
+async fn guide(hub: &Rc<Hub>, address: &HostPort, found: &mut Option<Follower>) -> Result<Infallible, Parted> {
+    let connecting = timeout(HANDSHAKE_MAX, hub.node.transport.connect(&address.host, address.port));
     let mut stream = connecting.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
-    stream.set_nodelay(true)?;
     let greeting = Greeting::of(&hub.node.cluster_id, hub.node.config.node_id, &hub.node.metadata.image());
     guide::say(&mut stream, &greeting).await?;
     let greeted: Greeted = guide::answer(&mut stream, HANDSHAKE_MAX).await?;
     if !greeted.refusal.is_empty() {
         return Err(Parted::Refused(greeted.refusal));
     }
+    let _offer = greeted.sends_requests.then(|| Offer::begin(hub, greeted.node_id, address));
     let follower = admit(hub, address, &greeted).await?;
     info!(node = follower.id, host = %address.host, port = address.port, "node {} is a follower of this node", follower.id);
     *found = Some(follower);
@@ -140,7 +142,7 @@ fn taken(image: &Image, registration: &BrokerRegistration, address: &HostPort) -
 }
 
 /// Sends all metadata whenever something has changed, and asks in between whether the follower lives.
-async fn keep_informed(hub: &Hub, follower: Follower, mut stream: TcpStream) -> Result<Infallible, Parted> {
+async fn keep_informed(hub: &Hub, follower: Follower, mut stream: NodeStream) -> Result<Infallible, Parted> {
     let Follower { id, epoch } = follower;
     let patience = Duration::from_millis(hub.node.replication.shared.lag_max_ms.unsigned_abs());
     let heartbeat = (patience / 4).min(HEARTBEAT_MAX);
@@ -160,7 +162,7 @@ async fn keep_informed(hub: &Hub, follower: Follower, mut stream: TcpStream) -> 
         // Changes nothing but the first time.
         let let_in = hub.node.metadata.submit(&hub.reactor, |controller| controller.unfence_broker(id, epoch)).await?;
         let_in.map_err(|error| Parted::Refused(error.to_string()))?;
-        while !changes(&mut published, &stream, heartbeat).await? {
+        while !changes(&mut published, &mut stream, heartbeat).await? {
             guide::say_bytes(&mut stream, &Message::Heartbeat).await?;
             let frame = guide::hear(&mut stream, 0, patience).await?;
             if guide::decode(&frame)? != Message::Heartbeat {
@@ -177,13 +179,13 @@ async fn keep_informed(hub: &Hub, follower: Follower, mut stream: TcpStream) -> 
 }
 
 /// True once there is another image, false if it is time for a heartbeat.
-async fn changes(published: &mut watch::Receiver<()>, stream: &TcpStream, heartbeat: Duration) -> Result<bool, Parted> {
+async fn changes(published: &mut watch::Receiver<()>, stream: &mut NodeStream, heartbeat: Duration) -> Result<bool, Parted> {
     let mut nothing = [0];
     tokio::select! {
         // The sender lives as long as the node.
         _ = published.changed() => Ok(true),
         // It was not asked anything.
-        said = stream.peek(&mut nothing) => match said? {
+        said = stream.read(&mut nothing) => match said? {
             0 => Err(io::Error::from(io::ErrorKind::UnexpectedEof).into()),
             _ => Err(Parted::OutOfPlace),
         },

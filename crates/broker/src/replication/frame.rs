@@ -57,6 +57,8 @@ pub(crate) enum Message<'a> {
     Over(LogId, SessionId),
     /// Between a leader of everything and its follower, beside the records (`guide.rs`).
     Guide(&'a [u8]),
+    /// Opens a connection for Kafka requests (`requests/mod.rs`).
+    Requests(&'a [u8]),
     /// Before the first records of a session: the leader's log may lack tombstones and markers before this offset.
     Purged(LogId, SessionId, i64),
     /// Of a later version, and of a kind that may be skipped.
@@ -100,6 +102,7 @@ mod kind {
     pub(super) const ACK: u8 = 5;
     pub(super) const OVER: u8 = 6;
     pub(super) const GUIDE: u8 = 7;
+    pub(super) const REQUESTS: u8 = 8;
     pub(super) const PURGED: u8 = 128;
     /// From here on whoever does not know a kind skips the frame.
     pub(super) const OPTIONAL: u8 = 128;
@@ -157,7 +160,7 @@ pub(crate) fn encode(message: &Message<'_>, out: &mut BytesMut) {
             put_log(*log, out);
             put_session(*session, out);
         }
-        Message::Guide(body) => out.put_slice(body),
+        Message::Guide(body) | Message::Requests(body) => out.put_slice(body),
         Message::Later(_) => {}
     }
     let frame = &mut out[start..];
@@ -183,7 +186,7 @@ pub(crate) fn frame_bytes(bytes: &[u8], bytes_max: usize) -> Result<Option<usize
     if version != VERSION {
         return Err(Damaged::Version(version));
     }
-    let is_known = kind <= kind::GUIDE || kind >= kind::OPTIONAL;
+    let is_known = kind <= kind::REQUESTS || kind >= kind::OPTIONAL;
     if !is_known || (magic == HEARTBEAT_MAGIC) != (kind == kind::HEARTBEAT) {
         return Err(Damaged::Kind(kind));
     }
@@ -225,6 +228,7 @@ fn kind_of(message: &Message<'_>) -> u8 {
         Message::Ack(..) => kind::ACK,
         Message::Over(..) => kind::OVER,
         Message::Guide(_) => kind::GUIDE,
+        Message::Requests(_) => kind::REQUESTS,
         Message::Later(kind) => *kind,
     }
 }
@@ -318,6 +322,7 @@ fn take_message<'a>(kind: u8, body: &mut &'a [u8], speaker: Speaker) -> Result<M
         kind::ACK => Message::Ack(take_log(body)?, take_ack(body)?),
         kind::OVER => Message::Over(take_log(body)?, take_session(body)?),
         kind::GUIDE => Message::Guide(std::mem::take(body)),
+        kind::REQUESTS => Message::Requests(std::mem::take(body)),
         kind::PURGED => Message::Purged(take_log(body)?, take_session(body)?, offset(body)?),
         _ if kind >= kind::OPTIONAL => Message::Later(kind),
         _ => return Err(Wrong),
@@ -454,6 +459,7 @@ mod tests {
             Message::Ack(LOG, Ack { session: SESSION, written_end_offset: 9, durable_end_offset: 8 }),
             Message::Over(LOG, SESSION),
             Message::Guide(b"whatever the two have to say"),
+            Message::Requests(b"an opening"),
         ];
         messages.extend(verdicts.map(|verdict| Message::Answer(LOG, asked.answer(verdict))));
         messages
@@ -494,7 +500,7 @@ mod tests {
         };
         assert_eq!(read(&of_later(&ack, kind::ACK, b"a field that is not known")), Ok(format!("{ack:?}")));
         assert_eq!(read(&of_later(&ack, 200, b"")), Ok(format!("{:?}", Message::Later(200))));
-        assert_eq!(read(&of_later(&ack, kind::GUIDE + 1, b"")), Err(Damaged::Kind(kind::GUIDE + 1)), "it must not be skipped");
+        assert_eq!(read(&of_later(&ack, kind::REQUESTS + 1, b"")), Err(Damaged::Kind(kind::REQUESTS + 1)), "it must not be skipped");
     }
 
     /// A node of that version ends the connection at anything else.

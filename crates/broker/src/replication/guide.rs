@@ -19,8 +19,7 @@ use bytes::BytesMut;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::LeaderStart;
 use thiserror::Error;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::frame::{self, Damaged, Message, Speaker};
@@ -33,6 +32,10 @@ pub(super) const METADATA_BYTES_MAX: usize = 512 << 20;
 
 /// Whoever takes nothing for so long has stopped.
 const TAKEN_WITHIN: Duration = Duration::from_secs(30);
+
+/// A connection, or one half of it.
+type Reader = dyn AsyncRead + Unpin;
+type Writer = dyn AsyncWrite + Unpin;
 
 /// A leader introduces itself.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -84,6 +87,9 @@ pub(super) struct Greeted {
     /// The version of its program, for people; empty if it does not say.
     #[prost(string, tag = "8")]
     pub(super) program: String,
+    /// The follower takes a connection for its requests (`requests/mod.rs`).
+    #[prost(bool, tag = "15")]
+    pub(super) sends_requests: bool,
 }
 
 /// What became of the metadata.
@@ -119,19 +125,23 @@ impl From<prost::DecodeError> for Parted {
 }
 
 /// Says `body`.
-pub(super) async fn say(stream: &mut TcpStream, body: &impl prost::Message) -> Result<(), Parted> {
+pub(super) async fn say(stream: &mut Writer, body: &impl prost::Message) -> Result<(), Parted> {
     say_bytes(stream, &Message::Guide(&body.encode_to_vec())).await
 }
 
 /// Says `message`.
-pub(super) async fn say_bytes(stream: &mut TcpStream, message: &Message<'_>) -> Result<(), Parted> {
+pub(super) async fn say_bytes(stream: &mut Writer, message: &Message<'_>) -> Result<(), Parted> {
     let mut bytes = BytesMut::new();
     frame::encode(message, &mut bytes);
-    Ok(timeout(TAKEN_WITHIN, stream.write_all(&bytes)).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))?)
+    let writing = async {
+        stream.write_all(&bytes).await?;
+        stream.flush().await
+    };
+    Ok(timeout(TAKEN_WITHIN, writing).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))?)
 }
 
 /// The next frame, whole. Memory grows with what comes, not with what is announced.
-pub(super) async fn hear(stream: &mut TcpStream, bytes_max: usize, patience: Duration) -> Result<Vec<u8>, Parted> {
+pub(super) async fn hear(stream: &mut Reader, bytes_max: usize, patience: Duration) -> Result<Vec<u8>, Parted> {
     let hearing = async {
         let mut bytes = vec![0; frame::HEADER_BYTES];
         stream.read_exact(&mut bytes).await?;
@@ -147,7 +157,7 @@ pub(super) async fn hear(stream: &mut TcpStream, bytes_max: usize, patience: Dur
 
 /// The answer to what was said.
 pub(super) async fn answer<M: prost::Message + Default>(
-    stream: &mut TcpStream,
+    stream: &mut Reader,
     patience: Duration,
 ) -> Result<M, Parted> {
     let frame = hear(stream, 0, patience).await?;

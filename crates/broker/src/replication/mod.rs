@@ -18,6 +18,7 @@ mod followers;
 mod frame;
 mod guide;
 mod receiver;
+pub(crate) mod requests;
 #[cfg(test)]
 mod tests;
 mod thread;
@@ -32,6 +33,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_security::nodes::{Incoming, Transport};
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
@@ -89,6 +91,8 @@ pub(crate) struct Shared {
     proposals: UnboundedSender<(LogId, Proposal)>,
     /// Whose metadata this node copies, and from where that one came last.
     guided_by: Mutex<Option<(BrokerId, IpAddr)>>,
+    /// The open connections on which configured leaders serve requests, the newest last.
+    leader_links: Mutex<Vec<Arc<requests::LeaderLink>>>,
     /// From whom this node gets records, or would.
     hearing: Mutex<Hearing>,
     /// When the configured leader that this node follows last sent something.
@@ -141,6 +145,7 @@ impl Replication {
                 wake: Notify::new(),
                 proposals,
                 guided_by: Mutex::default(),
+                leader_links: Mutex::default(),
                 hearing: Mutex::default(),
                 leader_heard_at: Mutex::new(Instant::now()),
             }),
@@ -160,9 +165,9 @@ impl Replication {
     }
 
     /// Waits for the first word of a leader, on a node that has none yet: the cluster that it is of.
-    pub(crate) async fn first_leader(&self) -> io::Result<String> {
+    pub(crate) async fn first_leader(&self, transport: &Arc<Transport>) -> io::Result<String> {
         let listener = self.listener.lock().as_ref().map(TcpListener::try_clone).transpose()?;
-        receiver::first_leader(listener.ok_or(io::ErrorKind::NotConnected)?).await
+        receiver::first_leader(Incoming::new(transport, listener.ok_or(io::ErrorKind::NotConnected)?)?).await
     }
 
     /// Where the node listens for leaders.

@@ -7,9 +7,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use chronik_council::decision;
+use chronik_security::nodes::{Incoming, NodeStream};
 use chronik_state::metadata::succession::{NotFollowed, may_follow};
 use prost::Message as _;
-use tokio::net::{TcpListener, TcpStream};
 use tracing::{debug, info, warn};
 
 use super::connect::HANDSHAKE_MAX;
@@ -24,7 +24,7 @@ use crate::config::SyncPolicy;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// Serves the connection of a leader to its end. `greeting` is the frame that it began with.
-pub(super) async fn follow(hub: &Hub, mut stream: TcpStream, peer: SocketAddr, greeting: &[u8]) {
+pub(super) async fn follow(hub: &Hub, mut stream: NodeStream, peer: SocketAddr, greeting: &[u8]) {
     let Err(ended) = serve(hub, &mut stream, peer, greeting).await;
     match ended {
         Parted::Refused(why) => warn!(%peer, "this node does not follow the leader that connected: {why}"),
@@ -32,7 +32,7 @@ pub(super) async fn follow(hub: &Hub, mut stream: TcpStream, peer: SocketAddr, g
     }
 }
 
-async fn serve(hub: &Hub, stream: &mut TcpStream, peer: SocketAddr, greeting: &[u8]) -> Result<Infallible, Parted> {
+async fn serve(hub: &Hub, stream: &mut NodeStream, peer: SocketAddr, greeting: &[u8]) -> Result<Infallible, Parted> {
     let greeting = read(greeting)?;
     let checked = check(hub, &greeting);
     let replication = &hub.node.replication;
@@ -45,6 +45,7 @@ async fn serve(hub: &Hub, stream: &mut TcpStream, peer: SocketAddr, greeting: &[
         refusal: checked.as_ref().err().map(ToString::to_string).unwrap_or_default(),
         levels: Some(Levels::OURS),
         program: hub.node.config.program.clone(),
+        sends_requests: true,
     };
     guide::say(stream, &greeted).await?;
     checked?;
@@ -130,11 +131,10 @@ impl From<NotFollowed> for Parted {
 }
 
 /// Waits for the first leader that introduces itself, and answers of which cluster it is. It comes again once this node is up.
-pub(super) async fn first_leader(listener: std::net::TcpListener) -> io::Result<String> {
-    let listener = TcpListener::from_std(listener)?;
+pub(super) async fn first_leader(mut listener: Incoming) -> io::Result<String> {
     loop {
         let heard = async {
-            let (mut stream, _) = listener.accept().await?;
+            let mut stream = listener.accept().await?;
             read(&guide::hear(&mut stream, 0, HANDSHAKE_MAX).await?)
         };
         match heard.await {

@@ -2,13 +2,15 @@
 
 use std::net::SocketAddr;
 
+use chronik_security::nodes::{Mode, NodeSecurity};
 use chronik_security::oauth::OauthConfig;
 use chronik_security::principal_rules::PrincipalRules;
 use chronik_security::sasl::Mechanism;
 use chronik_security::tls::{ClientCertificates, TlsFiles};
 use chronik_security::{Protocol, Secret};
 
-use crate::config::{Advertise, Config};
+use super::http::HttpSecurity;
+use crate::config::{Advertise, Config, OneLeader, Part};
 
 /// The name of the listener at the `kafka` address in metadata and metrics, whatever its protocol.
 pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
@@ -36,6 +38,10 @@ pub struct SecurityConfig {
     pub admin: Option<(String, Secret)>,
     /// The conditions for OAUTHBEARER tokens.
     pub oauth: Option<OauthConfig>,
+    /// None if the connections between nodes are plain.
+    pub nodes: Option<NodeSecurity>,
+    /// The settings of the HTTP ports.
+    pub http: HttpSecurity,
     /// The operator has acknowledged the [open ports](Config::open_ports).
     pub is_insecure: bool,
 }
@@ -113,6 +119,17 @@ impl Config {
             let name = if listener.name == DEFAULT_LISTENER { "kafka" } else { &listener.name };
             ports.extend(listener.listen.iter().map(|address| OpenPort { name: name.to_owned(), address: *address }));
         }
+        let mut others = Vec::new();
+        if self.security.nodes.as_ref().is_none_or(|nodes| nodes.mode < Mode::Require) {
+            others.extend(
+                self.cluster.iter().flat_map(|cluster| [("wal", cluster.wal_listen), ("raft", cluster.raft_listen)]),
+            );
+            if let Some(OneLeader { part: Part::Follows { listen }, .. }) = self.one_leader {
+                others.push(("receiver", listen));
+            }
+        }
+        others.extend(self.security.http.ports.iter().filter(|(_, address)| !self.http_authenticates(*address)));
+        ports.extend(others.into_iter().map(|(name, address)| OpenPort { name: name.to_owned(), address }));
         ports.retain(|port| !port.address.ip().to_canonical().is_loopback());
         ports
     }

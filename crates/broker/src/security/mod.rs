@@ -1,6 +1,7 @@
 //! The authentication of clients: listeners with their certificates, passwords and tokens (ADR 0034).
 
 pub(crate) mod config;
+pub(crate) mod http;
 mod passwords;
 pub(crate) mod pending;
 pub(crate) mod sasl;
@@ -28,6 +29,7 @@ use crate::node::Node;
 pub(crate) struct Security {
     /// In the order of [`Config::listeners`].
     pub(crate) listeners: Vec<Listener>,
+    pub(crate) failed_http_logins: Counter,
     passwords: passwords::Passwords,
     tokens: Option<TokenVerifier>,
 }
@@ -70,6 +72,7 @@ impl Security {
             config.security.oauth.clone().filter(|_| config.security.mechanisms.contains(&Mechanism::OauthBearer));
         Ok(Security {
             listeners: config.listeners().into_iter().map(listener).collect::<Result<_, FileError>>()?,
+            failed_http_logins: Counter::default(),
             passwords: passwords::Passwords::default(),
             tokens: oauth.map(TokenVerifier::start).transpose()?,
         })

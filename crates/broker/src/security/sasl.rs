@@ -17,7 +17,7 @@ use crate::dispatch::{Caller, Connection};
 use crate::node::{Node, now_ms, steady_ms};
 
 /// A refusal leaves this long after its request, whatever its cause. Kafka's `connection.failed.authentication.delay.ms`.
-const REFUSAL_DELAY: Duration = Duration::from_millis(100);
+pub(super) const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 /// RFC 7628, section 3.2.2.
 const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 /// The limit of a message, which a token with many claims can approach.

@@ -14,12 +14,12 @@ use crate::connection::{Failure, properties};
 use crate::exit::Exit;
 use crate::files::{self, Mode};
 
-pub(super) const CERTIFICATE: &str = "ca.crt";
+pub(crate) const CERTIFICATE: &str = "ca.crt";
 pub(super) const KEY: &str = "ca.key";
-pub(super) const REVOKED: &str = "ca.crl";
+pub(crate) const REVOKED: &str = "ca.crl";
 /// Every certificate that was ever issued, so that a revocation also finds those that were replaced.
 const ISSUED: &str = "ca.issued";
-pub(super) const SECRET: &str = "cluster.secret";
+pub(crate) const SECRET: &str = "cluster.secret";
 pub(super) const TRUST_PROPERTIES: &str = "client.properties";
 const OWN_FILES: [&str; 6] = [CERTIFICATE, KEY, REVOKED, ISSUED, SECRET, TRUST_PROPERTIES];
 
@@ -174,11 +174,11 @@ fn lock(path: &Path) -> Result<File, Failure> {
     File::open(path).and_then(|file| file.lock().map(|()| file)).map_err(|error| files::unwritable(path, &error))
 }
 
-fn read(path: &Path) -> Result<String, Failure> {
+pub(crate) fn read(path: &Path) -> Result<String, Failure> {
     fs::read(path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).map_err(|error| {
         let problem = Problem::error(Code::File, format!("cannot read {}", path.display()))
             .why(error.to_string())
-            .fix("check the path and its permissions; --dir names the directory that `certs create` wrote");
+            .fix("check the path and its permissions; name the directory that `certs create` wrote");
         Failure::new(problem, if error.kind() == ErrorKind::NotFound { Exit::NotFound } else { Exit::Failed })
     })
 }

@@ -1,7 +1,7 @@
 //! `certs`: a private certificate authority in a directory. It needs no running node.
 
 pub(crate) mod arguments;
-mod directory;
+pub(crate) mod directory;
 mod report;
 
 use std::path::{Path, PathBuf};

@@ -23,6 +23,7 @@ use tokio::time::timeout;
 use crate::connection::targets::Target;
 
 use super::moving::{self, Moves};
+use super::open_ports::{self, OpenPorts};
 use super::speaker::{GREET_WITHIN, Silence, Speaker};
 use super::versions::{self, Version};
 
@@ -35,7 +36,7 @@ const LATEST: i64 = -1;
 const ASKED_TOGETHER: usize = 64;
 /// Topics and brokers, among the resources that have configs (KIP-133).
 const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+pub(super) const BROKER: i8 = 4;
 /// The name of `disk_reserve` there.
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
@@ -99,6 +100,7 @@ pub(super) struct Own {
     pub(super) log_bytes: u64,
     /// None if it did not answer that question.
     pub(super) version: Option<Version>,
+    pub(super) open_ports: Option<OpenPorts>,
     /// The end of each replica that it keeps, where it told.
     pub(super) ends: BTreeMap<(String, i32), i64>,
     /// Replicas with records that are damaged on its disk.
@@ -417,6 +419,7 @@ async fn ask_own(id: i32, address: &str, settings: &Settings, led: Partitions) -
     own.disk_reserve_bytes = disk_reserve(&mut speaker, id).await;
     own.take_ends(&mut speaker, led).await;
     own.version = versions::ask(&mut speaker, id).await;
+    own.open_ports = open_ports::ask(&mut speaker, id).await;
     Ok((speaker, own))
 }
 

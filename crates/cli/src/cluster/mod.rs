@@ -5,6 +5,7 @@ mod examine;
 mod gather;
 pub(crate) mod members;
 mod moving;
+mod open_ports;
 pub(crate) mod recover;
 mod report;
 mod speaker;

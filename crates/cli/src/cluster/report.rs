@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use super::arguments::StatusOutput;
 use super::examine::lags;
 use super::gather::{Found, Own, address};
+use super::open_ports::{self, OpenPorts};
 use super::versions;
 use crate::print::{Column, aligned, bytes, harmless};
 
@@ -63,6 +64,7 @@ fn node_json(found: &Found, health: &Health, node: &NodeHealth) -> Json {
         "raft_role": node.raft_role.map(RaftRole::as_str),
         "kafka": kafka(found, node.id),
         "version": own.and_then(|own| own.version.as_ref()).map(|version| version.program.as_str()),
+        "open_ports": own.and_then(|own| own.open_ports.as_ref()).map(OpenPorts::json),
         "rack": broker.and_then(|broker| broker.rack.as_ref()).map(|rack| rack.as_str()),
         "leads_metadata": health.metadata_leader == Some(node.id),
         "metadata_lag_entries": member.map(|member| member.lag_entries),
@@ -116,7 +118,7 @@ pub(super) fn table(found: &Found, health: &Health, output: StatusOutput) -> Str
             text.push_str(&format!(" {mark} {}\n   -> {}\n", harmless(&problem.title), harmless(&problem.fix)));
         }
     }
-    text
+    text + &open_ports::section(found)
 }
 
 fn headline(found: &Found, health: &Health) -> String {

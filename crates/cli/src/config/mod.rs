@@ -13,6 +13,7 @@ pub(crate) mod listeners;
 mod look_alike;
 mod members_note;
 mod node;
+mod node_security;
 mod old_names;
 mod one_leader;
 mod own_id;
@@ -26,7 +27,7 @@ mod reference;
 pub(crate) mod schema;
 pub(crate) mod security;
 pub(crate) mod settings;
-mod shared;
+pub(crate) mod shared;
 pub(crate) mod store;
 pub(crate) mod value;
 
@@ -76,6 +77,7 @@ pub(crate) fn load(
     developers_log_filter(&mut settings, variables);
     let mut broker = node::config(&mut settings, &mut problems, addresses::resolve);
     security::read_files(&mut broker, &settings, &mut problems);
+    node_security::check_files(&broker, &mut problems);
     let http = http::config(&mut settings, &node::listens(&broker), &mut problems, addresses::resolve);
     match problems.iter().any(|problem| problem.severity == Severity::Error) {
         true => Err(problems),

@@ -18,6 +18,8 @@ const SNAPSHOTS: &str = "crates/broker/src/metadata/snapshot.rs";
 const MACHINES: &str = "tests/e2e/cases/cluster_machines.py";
 const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
 const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
+const NODES: (&str, &str) = ("tests/e2e/cases/security_nodes.py", "a_node_joins_only_with_its_credentials");
+const HTTPS: (&str, &str) = ("tests/e2e/cases/security_http.py", "http_demands_the_credentials_of_a_client");
 const HTTP: &str = "crates/cli/tests/http.rs";
 
 #[rustfmt::skip]
@@ -75,6 +77,11 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("limits.max_connections", (KEYS_TESTS, "a_connection_above_the_limit_is_closed")),
     ("limits.request_memory", (KEYS_TESTS, "connections_are_served_by_as_many_threads_as_were_asked_for")),
     ("http.enabled", (HTTP, "http_can_be_turned_off")),
+    ("http.tls", HTTPS),
+    ("http.authentication", HTTPS),
+    ("http.open_probes", HTTPS),
+    ("security.cluster_secret_file", NODES),
+    ("security.between_nodes", NODES),
     ("acl.enabled", ("tests/e2e/cases/acls.py", "the_settings_work_under_both_names")),
     ("acl.super_users", ("tests/e2e/cases/acls.py", "the_settings_work_under_both_names")),
     ("acl.allow_everyone_if_no_acl_found", ("tests/e2e/cases/acls.py", "the_settings_work_under_both_names")),

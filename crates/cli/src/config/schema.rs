@@ -1,6 +1,7 @@
 //! The one table of keys. It drives the reading of files and variables, `config show`, `config env` and the
 //! reference page; a key that is not here does not exist.
 
+pub(crate) mod nodes;
 pub(crate) mod security;
 
 use chronik_state::metadata::configs::{ConfigType, Rule, known_broker_config};
@@ -124,7 +125,7 @@ pub(crate) const LISTEN_HTTP: Key = Key {
     kind: Kind::Address,
     default: Some("[::]:6092"),
     about: "Address on which this node listens for HTTP: health, metrics, and cluster status. The interface is \
-            read-only and has no authentication. With port 0 the system chooses a port. If the key is not set, the \
+            read-only. With port 0 the system chooses a port. If the key is not set, the \
             node listens on the interface of `node.addresses.kafka`, and runs without HTTP if the port is in use.",
     former_name: Some("search"),
     ..key("node.addresses", "http")
@@ -457,6 +458,8 @@ pub(crate) static KEYS: &[&Key] = &[
     &THREADS,
     &security::PROTOCOL,
     &security::INSECURE,
+    &nodes::CLUSTER_SECRET_FILE,
+    &nodes::BETWEEN_NODES,
     &security::CERT_FILE,
     &security::KEY_FILE,
     &security::CA_FILE,
@@ -473,6 +476,9 @@ pub(crate) static KEYS: &[&Key] = &[
     &security::AUDIENCE,
     &security::SUBJECT_CLAIM,
     &HTTP_ENABLED,
+    &nodes::HTTP_TLS,
+    &nodes::HTTP_AUTHENTICATION,
+    &nodes::OPEN_PROBES,
     &acl::ENABLED,
     &acl::SUPER_USERS,
     &acl::ALLOW_EVERYONE,

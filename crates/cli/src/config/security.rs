@@ -11,11 +11,11 @@ use chronik_security::tls::{Certificates, ClientCertificates, TlsFiles};
 use chronik_security::{FileError, Protocol, Secret, is_readable_by_others};
 
 use super::listeners::Listener;
-use super::place_of;
 use super::problem::{Code, Problem};
 use super::schema::{Key, security as keys};
 use super::settings::Settings;
 use super::value::{Value, listed};
+use super::{node_security, place_of};
 
 /// The keys that a named listener can override.
 pub(super) struct TlsKeys<'a> {
@@ -85,6 +85,8 @@ pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         session_max_ms: settings.delay_ms(&keys::SESSION_MAX),
         admin: None,
         oauth: oauth(settings, problems),
+        nodes: node_security::nodes(settings, tls.files(), problems),
+        http: node_security::http(settings),
         is_insecure: is_true(&keys::INSECURE),
     }
 }
@@ -158,11 +160,11 @@ pub(crate) fn exposed(path: &Path) -> Option<Problem> {
     })
 }
 
-fn text(settings: &Settings, key: &Key) -> Option<String> {
+pub(super) fn text(settings: &Settings, key: &Key) -> Option<String> {
     settings.entry(key).value.as_ref().map(Value::to_string)
 }
 
 /// Leaves the value out: a URL can hold a password.
-fn invalid(settings: &Settings, key: &Key, what: &str) -> Problem {
+pub(super) fn invalid(settings: &Settings, key: &Key, what: &str) -> Problem {
     Problem::error(Code::Malformed, format!("`{}`: {what}", key.path())).at(place_of(&settings.entry(key).origin, "…"))
 }

@@ -1,10 +1,18 @@
 //! The settings that a new node takes over from the node that `cluster add-node` asks.
 
+use std::net::IpAddr;
+
+use super::listeners::{self, Listener};
 use super::schema::{self, KEYS, Key};
 use super::settings::{Origin, Settings};
+use super::value::{Address, Value};
 
 /// Tables whose keys should be the same on all nodes.
 const TABLES: [&str; 6] = ["raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
+/// Their secrets are in files, so only paths are shared.
+const SECURITY_TABLES: [&str; 6] = ["security", "tls", "sasl", "oauth", "acl", "http"];
+/// Stands for the host of the new node's `kafka` address.
+pub(crate) const OWN_HOST: &str = "this-node.invalid";
 /// Such keys in other tables. The rest of `[storage]` depends on the machine's disk.
 const SINGLE_KEYS: [&Key; 4] =
     [&schema::REPLICATION_FACTOR, &schema::MIN_INSYNC_REPLICAS, &schema::SYNC, &schema::SYNC_INTERVAL];
@@ -18,9 +26,34 @@ pub(super) fn as_toml(settings: &Settings) -> String {
             lines += &format!("{} = {}\n", key.toml_path(), value.as_toml());
         }
     }
+    if !settings.listeners.is_empty() {
+        lines.extend(settings.listeners.iter().filter_map(|listener| {
+            let (name, address) = listener.text("name").zip(listener.text("advertise"))?;
+            Some(format!("# Set `advertise` of listener {name} for this node. Another node has {address}.\n"))
+        }));
+        let portable: Vec<_> = settings.listeners.iter().cloned().map(without_hosts).collect();
+        lines += &format!("{} = {}\n", listeners::TABLE, listeners::written(&portable));
+    }
     lines
 }
 
+/// Removes the names and addresses of this machine. The new node then advertises the host of its `kafka` address.
+fn without_hosts(mut listener: Listener) -> Listener {
+    listener.fields.retain(|(name, _)| *name != "advertise");
+    for (_, listed) in &mut listener.fields {
+        let Value::Address(Address { host: Some(host), .. }) = &mut listed.value else { continue };
+        let is_portable =
+            host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback() || ip.is_unspecified());
+        if !is_portable {
+            // Not a wildcard, which would open a listener of one interface on all of them.
+            OWN_HOST.clone_into(host);
+        }
+    }
+    listener
+}
+
 fn is_shared(key: &Key) -> bool {
-    TABLES.contains(&key.table) || SINGLE_KEYS.iter().any(|shared| shared.path() == key.path())
+    TABLES.contains(&key.table)
+        || SECURITY_TABLES.contains(&key.table)
+        || SINGLE_KEYS.iter().any(|shared| shared.path() == key.path())
 }

@@ -1,6 +1,7 @@
 //! The lines of the start card that say which clients may connect.
 
 use chronik_broker::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
+use chronik_security::nodes::Mode;
 use chronik_security::tls::ClientCertificates;
 
 use crate::config::value::Address;
@@ -8,6 +9,10 @@ use crate::config::value::Address;
 /// Returns one line for each listener, and a last one if other machines need no authentication.
 pub(super) fn lines(config: &Config) -> Vec<String> {
     let mut lines: Vec<_> = config.listeners().iter().map(|listener| line(config, listener)).collect();
+    lines.extend(config.security.nodes.as_ref().map(|nodes| match nodes.mode {
+        Mode::Require => "nodes: TLS, with a certificate and the cluster secret".to_owned(),
+        _ => "nodes: TLS or plain, until `between_nodes` is \"require\"".to_owned(),
+    }));
     let mut open: Vec<_> = config.open_ports().into_iter().map(|port| port.name).collect();
     open.dedup();
     match (open.join(", "), config.security.is_insecure) {

@@ -1,11 +1,12 @@
 //! The HTTP ports: taken before the node begins, served once it is up.
 
-use chronik_admin::{Port, Surface};
-use chronik_broker::Observer;
+use chronik_admin::{Access, Port, Surface};
+use chronik_broker::{Config, Observer};
 use tracing::warn;
 
 use crate::config::http::Http;
 use crate::config::problem::{Code, Problem};
+use crate::config::security::unusable;
 
 /// Ports that are taken.
 pub(crate) struct Ports {
@@ -15,16 +16,20 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// Takes the ports. One that nobody asked for is done without if it cannot be had.
+    /// Takes the ports, and notes them in `config`. One that nobody asked for is done without if it cannot be had.
     ///
     /// # Errors
     /// What cannot be had that somebody asked for.
-    pub(crate) fn take(http: &Http) -> Result<Ports, Problem> {
+    pub(crate) fn take(http: &Http, config: &mut Config) -> Result<Ports, Problem> {
         let mut ports = Ports { taken: Vec::new(), told: "off".to_owned() };
         if let Some(address) = http.whole {
-            match Port::bind(address, Surface::Whole) {
+            let access = Access::of(config, address).map_err(|error| unusable(&error))?;
+            let summary = access.summary();
+            match Port::bind(address, Surface::Whole, access) {
                 Ok(port) => {
-                    ports.told = port.address().map_or_else(|_| address.to_string(), |address| address.to_string());
+                    let bound = port.address().unwrap_or(address);
+                    config.security.http.ports.push(("http", bound));
+                    ports.told = format!("{bound}{summary}");
                     ports.taken.push(port);
                 }
                 Err(error) if http.is_asked_for => return Err(refused(address, &error, "http")),
@@ -35,9 +40,12 @@ impl Ports {
             }
         }
         if let Some(address) = http.metrics {
-            let port = Port::bind(address, Surface::Metrics).map_err(|error| refused(address, &error, "metrics"))?;
+            let access = Access::of(config, address).map_err(|error| unusable(&error))?;
+            let summary = access.summary();
+            let port = Port::bind(address, Surface::Metrics, access).map_err(|error| refused(address, &error, "metrics"))?;
             let told = port.address().unwrap_or(address);
-            ports.told.push_str(&format!("; metrics only: {told}"));
+            config.security.http.ports.push(("metrics", told));
+            ports.told.push_str(&format!("; metrics only: {told}{summary}"));
             ports.taken.push(port);
         }
         Ok(ports)

@@ -1,22 +1,20 @@
 //! The certificate, key and authorities of a node, which are read again when their files change.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
-use std::thread;
-use std::time::Duration;
+use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ServerConfig};
 use tracing::{info, warn};
 
+use super::client::AnyHost;
 use super::pem::Pem;
 use super::{client_builder, provider};
-use crate::FileError;
-
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+use crate::{FileError, file};
 
 /// PEM files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +46,7 @@ pub struct Certificates(ArcSwap<Configs>);
 
 struct Configs {
     server: Arc<ServerConfig>,
-    client: Option<Arc<ClientConfig>>,
+    client: Option<(Arc<ClientConfig>, Arc<dyn ServerCertVerifier>)>,
     expiry_unix_seconds: i64,
 }
 
@@ -76,11 +74,17 @@ impl Certificates {
     pub fn watch(files: &TlsFiles, clients: ClientCertificates) -> Result<Arc<Certificates>, FileError> {
         let contents = Contents::read(files)?;
         let certificates = Arc::new(Certificates(ArcSwap::from_pointee(contents.configs(clients)?)));
-        let (weak, watched) = (Arc::downgrade(&certificates), files.clone());
-        thread::Builder::new()
-            .name("certificates".to_owned())
-            .spawn(move || follow(&weak, &watched, clients, contents))
-            .map_err(|error| FileError::new(&files.cert_file, error, "raise the limit of threads (ulimit -u)"))?;
+        let (watched, name) = (files.clone(), files.cert_file.clone());
+        let apply = move |certificates: &Certificates, read: Result<Contents, FileError>| match read
+            .and_then(|contents| contents.configs(clients))
+        {
+            Ok(configs) => {
+                certificates.0.store(Arc::new(configs));
+                info!(certificate = %name.display(), "TLS files reloaded");
+            }
+            Err(error) => warn!("the node keeps its previous TLS files: {error}"),
+        };
+        file::follow(&files.cert_file, &certificates, contents, move || Contents::read(&watched), apply)?;
         Ok(certificates)
     }
 
@@ -90,36 +94,19 @@ impl Certificates {
     }
 
     /// Returns the configuration for the next connection to another node; none without `ca_file`.
-    pub fn client_config(&self) -> Option<Arc<ClientConfig>> {
-        self.0.load().client.clone()
+    /// It accepts any host name, so the caller has to check the cluster secret.
+    pub(crate) fn client_config(&self) -> Option<Arc<ClientConfig>> {
+        self.0.load().client.as_ref().map(|(config, _)| Arc::clone(config))
+    }
+
+    /// Returns the verifier of that configuration.
+    pub(crate) fn node_verifier(&self) -> Option<Arc<dyn ServerCertVerifier>> {
+        self.0.load().client.as_ref().map(|(_, verifier)| Arc::clone(verifier))
     }
 
     /// Returns the end of the validity of the node's certificate.
     pub fn expiry_unix_seconds(&self) -> i64 {
         self.0.load().expiry_unix_seconds
-    }
-}
-
-/// Compares contents, because Kubernetes swaps symbolic links and `cp -p` keeps times. A change counts when two checks in
-/// a row see it, so that a file that is being written is not taken.
-fn follow(certificates: &Weak<Certificates>, files: &TlsFiles, clients: ClientCertificates, first: Contents) {
-    let (mut seen, mut is_handled) = (Ok(first), true);
-    loop {
-        thread::sleep(CHECK_INTERVAL);
-        let Some(certificates) = certificates.upgrade() else { return };
-        let current = Contents::read(files);
-        if current != seen {
-            (seen, is_handled) = (current, false);
-        } else if !is_handled {
-            is_handled = true;
-            match current.and_then(|contents| contents.configs(clients)) {
-                Ok(configs) => {
-                    certificates.0.store(Arc::new(configs));
-                    info!(certificate = %files.cert_file.display(), "TLS files reloaded");
-                }
-                Err(error) => warn!("the node keeps its previous TLS files: {error}"),
-            }
-        }
     }
 }
 
@@ -159,10 +146,11 @@ impl Contents {
             }
             let builder = WebPkiServerVerifier::builder_with_provider(roots, provider());
             let of_servers = builder.with_crls(lists).allow_unknown_revocation_status().build().map_err(invalid)?;
-            let mut config =
-                client_builder().with_webpki_verifier(of_servers).with_client_cert_resolver(identity.clone());
+            let of_nodes: Arc<dyn ServerCertVerifier> = Arc::new(AnyHost(of_servers));
+            let builder = client_builder().dangerous().with_custom_certificate_verifier(Arc::clone(&of_nodes));
+            let mut config = builder.with_client_cert_resolver(identity.clone());
             config.resumption = Resumption::disabled();
-            client = Some(Arc::new(config));
+            client = Some((Arc::new(config), of_nodes));
         } else if clients != ClientCertificates::None {
             let why = "the node asks for client certificates, but has no authority to check them";
             return Err(self.chain.error(why, "set `ca_file` in [tls]"));

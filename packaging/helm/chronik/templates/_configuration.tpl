@@ -2,6 +2,7 @@
 {{- define "chronik.configuration" -}}
 {{- $root := first . -}}
 data_dir = "/var/lib/chronik"
+{{- include "chronik.security" $root }}
 {{- if eq (include "chronik.mode" $root) "cluster" }}
 
 # The IP addresses of pods change. DNS returns the current ones.

@@ -2,6 +2,7 @@
 {{- $before := int $installed.nodes }}
 {{- $after := int .Values.replicas }}
 {{- $domain := include "chronik.domain" . }}
+{{- $secrets := include "chronik.secrets" (omit (.Values.security | default dict) "clusterSecret") }}
 {{- $staying := list }}
 {{- range $ordinal := until (int (min $before $after)) }}
 {{- $staying = append $staying (printf "%s-%d.%s:9092" $.Release.Name $ordinal $domain) }}
@@ -37,16 +38,32 @@ spec:
     spec:
       restartPolicy: Never
       {{- include "chronik.pod" $ | nindent 6 }}
+      {{- if $secrets }}
+      volumes:
+        {{- $secrets | nindent 8 }}
+        - name: configuration
+          configMap: {name: {{ $.Release.Name }}}
+      {{- end }}
       containers:
         - name: scale
           {{- include "chronik.container" $ | nindent 10 }}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
+          {{- if $secrets }}
+          volumeMounts:
+            - {name: configuration, mountPath: /etc/chronik, readOnly: true}
+            - {name: secrets, mountPath: /etc/chronik-secrets, readOnly: true}
+          {{- end }}
           command:
             - /bin/sh
             - -ec
             - |
+              {{- if $secrets }}
+              # The file names the protocol and the administrator.
+              cluster() { chronik-server cluster "$@" --config /etc/chronik/chronik.toml; }
+              {{- else }}
               cluster() { chronik-server cluster "$@" --bootstrap-server {{ join "," $staying }}; }
+              {{- end }}
               {{- if eq $hook "post-upgrade" }}
               # The topics of one node have one copy. The command is refused until the new nodes have joined.
               until cluster rebalance --copies {{ min $after 3 }} --no-wait; do sleep 2; done

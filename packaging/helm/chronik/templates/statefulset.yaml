@@ -1,4 +1,5 @@
 {{- include "chronik.check-replicas" . }}
+{{- $secrets := include "chronik.secrets" (.Values.security | default dict) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -97,7 +98,13 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/chronik}
             - {name: configuration, mountPath: /etc/chronik, readOnly: true}
+            {{- if $secrets }}
+            - {name: secrets, mountPath: /etc/chronik-secrets, readOnly: true}
+            {{- end }}
       volumes:
+        {{- with $secrets }}
+        {{- . | nindent 8 }}
+        {{- end }}
         - name: configuration
           configMap: {name: {{ .Release.Name }}}
   volumeClaimTemplates:

@@ -84,11 +84,14 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
     }
     let (image, quorum) = (control.cluster().known(), control.cluster().quorum());
     let throttle = request.throttle_bytes_per_second.or(image.rebalance().throttle_bytes_per_second);
+    // They name super users and secret files, which a principal that may only list the nodes must not learn.
+    let shares_settings =
+        matches!(request.action(), Action::AddNode | Action::ReplaceNode) || !control.node().config.acl.enabled;
     let mut report = MemberReport {
         metadata_leader: control.node().config.node_id,
         has_changed,
         throttle_bytes_per_second: throttle.unwrap_or(control.config.move_bytes_per_second),
-        shared_settings: control.config.shared_settings.clone(),
+        shared_settings: if shares_settings { control.config.shared_settings.clone() } else { String::new() },
         obstacles: refused_directories(control),
         ..MemberReport::default()
     };

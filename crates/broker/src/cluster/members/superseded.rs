@@ -29,7 +29,7 @@ pub(super) fn ask_absent_members(control: &Control, request: &IntroduceRequest, 
     for (id, member) in absent.into_iter().skip(group * ASKED_MAX).take(ASKED_MAX) {
         let (id, address, request, node) = (*id, member.raft.clone(), request.clone(), Arc::clone(control.node()));
         spawn_local(async move {
-            let answer = ask_at(&address, &request).await;
+            let answer = ask_at(&node.transport, &address, &request).await;
             let Some(IntroduceResponse { from: Some(from), cluster_id, applied_index, .. }) = answer else { return };
             // Only a recovery takes a directory to another cluster. The index tells which of the two is the old one.
             let is_member = from.directory_id.as_slice().try_into().is_ok_and(|directory| raft_id(directory) == id);

@@ -1,5 +1,7 @@
 //! The arguments of the commands that list and change the members.
 
+use std::path::PathBuf;
+
 use chronik_client::members::{Action, Address, Addresses, MemberCommand};
 use clap::Args;
 
@@ -38,6 +40,18 @@ pub(crate) struct ChangeArguments {
     pub(super) output: OutputArgument,
 }
 
+/// The options for a node that joins a secured cluster.
+#[derive(Clone, Debug, Default, Args)]
+pub(super) struct BundleArguments {
+    /// Directory of `certs create`: write the node's configuration, a new certificate and the cluster secret to a
+    /// private directory
+    #[arg(long, value_name = "DIR")]
+    pub(super) certs: Option<PathBuf>,
+    /// The directory that --certs creates [default: nodeID]
+    #[arg(long, value_name = "DIR", requires = "certs")]
+    pub(super) bundle: Option<PathBuf>,
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct AddArguments {
     /// Number of the new node
@@ -58,6 +72,8 @@ pub(crate) struct AddArguments {
     /// Commit the change, print only the configuration file of the new node, and return
     #[arg(long, conflicts_with = "output")]
     print_config: bool,
+    #[command(flatten)]
+    files: BundleArguments,
     #[command(flatten)]
     pub(crate) change: ChangeArguments,
 }
@@ -94,6 +110,8 @@ pub(crate) struct ReplaceArguments {
     /// Give up the records that no other node has
     #[arg(long)]
     accept_data_loss: bool,
+    #[command(flatten)]
+    files: BundleArguments,
     /// Do not ask
     #[arg(short, long)]
     yes: bool,
@@ -119,13 +137,20 @@ pub(crate) struct Change<'a> {
     pub(super) options: &'a ChangeArguments,
     pub(super) is_confirmed: bool,
     pub(super) prints_only_config: bool,
+    pub(super) files: BundleArguments,
 }
 
 impl ChangeArguments {
     fn with(&self, action: Action, command: MemberCommand) -> Change<'_> {
         let (dry_run, throttle_bytes_per_second) = (self.dry_run, self.throttle);
         let command = MemberCommand { action: action.into(), dry_run, throttle_bytes_per_second, ..command };
-        Change { command, options: self, is_confirmed: false, prints_only_config: false }
+        Change {
+            command,
+            options: self,
+            is_confirmed: false,
+            prints_only_config: false,
+            files: BundleArguments::default(),
+        }
     }
 }
 
@@ -133,7 +158,11 @@ impl AddArguments {
     pub(crate) fn to_change(&self) -> Change<'_> {
         let addresses = Some(Addresses { kafka: self.kafka.clone(), wal: self.wal.clone(), raft: self.raft.clone() });
         let command = MemberCommand { node_id: self.id, addresses, rack: self.rack.clone(), ..Default::default() };
-        Change { prints_only_config: self.print_config, ..self.change.with(Action::AddNode, command) }
+        Change {
+            prints_only_config: self.print_config,
+            files: self.files.clone(),
+            ..self.change.with(Action::AddNode, command)
+        }
     }
 }
 
@@ -149,7 +178,7 @@ impl RemoveArguments {
 impl ReplaceArguments {
     pub(crate) fn to_change(&self) -> Change<'_> {
         let command = MemberCommand { node_id: self.id, accept_data_loss: self.accept_data_loss, ..Default::default() };
-        Change { is_confirmed: self.yes, ..self.change.with(Action::ReplaceNode, command) }
+        Change { is_confirmed: self.yes, files: self.files.clone(), ..self.change.with(Action::ReplaceNode, command) }
     }
 }
 

@@ -7,6 +7,7 @@
 //! ```
 
 pub(crate) mod arguments;
+mod bundle;
 mod client;
 mod consent;
 mod follow;
@@ -26,6 +27,7 @@ use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print;
 use arguments::{Change, ListArguments};
+use bundle::Bundle;
 use client::{MemberClient, accepted, cause};
 
 pub(crate) fn list(arguments: &ListArguments, old: &OldFlags) -> Exit {
@@ -45,6 +47,7 @@ pub(crate) fn change(change: &Change<'_>, old: &OldFlags) -> Exit {
 
 async fn run(change: &Change<'_>, cluster: &Cluster) -> Result<Exit, Failure> {
     let (options, mut client) = (change.options, MemberClient::new(cluster).await?);
+    let bundle = Bundle::prepare(&change.files, change.command.node_id)?;
     let before = client.describe().await?;
     let command = consent::obtain(change, cluster, &mut client).await?;
     let (id, action) = (command.node_id, command.action());
@@ -53,12 +56,23 @@ async fn run(change: &Change<'_>, cluster: &Cluster) -> Result<Exit, Failure> {
     let is_gone = cause(&answer) == Some(Cause::UnknownNode) && nodes::find(&before, id).is_some();
     let mut report = if is_gone && action == Action::RemoveNode { client.describe().await? } else { accepted(answer)? };
     summary::notes(&command, &before).iter().for_each(|note| print::remark(&format!("note: {note}")));
-    if change.prints_only_config {
-        return print_config(&node_file::text(&command, &report));
+    let needs_config =
+        action == Action::AddNode && nodes::find(&report, id).is_none_or(|node| node.stage() == Stage::Joining);
+    let mut config = node_file::text(&command, &report);
+    if needs_config || action == Action::ReplaceNode {
+        bundle::note_missing_files(&config, bundle.is_some());
     }
-    let needs_config = nodes::find(&report, id).is_none_or(|node| node.stage() == Stage::Joining);
-    if action == Action::AddNode && needs_config && options.output.output == Output::Table {
-        print::out(&(node_file::text(&command, &report) + "\n"));
+    if let Some(bundle) = bundle {
+        config = bundle.adapt(&config);
+        if !options.dry_run {
+            bundle.write(&config, &node_file::addresses(&command, &report))?;
+        }
+    }
+    if change.prints_only_config {
+        return print_config(&config);
+    }
+    if needs_config && options.output.output == Output::Table {
+        print::out(&format!("{config}\n"));
     }
     let (has_changed, mut exit) = (report.has_changed, Exit::Done);
     if !options.dry_run && !options.no_wait {
@@ -69,7 +83,7 @@ async fn run(change: &Change<'_>, cluster: &Cluster) -> Result<Exit, Failure> {
         (Output::Table, _) if options.dry_run => print::out(&plan::table(&command, &report)),
         (Output::Table, Some(phase)) => print::out(&format!("{phase}\n{}", summary::work(&report))),
         (Output::Table, None) => print::out(&(summary::done(&command, &before, &report) + "\n")),
-        (output, _) => print::document(&document(change, &report, has_changed, phase.is_none()), output),
+        (output, _) => print::document(&document(change, &report, config, has_changed, phase.is_none()), output),
     }
     if phase.is_some() {
         let reason = if exit == Exit::StillRunning { "--timeout has passed" } else { "detached" };
@@ -85,7 +99,7 @@ fn print_config(text: &str) -> Result<Exit, Failure> {
     })
 }
 
-fn document(change: &Change<'_>, report: &MemberReport, has_changed: bool, is_done: bool) -> Json {
+fn document(change: &Change<'_>, report: &MemberReport, config: String, has_changed: bool, is_done: bool) -> Json {
     let (command, mut document) = (&change.command, nodes::json(report));
     document["changed"] = has_changed.into();
     document["status"] = if is_done { "done" } else { "running" }.into();
@@ -94,7 +108,7 @@ fn document(change: &Change<'_>, report: &MemberReport, has_changed: bool, is_do
         plan::add_to(&mut document, report);
     }
     if command.action() == Action::AddNode {
-        document["config"] = node_file::text(command, report).into();
+        document["config"] = config.into();
     }
     document
 }

@@ -7,11 +7,12 @@ use chronik_client::members::{Address, Addresses, MemberCommand, MemberReport};
 
 use super::nodes::{address_text, find};
 use crate::config::schema::{MIN_INSYNC_REPLICAS, REPLICATION_FACTOR};
+use crate::config::shared::OWN_HOST;
 use crate::text::escaped;
 
-/// Returns the file for the node that `command` adds. After a dry run, the report does not list that node.
+/// Returns the file for the node that `command` adds or replaces. After a dry run, the report does not list that node.
 pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
-    let (id, own) = (command.node_id, command.addresses.clone().unwrap_or_default());
+    let (id, own) = (command.node_id, addresses(command, report));
     let mut peers: BTreeMap<i32, &Addresses> = report.nodes.iter().map(|node| (node.id, &node.addresses)).collect();
     peers.insert(id, &own);
     let mut text = format!(
@@ -24,12 +25,17 @@ pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
     if let Some(rack) = command.rack.as_ref().or_else(|| find(report, id)?.rack.as_ref()) {
         text += &format!("rack = {}\n", quoted(rack));
     }
-    text.extend(report.shared_settings.lines().map(|line| shared_line(line, peers.len())));
+    let host = if own.kafka.host.contains(':') { format!("[{}]", own.kafka.host) } else { own.kafka.host.clone() };
+    text.extend(report.shared_settings.replace(OWN_HOST, &host).lines().map(|line| shared_line(line, peers.len())));
     text += &format!("\n[node.addresses]\n{}", address_lines(&own, listen_address));
     for (id, addresses) in peers {
         text += &format!("\n[[peers]]\nid = {id}\n{}", address_lines(addresses, address_text));
     }
     text
+}
+
+pub(super) fn addresses(command: &MemberCommand, report: &MemberReport) -> Addresses {
+    command.addresses.clone().or_else(|| Some(find(report, command.node_id)?.addresses.clone())).unwrap_or_default()
 }
 
 /// A cluster that has shrunk may be set to more replicas than it has nodes, and no node starts with such a file.

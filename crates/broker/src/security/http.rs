@@ -1,0 +1,211 @@
+//! Authenticates and authorizes HTTP requests. The credentials are those that a listener accepts from Kafka clients.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use chronik_security::rustls::pki_types::CertificateDer;
+use chronik_security::sasl::Mechanism;
+use chronik_security::tls::{ClientCertificates, TlsFiles};
+use chronik_security::{Protocol, Secret};
+use chronik_state::access::Principal;
+use tokio::time::{Instant, sleep_until};
+use tracing::warn;
+
+use super::config::ListenerConfig;
+use super::sasl::REFUSAL_DELAY;
+use super::{check_password, principal_of_certificate};
+use crate::config::Config;
+use crate::dispatch::authorize::{self, Operation, Resource};
+use crate::net::tally::{self, Event};
+use crate::node::Node;
+
+/// The keys of `[http]`. Unset ones follow the listeners.
+#[derive(Clone, Debug, Default)]
+pub struct HttpSecurity {
+    /// The bound ports, by the names of their keys.
+    pub ports: Vec<(&'static str, SocketAddr)>,
+    /// Requests need TLS.
+    pub tls: Option<bool>,
+    /// Requests need credentials.
+    pub authentication: Option<bool>,
+    /// `/livez` and `/readyz` need neither.
+    pub has_open_probes: bool,
+}
+
+/// The sender of a request, as far as the request shows.
+#[derive(Clone, Debug)]
+pub struct HttpClient {
+    /// Its address.
+    pub peer: SocketAddr,
+    /// Its certificate, verified against [`Config::http_tls`].
+    pub certificate: Option<CertificateDer<'static>>,
+    /// Its header `Authorization`.
+    pub login: Option<HttpLogin>,
+}
+
+/// The credentials in a request.
+#[derive(Clone, Debug)]
+pub enum HttpLogin {
+    /// A user and its password.
+    Basic(String, Secret),
+    /// A token as for OAUTHBEARER.
+    Bearer(Secret),
+}
+
+/// Why a request is not served.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HttpRefusal {
+    /// The node has not read its users and ACLs yet.
+    Starting,
+    /// The credentials are missing or wrong.
+    Unauthenticated,
+    /// This principal may not describe the cluster.
+    Forbidden(String),
+}
+
+impl Config {
+    /// Tells whether the HTTP port at `address` demands credentials.
+    pub fn http_authenticates(&self, address: SocketAddr) -> bool {
+        let by_default = || !is_local(&address) && self.remote_clients_need(ListenerConfig::authenticates);
+        self.security.http.authentication.unwrap_or_else(by_default)
+    }
+
+    /// Tells whether the HTTP port at `address` demands TLS.
+    pub fn http_has_tls(&self, address: SocketAddr) -> bool {
+        let is_needed =
+            self.http_authenticates(address) || self.remote_clients_need(|listener| listener.protocol.has_tls());
+        self.security.http.tls.unwrap_or(is_needed && !is_local(&address) && self.http_tls().is_some())
+    }
+
+    /// Returns the files of `[tls]`, or else of the first listener that has some, and whether HTTP asks for certificates.
+    pub fn http_tls(&self) -> Option<(TlsFiles, ClientCertificates)> {
+        let listeners = self.listeners();
+        let files = listeners.iter().find_map(|listener| listener.tls.clone())?;
+        let asks = listeners.iter().any(|listener| verifies_like(listener, &files));
+        Some((files, if asks { ClientCertificates::Requested } else { ClientCertificates::None }))
+    }
+
+    /// Tells whether a listener has the property, and only listeners on loopback lack it.
+    fn remote_clients_need(&self, property: fn(&ListenerConfig) -> bool) -> bool {
+        let listeners = self.listeners();
+        listeners.iter().any(property)
+            && listeners.iter().all(|listener| property(listener) || listener.listen.iter().all(is_local))
+    }
+}
+
+fn is_local(address: &SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+/// Tells whether the listener accepts the client certificates that these files accept.
+fn verifies_like(listener: &ListenerConfig, files: &TlsFiles) -> bool {
+    let has_same_trust = |own: &TlsFiles| (&own.ca_file, &own.crl_file) == (&files.ca_file, &files.crl_file);
+    listener.protocol.has_tls()
+        && listener.client_certificates != ClientCertificates::None
+        && listener.tls.as_ref().is_some_and(has_same_trust)
+}
+
+/// Checks the credentials, then the right to describe the cluster.
+pub(crate) async fn admit(node: &Arc<Node>, client: &HttpClient) -> Result<(), HttpRefusal> {
+    let (peer, deadline) = (client.peer, Instant::now() + REFUSAL_DELAY);
+    match authenticate(node, client).await {
+        Ok(Some(principal))
+            if authorize::principal_may(node, &principal, peer.ip(), Operation::Describe, Resource::Cluster) =>
+        {
+            Ok(())
+        }
+        Ok(Some(_)) if !node.metadata.is_current() => Err(HttpRefusal::Starting),
+        Ok(Some(principal)) => Err(HttpRefusal::Forbidden(principal.as_str().to_owned())),
+        Ok(None) => Err(HttpRefusal::Unauthenticated),
+        Err(why) => {
+            node.security.failed_http_logins.add(1);
+            tally::count(node, Event::FailedLogin, || warn!(%peer, protocol = "HTTP", "authentication failed: {why}"));
+            sleep_until(deadline).await;
+            Err(HttpRefusal::Unauthenticated)
+        }
+    }
+}
+
+/// Returns none for a request without credentials.
+async fn authenticate(node: &Node, client: &HttpClient) -> Result<Option<Principal>, String> {
+    let principal = match (&client.login, &client.certificate) {
+        (None, None) => return Ok(None),
+        _ if !is_accepted_kind(&node.config, client) => Err("no listener accepts credentials of this kind".to_owned()),
+        (Some(HttpLogin::Basic(user, password)), _) => {
+            check_password(node, user, password.clone()).await.map_err(|error| error.to_string())
+        }
+        (Some(HttpLogin::Bearer(token)), _) => {
+            let valid = node.security.check_token(token).await;
+            valid.map(|valid| Principal::user(&valid.user)).map_err(|error| error.to_string())
+        }
+        (None, Some(certificate)) => principal_of_certificate(node, certificate),
+    };
+    principal.map(Some)
+}
+
+/// HTTP must not ask for less than the listeners do, which may demand a certificate and a login together.
+fn is_accepted_kind(config: &Config, client: &HttpClient) -> bool {
+    let (listeners, files) = (config.listeners(), config.http_tls().filter(|_| client.certificate.is_some()));
+    let is_certified = |listener| files.as_ref().is_some_and(|(files, _)| verifies_like(listener, files));
+    let Some(login) = &client.login else {
+        return listeners.iter().any(|listener| listener.protocol == Protocol::Ssl && is_certified(listener));
+    };
+    let fits = |mechanism: &Mechanism| (*mechanism == Mechanism::OauthBearer) == matches!(login, HttpLogin::Bearer(_));
+    // Without a listener that authenticates, the operator has asked for logins over HTTP alone.
+    !listeners.iter().any(ListenerConfig::authenticates)
+        || listeners.iter().any(|listener| {
+            let needs_certificate =
+                listener.protocol.has_tls() && listener.client_certificates == ClientCertificates::Required;
+            config.security.mechanisms_of(listener.protocol).iter().any(fits)
+                && (!needs_certificate || is_certified(listener))
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SecurityConfig;
+
+    fn config(protocol: Protocol, client_certificates: ClientCertificates) -> Config {
+        let files =
+            TlsFiles { cert_file: "crt".into(), key_file: "key".into(), ca_file: Some("ca".into()), crl_file: None };
+        let (tls, mechanisms) = (protocol.has_tls().then_some(files), Mechanism::ALL.to_vec());
+        let security = SecurityConfig { protocol, tls, client_certificates, mechanisms, ..SecurityConfig::default() };
+        Config { security, ..Config::default() }
+    }
+
+    #[test]
+    fn beyond_loopback_http_demands_what_the_listeners_demand() {
+        let (remote, local) = (([0, 0, 0, 0], 6092).into(), ([127, 0, 0, 1], 6092).into());
+        for (protocol, certificates, expected) in [
+            (Protocol::Plaintext, ClientCertificates::None, (false, false)),
+            (Protocol::Ssl, ClientCertificates::Requested, (true, false)),
+            (Protocol::Ssl, ClientCertificates::Required, (true, true)),
+            (Protocol::SaslPlaintext, ClientCertificates::None, (false, true)),
+            (Protocol::SaslSsl, ClientCertificates::None, (true, true)),
+        ] {
+            let mut config = config(protocol, certificates);
+            assert_eq!((config.http_has_tls(remote), config.http_authenticates(remote)), expected, "{protocol:?}");
+            assert!(!config.http_has_tls(local) && !config.http_authenticates(local));
+            config.security.http.ports = vec![("http", remote), ("metrics", local)];
+            let open: Vec<_> = config.open_ports().into_iter().map(|port| port.name).collect();
+            assert_eq!(open.join(" "), if expected.1 { "" } else { "kafka http" });
+        }
+    }
+
+    #[test]
+    fn http_accepts_only_the_kinds_of_credentials_that_a_listener_accepts() {
+        // A password, a certificate, and both.
+        let accepted = |protocol, certificates| {
+            [(true, false), (false, true), (true, true)].map(|(has_password, has_certificate)| {
+                let login = has_password.then(|| HttpLogin::Basic("alice".to_owned(), Secret::default()));
+                let certificate = has_certificate.then(|| Vec::new().into());
+                let client = HttpClient { peer: ([127, 0, 0, 1], 1).into(), certificate, login };
+                is_accepted_kind(&config(protocol, certificates), &client)
+            })
+        };
+        assert_eq!(accepted(Protocol::SaslSsl, ClientCertificates::None), [true, false, true]);
+        assert_eq!(accepted(Protocol::Ssl, ClientCertificates::Required), [false, true, false]);
+        assert_eq!(accepted(Protocol::SaslSsl, ClientCertificates::Required), [false, false, true]);
+    }
+}

@@ -1,0 +1,59 @@
+//! The file with the cluster secret, which is read again when it changes.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use arc_swap::ArcSwap;
+use tracing::{info, warn};
+
+use crate::{FileError, Secret, file};
+
+pub(super) const SECRETS_MAX: usize = 4;
+/// The holder of a node's certificate can test guesses offline, so a password is not enough.
+const SECRET_BYTES_MIN: usize = 32;
+const FIX: &str = "write one secret per line, such as the output of `openssl rand -hex 32`";
+
+/// One secret, or several during a rotation. Two nodes need one in common.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterSecrets(pub(super) Vec<Secret>);
+
+impl ClusterSecrets {
+    /// Reads one secret per line. Empty lines and lines that start with `#` do not count.
+    ///
+    /// # Errors
+    /// The file is unreadable, has no secret or too many, or one is too short.
+    pub fn read(path: &Path) -> Result<ClusterSecrets, FileError> {
+        let text = file::read_text(path, FIX)?;
+        let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let secrets: Vec<_> = lines.take(SECRETS_MAX + 1).map(Secret::new).collect();
+        let why = if text.contains("-----BEGIN") {
+            "the file is a certificate or a key".to_owned()
+        } else if secrets.is_empty() {
+            "the file contains no secret".to_owned()
+        } else if secrets.len() > SECRETS_MAX {
+            format!("the file contains more than {SECRETS_MAX} secrets")
+        } else if secrets.iter().any(|secret| secret.expose().len() < SECRET_BYTES_MIN) {
+            format!("a secret has fewer than {SECRET_BYTES_MIN} characters")
+        } else {
+            return Ok(ClusterSecrets(secrets));
+        };
+        Err(FileError::new(path, why, FIX))
+    }
+}
+
+/// Reads the file, and follows its changes while the result lives.
+pub(super) fn watch(path: &Path) -> Result<Arc<ArcSwap<ClusterSecrets>>, FileError> {
+    let first = ClusterSecrets::read(path)?;
+    let secrets = Arc::new(ArcSwap::from_pointee(first.clone()));
+    let watched = path.to_owned();
+    let apply = |secrets: &ArcSwap<ClusterSecrets>, read: Result<ClusterSecrets, FileError>| match read {
+        Ok(read) => {
+            let count = read.0.len();
+            secrets.store(Arc::new(read));
+            info!(secrets = count, "cluster secret reloaded");
+        }
+        Err(error) => warn!("the node keeps its previous cluster secret: {error}"),
+    };
+    file::follow(path, &secrets, first, move || ClusterSecrets::read(&watched), apply)?;
+    Ok(secrets)
+}

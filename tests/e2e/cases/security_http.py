@@ -1,0 +1,91 @@
+"""TLS and authentication on the HTTP ports, and the chart with its Secrets."""
+
+import base64
+import json
+import ssl
+from http.client import HTTPConnection, HTTPSConnection
+
+from cases.containers import url, wait_until_ready
+from harness.acls import DESCRIBE, Administrator, Right, User
+from harness.cluster import tolerant
+from harness.context import equal, eventually
+from harness.installation import PODS, Installation
+from harness.node_security import Operator
+from harness.registry import case
+from harness.security import ADMIN, password_of, start_secured
+
+
+def basic(user, password=None):
+    return "Basic " + base64.b64encode(f"{user}:{password or password_of(user)}".encode()).decode()
+
+
+def get(address, path, context=None, authorization=None):
+    """Returns the body, or the status and the code of a refusal."""
+    connection = HTTPSConnection(address, timeout=30, context=context) if context else HTTPConnection(address, timeout=30)
+    connection.request("GET", path, headers={"Authorization": authorization} if authorization else {})
+    with connection.getresponse() as response:
+        body = response.read().decode()
+        assert response.status != 401 or "Basic realm" in response.getheader("WWW-Authenticate")
+        return body if response.status == 200 else (response.status, json.loads(body).get("code"))
+
+
+@case(fresh=True, only_chronik=True)
+def http_demands_the_credentials_of_a_client(cx):
+    acl = {"enabled": True, "super_users": "User:ANONYMOUS"}
+    security = start_secured(cx, http={"tls": True, "authentication": True}, acl=acl)
+    security.add_user("alice")
+    address, tls = f"127.0.0.1:{cx.broker.http_port}", security.tls_context()
+    assert "alive" in get(address, "/livez") and "ready" in get(address, "/readyz", tls)
+    for path in ("/metrics", "/clusterz", "/api/v1/cluster", "/version", "/livez/../metrics"):
+        equal(get(address, path, None, basic(ADMIN)), (403, "TLS_REQUIRED"), path)
+        equal(get(address, path, tls), (401, "UNAUTHENTICATED"), path)
+    wrong = [basic("alice", "wrong"), basic("unknown"), "Bearer " + security.issuer.token("alice", lifetime_s=-3600)]
+    for authorization in [*wrong, "Basic !", "Digest x"]:
+        equal(get(address, "/metrics", tls, authorization), (401, "UNAUTHENTICATED"), authorization)
+
+    certificate = security.authority.issue("alice")
+    certified = security.tls_context(certificate)
+    logins = [(tls, basic("alice")), (tls, "bearer " + security.issuer.token("alice")), (certified, None)]
+    equal([get(address, "/metrics", *login) for login in logins], [(403, "FORBIDDEN")] * 3)
+    Administrator([cx.broker]).give(User("User:alice", []), Right(DESCRIBE, host="127.0.0.1"))
+    for login in logins:
+        assert f"\nchronik_http_authentication_failures_total {len(wrong)}\n" in get(address, "/metrics", *login)
+    security.authority.revoke(certificate)
+    eventually(lambda: not tolerant(lambda: get(address, "/version", certified))(), "the certificate is refused")
+
+    cx.broker.stop()
+    cx.broker.tables["http"]["open_probes"] = False
+    cx.broker.start()
+    equal([get(address, "/livez"), get(address, "/livez", tls)], [(403, "TLS_REQUIRED"), (401, "UNAUTHENTICATED")])
+    assert "alive" in get(address, "/livez", tls, basic("alice"))
+
+
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def a_secured_chart_serves_probes_and_grows(cx):
+    """The pods listen on all addresses of their own network, so the defaults of `[http]` apply."""
+    operator = Operator(cx, "prod=*.prod-headless.data.svc.cluster.local,prod.data,localhost")
+    names = {"tls.crt": "prod.crt", "tls.key": "prod.key", "ca.crt": "ca.crt", "cluster.secret": "cluster.secret"}
+    secret = {key: (operator.certs / name).read_text() for key, name in names.items()}
+    values = ["protocol=SASL_SSL", "acls=true", "tlsSecret=prod", "clusterSecret=prod", "adminSecret=prod"]
+    values = [f"security.{value}" for value in values]
+    secrets = {"prod": {**secret, "admin.password": password_of(ADMIN)}}
+    installation = Installation(cx, *values, "security.betweenNodes=connect", secrets=secrets)
+    for pod in PODS[:3]:
+        wait_until_ready(url(installation.release, pod, "readiness"))
+    host, tls = installation.release.host(PODS[0]), ssl.create_default_context(cadata=secret["ca.crt"])
+    equal(get(f"{host}:6092", "/metrics"), (403, "TLS_REQUIRED"))
+    equal(get(f"{host}:6092", "/metrics", tls), (401, "UNAUTHENTICATED"))
+    assert "chronik_node_certificate_expiry" in get(f"{host}:6092", "/metrics", tls, basic(ADMIN))
+
+    # Only the new pod starts with `require`.
+    installation.upgrade(*values, "replicas=4")
+    wait_until_ready(url(installation.release, PODS[3], "readiness"))
+
+    def healthy_status(*options):
+        ended = operator.administer(f"{host}:9092", "cluster", "status", *options, code=None)
+        return ended.code == 0 and ended.out
+
+    status = eventually(healthy_status, "open ports do not change the exit code", timeout_s=60)
+    assert "without authentication on nodes 1, 2, 3: wal, raft\n" in status, status
+    nodes = json.loads(eventually(lambda: healthy_status("-o", "json"), "the status"))["nodes"]
+    equal([[port["name"] for port in node["open_ports"]] for node in nodes], [["wal", "raft"]] * 3 + [[]])
