@@ -54,20 +54,20 @@ class Suite:
         """How many times as long as usual everything may take: CONFORMANCE_PATIENCE, for a machine that is busy with other things."""
         return PATIENCE
 
-    def start_broker(self, settings=None, port=None, **arguments):
+    def start_broker(self, settings=None, port=None, kinds=BROKERS, **arguments):
         """Another broker, fresh: the suite's settings, and these over them. Ended with the run unless `stop_broker` is first."""
         directory = self.directory / f"broker-{len(self._brokers)}"
         settings = {**self.module.SETTINGS, **(settings or {})}
-        broker = BROKERS[self.against](directory, settings, **arguments)
+        broker = kinds[self.against](directory, settings, **arguments)
         broker.port = port or broker.port
         self._brokers.append(broker)
         RUNNING.append(broker)
         return broker.start()
 
-    def start_cluster(self, settings, size):
+    def start_cluster(self, settings, size, kind=Cluster, **arguments):
         """The same with several nodes."""
         directory = self.directory / f"broker-{len(self._brokers)}"
-        cluster = Cluster(self.against, directory, {**self.module.SETTINGS, **settings}, size)
+        cluster = kind(self.against, directory, {**self.module.SETTINGS, **settings}, size, **arguments)
         self._brokers.append(cluster)
         RUNNING.append(cluster)
         cluster.start()

@@ -15,7 +15,7 @@ LISTS = HERE / "lists"
 DIFFERENCES = HERE / "differences.toml"
 
 # Tests that need these do not count in the share. The texts appear on the page.
-OUTSIDE = {"security": "TLS, SASL or ACLs"}
+OUTSIDE = {"kerberos": "Kerberos"}
 # These count as failures.
 INSIDE = {
     "by-design": "Chronik differs on purpose",

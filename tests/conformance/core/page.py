@@ -2,7 +2,7 @@
 
 from harness.broker import BASE_SETTINGS
 
-from core import gate, lists, pins
+from core import apis, gate, lists, pins
 from core.outcome import FAIL, PASS, SKIP, UNSTEADY
 
 PAGE = pins.ROOT / "docs" / "compatibility.md"
@@ -61,7 +61,7 @@ def text(suites, explanations):
         outside=", ".join(lists.OUTSIDE.values()),
         settings=settings(BASE_SETTINGS),
     )
-    return head + "\n".join(rows) + "\n" + not_served(suites, explanations) + "".join(details)
+    return head + "\n".join(rows) + "\n" + not_served(suites, explanations) + "".join(details) + apis.table()
 
 
 def not_served(suites, explanations):

@@ -5,13 +5,13 @@ import re
 import subprocess
 from pathlib import Path
 
-from core import lists
+from core import lists, registry
 from core.outcome import FAIL, PASS, SKIP, Outcome
 
 MODULE = Path(__file__).resolve().parents[2] / "go"
 PINS = [MODULE / "go.mod", MODULE / "go.sum"]
 
-TITLE = "franz-go"
+NAME = TITLE = "franz-go"
 VERSION = re.search(r"github\.com/twmb/franz-go v(\S+)", PINS[0].read_text()).group(1)
 ABOUT = (
     "A client library in Go. The suite consists of the tests of its package `kgo` that need a broker, from the Go module proxy. Subtests are listed separately."
@@ -42,22 +42,22 @@ def prepare(cache):
 
 def tests(cx):
     """The parts of a test are known once they ran: from the lists of what was seen."""
-    parts = sorted({name for seen in lists.both(cx.name) for name in seen if "/" in name})
+    parts = sorted({name for seen in lists.both(NAME) for name in seen if "/" in name})
     have_parts = {whole(name) for name in parts}
-    return [name for name in json.loads((cx.cache / "tests.json").read_text()) if name not in have_parts] + parts
+    return [name for name in json.loads((registry.cache_of(NAME) / "tests.json").read_text()) if name not in have_parts] + parts
 
 
-def run(cx, names):
+def run(cx, names, connection=None):
     group, wanted = sorted({whole(name) for name in names}), set(names)
     directory = cx.directory / "tests"
     directory.mkdir()
-    command = [cx.cache / "kgo-tests", "-test.v", f"-test.run=^({'|'.join(group)})$", f"-test.timeout={TIMEOUT_S * cx.patience - 10}s"]
+    command = [registry.cache_of(NAME) / "kgo-tests", "-test.v", f"-test.run=^({'|'.join(group)})$", f"-test.timeout={TIMEOUT_S * cx.patience - 10}s"]
     known = tests(cx)
     # Skipping `range` would also skip `range/848`.
     unwanted = [name for name in known if whole(name) in group and not any(f"{own}/".startswith(f"{name}/") for own in wanted)]
     if unwanted:
         command.append("-test.skip=" + "|".join("/".join(f"^{re.escape(part)}$" for part in name.split("/")) for name in unwanted))
-    environment = {"KGO_SEEDS": cx.bootstrap, "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": str(RECORDS)}
+    environment = {**(connection or {"KGO_SEEDS": cx.bootstrap}), "KGO_TEST_RF": "1", "KGO_TEST_RECORDS": str(RECORDS)}
     code, said = cx.execute(command, TIMEOUT_S * cx.patience, log="kgo", environment=environment, cwd=directory)
     ended = {name: (OUTCOMES[outcome], float(seconds)) for outcome, name, seconds in ENDED.findall(said)}
     # The name of a subtest can contain a slash: `range` and `range/848` are two subtests.

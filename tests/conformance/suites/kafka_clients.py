@@ -7,6 +7,7 @@ import subprocess
 import xml.etree.ElementTree as xml
 from pathlib import Path
 
+from core import registry
 from core.outcome import FAIL, Outcome
 
 HERE = Path(__file__).resolve().parents[1] / "kafka-clients"
@@ -18,7 +19,8 @@ ABOUT = (
     "The tests of Apache Kafka for its own consumer, producer and admin client, from Maven Central "
     "(`kafka-clients-integration-tests`, classifier `test`). Each test gets a new broker in a separate process, also for "
     "Apache Kafka. Tests that access objects inside the broker, or load a Java class into it, are skipped on both. Tests that "
-    "need several brokers or read the broker's Java metrics fail on both."
+    "need several brokers or read the broker's Java metrics fail on both. `GroupAuthorizerIntegrationTest` runs with users in the "
+    "place of its principal type `Group`, through the relay of the security tests below."
 )
 SETTINGS = {}
 PINS = [HERE / "pom.xml", *SOURCES]
@@ -32,6 +34,7 @@ SUBSET = [
     ).split()
 ] + [
     "PlaintextConsumerTest.testClassic*",
+    "DescribeAuthorizedOperationsTest.*",
     "DynamicGroupConfigIntegrationTest.*",
     "ProducerIntegrationTest.testTransactionWithAndWithoutSend*",
     "ShareConsumerTest.testExplicitAcknowledgeReleasePollAccept",
@@ -96,23 +99,24 @@ def run_lane(cx, lane, remaining):
 
 def machine(cx, against, names, timeout_s, lane=0):
     """Outcomes as a Java machine tells them. Its class path begins with the classes of ours that replace the suite's."""
-    arguments = []
+    cache, arguments = registry.cache_of("kafka-clients"), []
     if names is not None:
         (cx.directory / f"names-{lane}").write_text("".join(f"{name}\n" for name in sorted(names)))
         arguments = [cx.directory / f"names-{lane}"]
     ports = (LAST_PORT + 1 - FIRST_PORT) // cx.parallel
     settings = {
         "conformance.against": against,
+        "conformance.classes": ",".join(getattr(cx.module, "CLASSES", [])),
         "conformance.directory": cx.directory,
         "conformance.server": os.environ["E2E_SERVER"],
-        "conformance.kafka.path": f"{cx.cache / 'classes'}:{os.environ['E2E_KAFKA_JARS']}/*",
+        "conformance.kafka.path": f"{cache / 'classes'}:{os.environ['E2E_KAFKA_JARS']}/*",
         "conformance.port.first": FIRST_PORT + lane * ports,
         "conformance.port.last": FIRST_PORT + (lane + 1) * ports - 1,
         "log4j2.configurationFile": HERE.parents[1] / "kafka" / "log4j2.properties",
     }
     command = [*JAVA, *(f"-D{key}={value}" for key, value in settings.items())]
-    jars = [str(path) for path in sorted((cx.cache / "lib").glob("*.jar"))]
-    command += ["-cp", ":".join([str(cx.cache / "classes"), *jars]), "chronik.conformance.Run", *arguments]
+    jars = [str(path) for path in sorted((cache / "lib").glob("*.jar"))]
+    command += ["-cp", ":".join([str(cache / "classes"), *jars]), "chronik.conformance.Run", *arguments]
     for line in cx.lines(command, timeout_s, log=f"machine-{against}-{lane}"):
         if line.startswith('{"test":'):
             told = json.loads(line)

@@ -8,12 +8,13 @@ import tarfile
 from pathlib import Path
 
 from core.outcome import FAIL, Outcome
+from core.secured import SECURED
 
 TITLE = "kafka-python"
 VERSION = "3.0.12"
 ABOUT = (
-    "A client library in pure Python. The tests are in its source archive on PyPI. The tests for TLS and SASL try to start "
-    "a broker of their own from a Kafka distribution, so they fail or are skipped on any broker."
+    "A client library in pure Python. The tests are in its source archive on PyPI. The tests for TLS and SASL would start "
+    "a broker of their own, and get a listener of the broker under test instead."
 )
 # Its fixtures are written for broker 0, and for an address that was configured.
 SETTINGS = {"node.id": "0", "advertised.listeners": "PLAINTEXT://127.0.0.1:PORT"}
@@ -27,11 +28,7 @@ TOOLS = [
     "pytest==9.2.0", "pytest-mock==3.17.0", "pytest-timeout==2.4.0", "py==1.11.0",
     "python-snappy==0.7.3", "lz4==4.4.5", "zstandard==0.25.0", "crc32c==2.9.post0",
 ]
-# What its own fixtures start Kafka with.
-AUTHORIZER = {
-    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-    "allow.everyone.if.no.acl.found": "true",
-}
+SECURED_FILES = ("test/integration/test_sasl_", "test/integration/test_ssl_")
 TIMEOUT_S = 900
 
 
@@ -59,13 +56,23 @@ def tests(cx):
 
 
 def run(cx, names):
-    broker = cx.start_broker(AUTHORIZER if cx.against == "kafka" else {})
+    """Its own fixtures start Kafka with an authorizer."""
+    if plain := [name for name in names if not name.startswith(SECURED_FILES)]:
+        yield from run_on(cx, plain, "pytest", {"KAFKA_URI": f"kafka://{cx.start_broker(kinds=SECURED).bootstrap}"})
+    if secured := [name for name in names if name.startswith(SECURED_FILES)]:
+        broker = cx.start_broker(kinds=SECURED, protocols=["SSL", "SASL_PLAINTEXT"])
+        shutil.copy(broker.ca_file, broker.certificates / "ca-cert")
+        listeners = {"LISTENER_PORTS": json.dumps(broker.ports), "CERTIFICATES": str(broker.certificates)}
+        yield from run_on(cx, secured, "pytest-secured", {"PYTEST_PLUGINS": "kafka_python_secured", **listeners})
+
+
+def run_on(cx, names, log, connection):
     outcomes = cx.directory / "pytest.jsonl"
     left, attempt = list(names), 0
     while left:
         attempt += 1
         outcomes.write_text("")
-        code, said = pytest(cx, *left, log=f"pytest-{attempt}", uri=f"kafka://{broker.bootstrap}", outcomes=outcomes)
+        code, said = pytest(cx, *left, log=f"{log}-{attempt}", connection=connection, outcomes=outcomes)
         ended = [Outcome(**json.loads(line)) for line in outcomes.read_text().splitlines()]
         yield from ended
         left = left[len(ended) :]
@@ -75,9 +82,9 @@ def run(cx, names):
             yield Outcome(left.pop(0), FAIL, 0.0, f"pytest ended with {code}: {last}")
 
 
-def pytest(cx, *arguments, log, uri="kafka://none", outcomes="/dev/null"):
+def pytest(cx, *arguments, log, connection=None, outcomes="/dev/null"):
     environment = {
-        "KAFKA_URI": uri,
+        **(connection or {"KAFKA_URI": "kafka://none"}),
         "KAFKA_VERSION": cx.kafka_version,
         "KAFKA_ROOT": str(cx.directory),
         "PYTHONPATH": str(SHIMS),

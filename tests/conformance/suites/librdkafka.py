@@ -8,7 +8,7 @@ import threading
 import time
 from pathlib import Path
 
-from core import npm, registry
+from core import npm, registry, secured
 from core.outcome import FAIL, PASS, SKIP, Outcome
 
 TITLE = "librdkafka"
@@ -19,6 +19,8 @@ ABOUT = (
     "manual. Two tests of groups run with Kafka's default `group.initial.rebalance.delay.ms`. Tests that create topics with three "
     "replicas, such as `0103_transactions`, run on three nodes. `0098_consumer_txn` skips itself without the library RapidJSON, "
     "and `do_test_all_compression_codecs` fails without zstd. "
+    "The tests of ACLs and SASL get a broker with an authorizer, and log in with SCRAM over TLS where they can. `0097_ssl_verify` and "
+    "`0126_oauthbearer_oidc` skip themselves without the certificates and the token server of the tool trivup. "
     "Kafka's result for `0174_share_consumer_concurrency` is from an overloaded machine."
 )
 PACKAGE = "@confluentinc/kafka-javascript@1.10.1"
@@ -33,7 +35,7 @@ SUBSET = [
 ] + [
     f"0081_admin/do_test_{what}"
     for what in (
-        "CreateTopics DeleteTopics CreatePartitions DescribeConfigs DeleteRecords DeleteGroups DescribeTopics DescribeCluster ListOffsets "
+        "CreateTopics DeleteTopics CreatePartitions DescribeConfigs DeleteRecords DeleteGroups ListOffsets "
         "DeleteConsumerGroupOffsets AlterConsumerGroupOffsets"
     ).split()
 ]
@@ -71,7 +73,13 @@ PARTS = {
 GATHERING = ("0113", "0118")
 INITIAL_REBALANCE_DELAY_MS = "3000"
 # These create topics with three replicas.
-ON_THREE_NODES = ("0103", "0107", "0111")
+ON_THREE_NODES = ("0103", "0107", "0111", "0135", "0142")
+# Numbers and parts that get a broker with an authorizer, and its further listeners. The client uses that listener.
+SECURED = {
+    **dict.fromkeys(["0109", "0115", "0119", "do_test_CreateAcls", "do_test_DeleteAcls", "do_test_DescribeAcls"], ()),
+    **dict.fromkeys(["0135", "0142", "do_test_DescribeCluster", "do_test_DescribeTopics"], ("SASL_SSL",)),
+    "do_test_DescribeConsumerGroups_with_authorized_ops": ("SASL_SSL",),
+}
 
 NOT_RUN = re.compile(r"TEST_F_(LOCAL|SOCKEM|MANUAL)")
 # The last declaration before a sub-test begins names it.
@@ -136,13 +144,25 @@ def run(cx, names, protocol="classic"):
 
     def process(scenario, number, part, wanted):
         settings, is_cluster = settings_of(scenario, number), number in ON_THREE_NODES
-        key = (str(settings), is_cluster)
+        protocols = SECURED.get(part or number)
+        # The ACLs of one test would affect the others.
+        key = (number, part) if protocols is not None else (str(settings), is_cluster)
         with starting:
             if key not in brokers or not brokers[key].running():
-                brokers[key] = cx.start_cluster(settings, 3) if is_cluster else cx.start_broker(settings)
+                brokers[key] = start(cx, settings, is_cluster, protocols)
         yield from one_process(cx, brokers[key], home, number, part, scenario, wanted, protocol)
+        if protocols is not None:
+            brokers[key].kill()
 
     return cx.in_parallel(process(*key, wanted) for key, wanted in processes(chosen).items())
+
+
+def start(cx, settings, is_cluster, protocols):
+    if protocols is None:
+        return cx.start_cluster(settings, 3) if is_cluster else cx.start_broker(settings)
+    if is_cluster:
+        return cx.start_cluster(settings, 3, secured.SecuredCluster, protocols=protocols)
+    return cx.start_broker(settings, kinds=secured.SECURED, protocols=protocols)
 
 
 def settings_of(scenario, number):
@@ -166,7 +186,7 @@ def one_process(cx, broker, home, number, part, scenario, wanted, protocol):
     log = "-".join([number, scenario, re.sub(r"\W+", "_", part)]).rstrip("-")
     configuration = cx.directory / f"{log}.conf"
     configuration.write_text(
-        f"bootstrap.servers={broker.bootstrap}\ntest.topic.random=true\ntest.timeout.multiplier={TIMEOUT_MULTIPLIER * cx.patience}\n"
+        f"{connection(broker)}test.topic.random=true\ntest.timeout.multiplier={TIMEOUT_MULTIPLIER * cx.patience}\n"
     )
     source = sources(cx)
     environment = {
@@ -194,6 +214,16 @@ def one_process(cx, broker, home, number, part, scenario, wanted, protocol):
         yield outcome(name, summary.get(name.partition("/")[0]), code, time.monotonic() - started, "; ".join(said))
 
 
+def connection(broker):
+    """Returns the client's settings for the listener with TLS and SASL, if the broker has one."""
+    if port := getattr(broker, "ports", {}).get("SASL_SSL"):
+        return (
+            f"bootstrap.servers=127.0.0.1:{port}\nsecurity.protocol=sasl_ssl\nssl.ca.location={broker.ca_file}\n"
+            f"sasl.mechanism=SCRAM-SHA-512\nsasl.username={secured.USER}\nsasl.password={secured.PASSWORD}\n"
+        )
+    return f"bootstrap.servers={broker.bootstrap}\n"
+
+
 def outcome(name, summary, code, seconds, said):
     """A process that failed as a whole has failed in all its tests but those that it says failed or were skipped."""
     if code is None or summary is None:
@@ -208,7 +238,7 @@ def kafka_home(home):
     """What tests expect of an installation of Apache Kafka: scripts over the jars that are here already."""
     scripts = {
         "kafka-topics.sh": 'org.apache.kafka.tools.TopicCommand "$@"',
-        "kafka-acls.sh": 'kafka.admin.AclCommand "$@"',
+        "kafka-acls.sh": 'org.apache.kafka.tools.AclCommand "$@"',
         "kafka-run-class.sh": '"$@"',
     }
     (home / "bin").mkdir(parents=True)

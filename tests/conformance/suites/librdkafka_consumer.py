@@ -29,8 +29,8 @@ def tests(cx):
 
 
 def is_left_out(name):
-    """Share groups and most admin requests do not depend on the protocol, and librdkafka describes only classic groups here."""
-    if name == "0081_admin/do_test_DescribeConsumerGroups":
+    """Logins, share groups and most admin requests do not depend on the protocol, and librdkafka describes only classic groups here."""
+    if name == "0081_admin/do_test_DescribeConsumerGroups" or name.startswith(("0135", "0142")):
         return True
     return "_share_consumer_" in name or (name.startswith("0081_admin/") and "group" not in name.lower())
 

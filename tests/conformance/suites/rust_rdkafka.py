@@ -14,7 +14,7 @@ TITLE = "rust-rdkafka"
 VERSION = "0.39.0"
 ABOUT = (
     "The most common client for Rust (crate `rdkafka`), based on librdkafka. It is linked with the librdkafka of the suite "
-    "above."
+    "above. It has no tests of TLS, SASL or ACLs."
 )
 # Node 0 on the usual port, three partitions: what its authors run it against, and one test looks for exactly that.
 SETTINGS = {"node.id": "0", "num.partitions": "3"}

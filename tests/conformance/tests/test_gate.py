@@ -81,12 +81,12 @@ class Explained(unittest.TestCase):
 
 class Share(unittest.TestCase):
     def test_what_lies_outside_does_not_count(self):
-        inside, outside = CAUSE, Difference("s", "b", "security", "…")
+        inside, outside = CAUSE, Difference("s", "b", "kerberos", "…")
         self.assertEqual(gate.counts("s", KAFKA, OURS, Explanations((inside,))), (2, 2, 1))
         self.assertEqual(gate.counts("s", KAFKA, OURS, Explanations((outside,))), (2, 1, 1))
 
     def test_a_passing_test_counts_whatever_a_pattern_says(self):
-        explanations = Explanations((Difference("s", "*", "security", "…"),))
+        explanations = Explanations((Difference("s", "*", "kerberos", "…"),))
         self.assertEqual(gate.counts("s", KAFKA, OURS, explanations), (2, 1, 1))
 
     def test_the_bound(self):

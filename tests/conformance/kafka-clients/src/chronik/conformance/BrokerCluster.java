@@ -66,6 +66,10 @@ public final class BrokerCluster implements ClusterInstance {
         }
     }
 
+    BrokerProcess process() {
+        return broker;
+    }
+
     @Override
     public boolean started() {
         return broker != null && broker.running();
@@ -74,6 +78,7 @@ public final class BrokerCluster implements ClusterInstance {
     @Override
     public void stop() {
         if (broker != null && !stopped) {
+            broker.disconnect();
             broker.stop();
             broker.remove();
         }
@@ -134,6 +139,9 @@ public final class BrokerCluster implements ClusterInstance {
 
     @Override
     public Map<Integer, ControllerServer> controllers() {
+        if (!broker.relays.isEmpty()) {
+            return Map.of(Settings.NODE_ID, OutsideBroker.controller(broker));
+        }
         return new OutsideMap<>("a controller", Set.of(Settings.NODE_ID));
     }
 
@@ -154,7 +162,7 @@ public final class BrokerCluster implements ClusterInstance {
 
     @Override
     public String bootstrapServers() {
-        return broker.bootstrap();
+        return "localhost:" + broker.port(clientListener());
     }
 
     @Override
@@ -229,7 +237,7 @@ public final class BrokerCluster implements ClusterInstance {
 
     @Override
     public void waitTopicCreation(String topic, int partitions) throws InterruptedException {
-        try (Admin admin = admin()) {
+        try (Admin admin = broker.admin()) {
             TestUtils.waitForCondition(() -> {
                 try {
                     var found = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions();
@@ -243,7 +251,7 @@ public final class BrokerCluster implements ClusterInstance {
 
     @Override
     public void waitTopicDeletion(String topic) throws InterruptedException {
-        try (Admin admin = admin()) {
+        try (Admin admin = broker.admin()) {
             TestUtils.waitForCondition(() -> {
                 try {
                     admin.describeTopics(List.of(topic)).allTopicNames().get();
@@ -281,12 +289,10 @@ public final class BrokerCluster implements ClusterInstance {
     @Override
     public void waitAcls(AclBindingFilter filter, Collection<AccessControlEntry> entries) throws InterruptedException {
         Set<AccessControlEntry> expected = Set.copyOf(entries);
-        try (Admin admin = admin()) {
-            TestUtils.waitForCondition(() -> {
-                var found = admin.describeAcls(filter).values().get();
-                return found.stream().map(AclBinding::entry).collect(java.util.stream.Collectors.toSet()).equals(expected);
-            }, WAIT_MS, "the ACLs are not " + expected);
-        }
+        TestUtils.waitForCondition(() -> {
+            var found = new OutsideAuthorizer(broker).acls(filter);
+            return found.stream().map(AclBinding::entry).collect(java.util.stream.Collectors.toSet()).equals(expected);
+        }, WAIT_MS, "the ACLs are not " + expected);
     }
 
     private interface Question<T> {
@@ -294,7 +300,7 @@ public final class BrokerCluster implements ClusterInstance {
     }
 
     private <T> T ask(Question<T> question) {
-        try (Admin admin = admin()) {
+        try (Admin admin = broker.admin()) {
             return question.put(admin);
         } catch (Exception e) {
             throw new IllegalStateException(e);

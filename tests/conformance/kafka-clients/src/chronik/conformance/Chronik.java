@@ -28,7 +28,7 @@ final class Chronik extends BrokerProcess {
         "transaction.state.log.replication.factor", "transaction.state.log.min.isr",
         "share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
         // threads, batching and polling of Apache Kafka's coordinators
-        "group.coordinator.", "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "group.coordinator.", "group.consumer.regex.refresh.interval.ms", "transaction.abort.timed.out.transaction.cleanup.interval.ms",
         // several brokers: copies, elections, heartbeats between nodes, a stop that hands partitions over
         "offsets.topic.replication.factor", "default.replication.factor", "min.insync.replicas", "replica.", "controlled.shutdown.",
         "unclean.leader.election.", "auto.leader.rebalance.", "broker.heartbeat.interval.ms", "broker.session.timeout.ms",
@@ -41,12 +41,9 @@ final class Chronik extends BrokerProcess {
     private Process process;
     private boolean broughtDown;
 
-    Chronik(Settings settings) throws IOException {
+    Chronik(Settings settings) throws Exception {
         super(settings);
-        if (!settings.plaintext()) {
-            throw new Skip("security: " + settings.config().brokerSecurityProtocol());
-        }
-        Files.writeString(directory.resolve("chronik.toml"), file());
+        Files.writeString(directory.resolve("chronik.toml"), file() + securityTables());
     }
 
     private String file() {
@@ -58,6 +55,37 @@ final class Chronik extends BrokerProcess {
                 text.append('"' + setting.getKey() + "\" = " + toml(setting.getValue()) + "\n");
             }
         }
+        return text.toString();
+    }
+
+    private String securityTables() throws IOException {
+        StringBuilder text = new StringBuilder();
+        if (security.acls) {
+            text.append("[acl]\nenabled = true\nsuper_users = [\"" + String.join("\", \"", security.superUsers) + "\"]\n");
+        } else if (security.sasl) {
+            // Unlike Kafka, Chronik enforces ACLs by default once it has an administrator.
+            text.append("[acl]\nenabled = false\n");
+        }
+        if (security.sasl) {
+            text.append("""
+                [security]
+                protocol = "SASL_PLAINTEXT"
+                [sasl]
+                mechanisms = "%s"
+                allow_plain_without_tls = true
+                admin_user = "%s"
+                admin_password_file = "%s"
+                """.formatted(
+                    String.join(",", security.mechanisms), Security.ADMIN,
+                    Files.writeString(Files.createTempFile(directory, "admin", ".password"), Security.ADMIN_PASSWORD)));
+        }
+        relays.forEach((name, relay) -> text.append("""
+            [[listeners]]
+            name = "%s"
+            address = "127.0.0.1:%d"
+            advertise = "localhost:%d"
+            protocol = "SASL_PLAINTEXT"
+            """.formatted(name, relay.brokerPort, relay.port)));
         return text.toString();
     }
 
@@ -84,6 +112,7 @@ final class Chronik extends BrokerProcess {
             Thread.sleep(5);
         }
         if (!broughtDown) {
+            createScramUsers();
             bringDown();
             broughtDown = true;
         }
@@ -104,7 +133,7 @@ final class Chronik extends BrokerProcess {
         if (updates.isEmpty()) {
             return;
         }
-        try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap()))) {
+        try (Admin admin = admin()) {
             admin.updateFeatures(updates).all().get();
         }
     }

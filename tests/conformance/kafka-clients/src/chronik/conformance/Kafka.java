@@ -7,7 +7,6 @@ import java.util.Map;
 import java.util.Properties;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
-import org.apache.kafka.common.test.JaasUtils;
 import org.apache.kafka.server.common.MetadataVersion;
 
 /** Apache Kafka, broker and controller in one, in the process of {@link KafkaHost}. */
@@ -31,8 +30,8 @@ final class Kafka extends BrokerProcess {
     }
 
     private Properties file() throws IOException {
-        String listener = settings.config().brokerListenerName().value();
-        String protocol = settings.config().brokerSecurityProtocol().name;
+        String listener = relays.isEmpty() ? settings.config().brokerListenerName().value() : "ADMIN";
+        String protocol = security.protocol();
         int controllerPort = freePort();
         Map<String, String> values = new TreeMap<>();
         values.put("process.roles", "broker,controller");
@@ -50,13 +49,21 @@ final class Kafka extends BrokerProcess {
         values.put("share.coordinator.state.topic.replication.factor", "1");
         values.put("share.coordinator.state.topic.min.isr", "1");
         values.put("log.cleaner.dedupe.buffer.size", "2097152");
-        if (!settings.plaintext()) {
-            values.put("sasl.enabled.mechanisms", "PLAIN");
+        relays.forEach((name, relay) -> {
+            values.merge("listeners", "," + name + "://localhost:" + relay.brokerPort, String::concat);
+            values.merge("advertised.listeners", "," + name + "://localhost:" + relay.port, String::concat);
+            values.merge("listener.security.protocol.map", "," + name + ":" + protocol, String::concat);
+            values.putAll(logins(name));
+        });
+        if (security.sasl) {
+            values.put(Security.MECHANISMS, String.join(",", security.mechanisms));
             values.put("sasl.mechanism.inter.broker.protocol", "PLAIN");
-            values.put("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+            values.putAll(logins(listener));
+        }
+        if (security.acls) {
+            values.put(Security.AUTHORIZER, "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
             // Broker and controller are one process and trust each other.
-            values.put("super.users", "User:" + JaasUtils.KAFKA_PLAIN_ADMIN + ";User:ANONYMOUS");
-            values.put("listener.name." + listener.toLowerCase() + ".plain.sasl.jaas.config", users());
+            values.put(Security.SUPER_USERS, String.join(";", security.superUsers) + ";User:ANONYMOUS");
         }
         values.putAll(settings.asked());
         Properties file = new Properties();
@@ -65,18 +72,23 @@ final class Kafka extends BrokerProcess {
     }
 
     /** The users that the tests' clients log in as. */
-    private static String users() {
-        String admin = JaasUtils.KAFKA_PLAIN_ADMIN;
-        return "org.apache.kafka.common.security.plain.PlainLoginModule required"
-            + " username=\"" + admin + "\" password=\"" + JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD + "\""
-            + " user_" + admin + "=\"" + JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD + "\""
-            + " user_" + JaasUtils.KAFKA_PLAIN_USER1 + "=\"" + JaasUtils.KAFKA_PLAIN_USER1_PASSWORD + "\";";
+    private Map<String, String> logins(String listener) {
+        StringBuilder users = new StringBuilder(" user_" + Security.ADMIN + "=\"" + Security.ADMIN_PASSWORD + '"');
+        security.passwords.forEach((user, password) -> users.append(" user_" + user + "=\"" + password + '"'));
+        String prefix = "listener.name." + listener.toLowerCase();
+        return Map.of(
+            prefix + ".plain.sasl.jaas.config", Security.adminLogin(users.toString()),
+            prefix + ".scram-sha-256.sasl.jaas.config", "org.apache.kafka.common.security.scram.ScramLoginModule required;"
+        );
     }
 
     @Override
     void start() throws Exception {
         KafkaHost.tell("start", properties.toString());
         running = true;
+        if (security.usesScram()) {
+            createScramUsers();
+        }
     }
 
     @Override

@@ -20,6 +20,8 @@ import org.junit.platform.launcher.core.LauncherFactory;
 /** Runs tests of the suite, one after the other, with a line of JSON for each on standard output: {@code Run [NAMES]}. */
 public final class Run {
     private static final String SUITE = "kafka-clients-integration-tests";
+    /** Classes to run in the place of that archive, separated by commas. */
+    private static final String CLASSES = System.getProperty("conformance.classes", "");
     private static final int TEST_TIMEOUT_S = 120;
     private static final int HANG_S = 180;
 
@@ -60,17 +62,25 @@ public final class Run {
     }
 
     private static boolean isTest(Method method) {
+        // Named classes also have tests that use no broker.
+        boolean takesAll = CLASSES.isEmpty() || kafka.server.QuorumTestHarness.class.isAssignableFrom(method.getDeclaringClass());
         return Arrays.stream(method.getAnnotations())
             .map(annotation -> annotation.annotationType().getSimpleName())
-            .anyMatch(name -> name.equals("Test") || name.equals("ParameterizedTest") || name.startsWith("Cluster"));
+            .anyMatch(name -> takesAll && (name.equals("Test") || name.equals("ParameterizedTest")) || name.startsWith("Cluster"));
     }
 
     /** The suite's classes, by the names in its archive. */
     private static List<Class<?>> classes() throws IOException, ClassNotFoundException {
+        List<Class<?>> classes = new ArrayList<>();
+        if (!CLASSES.isEmpty()) {
+            for (String name : CLASSES.split(",")) {
+                classes.add(Class.forName(name));
+            }
+            return classes;
+        }
         String archive = Arrays.stream(System.getProperty("java.class.path").split(File.pathSeparator))
             .filter(entry -> entry.contains(SUITE))
             .findFirst().orElseThrow();
-        List<Class<?>> classes = new ArrayList<>();
         try (JarFile jar = new JarFile(archive)) {
             for (String entry : jar.stream().map(Object::toString).filter(name -> name.endsWith("Test.class")).sorted().toList()) {
                 if (!entry.contains("$")) {

@@ -3,7 +3,6 @@ package chronik.conformance;
 import java.util.Map;
 import java.util.TreeMap;
 import kafka.server.KafkaConfig;
-import org.apache.kafka.common.security.auth.SecurityProtocol;
 import org.apache.kafka.common.test.api.ClusterConfig;
 
 /** The settings that a test's annotation asks for, as far as one broker that is a process can be given them. */
@@ -20,7 +19,9 @@ final class Settings {
         asked = new TreeMap<>(config.serverProperties());
         asked.putAll(config.perServerOverrideProperties().getOrDefault(NODE_ID, Map.of()));
         asked.keySet().retainAll(KafkaConfig.configDef().names());
+        asked.remove(Security.PRINCIPAL_BUILDER);
         asked.forEach(Settings::refuseClassOfTests);
+        asked.keySet().removeAll(Security.REPLACED);
         asked.replaceAll(Settings::forOneBroker);
     }
 
@@ -30,10 +31,6 @@ final class Settings {
 
     ClusterConfig config() {
         return config;
-    }
-
-    boolean plaintext() {
-        return config.brokerSecurityProtocol() == SecurityProtocol.PLAINTEXT;
     }
 
     /** The tests' clusters often have three brokers; what says how many copies there are is brought down to one. */
