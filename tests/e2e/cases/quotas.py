@@ -3,7 +3,6 @@
 import socket
 import time
 
-import kafka.protocol.admin as admin
 from confluent_kafka import Producer
 from harness import http, wire
 from harness.broker import free_port
@@ -13,6 +12,7 @@ from harness.conversation import Connection
 from harness.registry import case
 from harness.security import ADMIN, Security
 from harness.share import Group, Member
+from kafka.protocol import admin
 from kafka.protocol.consumer import FetchRequest
 from kafka.protocol.metadata import ApiVersionsRequest, MetadataRequest
 from kafka.protocol.producer import ProduceRequest

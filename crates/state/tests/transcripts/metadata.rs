@@ -347,13 +347,12 @@ fn describe(record: &Record) -> String {
             record.partition_epoch,
             rest(&record.eligible_leaders, record.last_known_leader, record.recovering, record.min_in_sync_replicas),
         ),
-        Record::Acl(_) | Record::RemoveAcl(_) => format!("{record:?}"),
         Record::RemoveTopic(record) => format!("remove {}", record.topic_id.0[0]),
         Record::Config(record) => {
             format!("config {:?} {:?} {} {:?}", record.resource.kind, record.resource.name, record.name, record.value)
         }
-        _ => format!("{record:?}"),
         Record::Succession(record) => format!("{} have led, brokers {:?} stay", record.leaders.len(), record.brokers),
         Record::ProducerIds(record) => format!("producer ids below {} for {}", record.next, record.broker_id),
+        _ => format!("{record:?}"),
     }
 }
