@@ -1,16 +1,19 @@
-//! Five fuzz targets: each takes bytes that nobody vouches for through one door of the server, as deep as it goes, and
-//! panics when a promise is broken. An engine drives them (`cargo xtask fuzz`), or a replay of what it found.
+//! The fuzz targets: each passes untrusted bytes to one part of the server, as deep as they go, and panics when a
+//! check fails. An engine drives them (`cargo xtask fuzz`), or a replay of what it found.
 
 mod archive;
 pub mod batches;
 pub mod config;
 mod forge;
 mod lives;
+pub mod logins;
 mod memory;
+pub mod principals;
 mod random;
 pub mod replay;
 mod seeds;
 pub mod requests;
+pub mod sasl;
 pub mod segments;
 mod storage;
 pub mod wal;
@@ -36,6 +39,9 @@ pub const TARGETS: &[Target] = &[
     Target { name: "wal", limits: wal::LIMITS, run: wal::run, seeds: wal::seeds },
     Target { name: "segments", limits: segments::LIMITS, run: segments::run, seeds: segments::seeds },
     Target { name: "config", limits: config::LIMITS, run: config::run, seeds: config::seeds },
+    Target { name: "logins", limits: logins::LIMITS, run: logins::run, seeds: logins::seeds },
+    Target { name: "sasl", limits: sasl::LIMITS, run: sasl::run, seeds: sasl::seeds },
+    Target { name: "principals", limits: principals::LIMITS, run: principals::run, seeds: principals::seeds },
 ];
 
 /// The engine's own mutation of `size` bytes in a buffer of `size_max`: the new size is returned.

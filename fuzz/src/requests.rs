@@ -57,7 +57,7 @@ fn same(before: &[u8], after: &[u8]) {
 }
 
 /// A node that is small and never waits.
-fn config() -> Config {
+pub(crate) fn config() -> Config {
     let settings = [
         ("offsets.topic.num.partitions", "2"),
         ("transaction.state.log.num.partitions", "2"),
@@ -100,14 +100,14 @@ fn known() -> &'static [u8] {
 }
 
 /// A request as a frame.
-fn frame<M: KafkaRequest + KafkaEncode>(request: &M, version: i16) -> Vec<u8> {
+pub(crate) fn frame<M: KafkaRequest + KafkaEncode>(request: &M, version: i16) -> Vec<u8> {
     let mut buffer = BytesMut::new();
     encode_request(&mut buffer, i32::from(version) + 1000, Some("fuzz"), request, version).expect("an honest request");
     buffer.to_vec()
 }
 
 /// The frames of `bytes`, without their lengths; what is left at the end or has no length is none.
-fn frames(mut bytes: &[u8]) -> Vec<&[u8]> {
+pub(crate) fn frames(mut bytes: &[u8]) -> Vec<&[u8]> {
     let mut frames = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk::<4>() {
         let Some(frame) = usize::try_from(i32::from_be_bytes(*length)).ok().and_then(|length| rest.get(..length)) else { break };

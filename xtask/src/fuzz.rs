@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: hostile bytes at five doors of the server. The targets are in `fuzz/`.
+//! `cargo xtask fuzz`: untrusted bytes for the parts of the server that read them. The targets are in `fuzz/`.
 
 use std::fs;
 use std::io::Write;
@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail};
 
 use crate::process::{self, cache, cargo, root};
 
-const TARGETS: &[&str] = &["requests", "batches", "wal", "segments", "config"];
+const TARGETS: &[&str] = &["requests", "batches", "wal", "segments", "config", "logins", "sasl", "principals"];
 /// Longest input of each target, in bytes: a data directory is larger than a batch.
 const INPUT_BYTES_MAX: &[(&str, usize)] =
     &[("requests", 16 << 10), ("batches", 16 << 10), ("wal", 96 << 10), ("segments", 96 << 10), ("config", 4096)];

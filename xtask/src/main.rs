@@ -45,7 +45,8 @@ cargo xtask <command>
         --page     write docs/compatibility.md from the lists, and nothing else
 
   fuzz TARGET [--minutes N] | --replay | --seeds | --minimise TARGET
-        Hostile bytes: requests, batches, wal, segments, config. Ends at the first finding. See docs/fuzzing.md.
+        Hostile bytes: requests, batches, wal, segments, config, logins, sasl, principals. Ends at the first finding.
+        See docs/fuzzing.md.
         --replay      the corpora and all past findings once, without the engine; part of `test`
 
   differ [--seed N] [--requests N] [--only API]… [--all]
