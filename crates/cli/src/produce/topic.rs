@@ -19,6 +19,9 @@ const CREATION: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
 const METADATA: Versions = Versions::new(4, 12);
 const DESCRIBE_CONFIGS: Versions = Versions::new(1, 4);
+const METADATA_WITH_OPERATIONS: Versions = Versions::new(8, 12);
+/// Bit of DescribeConfigs among the authorized operations (KIP-430).
+const DESCRIBE_CONFIGS_BIT: i32 = 1 << 10;
 const TOPIC_RESOURCE: i8 = 2;
 const MESSAGE_BYTES_MAX: &str = "max.message.bytes";
 
@@ -58,6 +61,9 @@ async fn ask_for_creation(cluster: &Cluster, name: &str) -> Result<(), Failure> 
 
 /// Returns the length of the largest batch that the topic takes; none if the cluster does not tell.
 pub(super) async fn batch_bytes_max(cluster: &Cluster, name: &str) -> Option<usize> {
+    if !may_describe_configs(cluster, name).await {
+        return None;
+    }
     let resource = message!(DescribeConfigsResource {
         resource_type: TOPIC_RESOURCE,
         resource_name: name.into(),
@@ -67,4 +73,17 @@ pub(super) async fn batch_bytes_max(cluster: &Cluster, name: &str) -> Option<usi
     let response = cluster.ask(To::Any, &request, DESCRIBE_CONFIGS, |_| 0).await.ok()?;
     let setting = response.results.first()?.configs.iter().find(|config| config.name.as_str() == MESSAGE_BYTES_MAX)?;
     setting.value.as_ref()?.as_str().parse().ok()
+}
+
+/// A producer needs no such right, and a denied request would be logged and counted. True if the cluster does not tell.
+async fn may_describe_configs(cluster: &Cluster, name: &str) -> bool {
+    let topic = message!(metadata_request::MetadataRequestTopic { name: Some(name.into()) });
+    let request = message!(MetadataRequest {
+        topics: Some(vec![topic]),
+        allow_auto_topic_creation: false,
+        include_topic_authorized_operations: true
+    });
+    let response = cluster.ask(To::Any, &request, METADATA_WITH_OPERATIONS, |_| 0).await;
+    let operations = response.ok().and_then(|response| Some(response.topics.first()?.topic_authorized_operations));
+    operations.is_none_or(|operations| operations < 0 || operations & DESCRIBE_CONFIGS_BIT != 0)
 }
