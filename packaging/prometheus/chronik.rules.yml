@@ -187,6 +187,13 @@ groups:
           summary: "{{ $labels.instance }}: the certificate for other nodes expires within 14 days"
           description: Replace the files of the certificate. The node reads them without a restart.
 
+      - alert: ChronikListenerCertificateExpires
+        expr: min by (cluster, instance, listener) (chronik_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: the certificate of the listener {{ $labels.listener }} expires within 14 days"
+          description: Replace the files of the certificate. The node reads them without a restart.
+
       - alert: ChronikClientsDangle
         expr: sum by (cluster, instance) (increase(chronik_kafka_dangling_clients_total[10m])) > 3
         labels: { severity: warning }

@@ -66,7 +66,7 @@ fn metric(name: &str) -> Option<&'static Metric> {
 /// What Prometheus and Grafana bring along.
 const LANGUAGE: &[&str] = &[
     "max", "min", "sum", "topk", "by", "rate", "increase", "histogram_quantile", "label_values", "$__rate_interval", "up", "job",
-    "cluster", "instance", "le", "quantile", "and", "resets",
+    "cluster", "instance", "le", "quantile", "and", "resets", "time",
 ];
 
 #[test]
@@ -91,7 +91,7 @@ fn clusters_are_told_apart() {
         assert_eq!(expression.matches("{cluster=~\"$cluster\"").count(), selectors, "{title}: {expression}");
     }
     for (alert, expression) in of_alerts() {
-        let groups = expression.matches("max ").count() + expression.matches("sum ").count() + expression.matches("max(").count();
+        let groups = ["max ", "min ", "sum ", "max(", "min(", "sum("].iter().map(|word| expression.matches(word).count()).sum::<usize>();
         assert_eq!(expression.matches("by (cluster").count(), groups, "{alert}: {expression}");
     }
 }
