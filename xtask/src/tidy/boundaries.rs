@@ -17,6 +17,12 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         &["tokio", "mio", "socket2", "chronik-state", "chronik-log", "chronik-broker"],
         "wire knows Kafka's bytes and nothing else",
     ),
+    (
+        "chronik-security",
+        &["chronik-state", "chronik-log", "chronik-wire", "chronik-broker"],
+        "security proves identities, and decides no rights",
+    ),
+    ("chronik-tier", &["chronik-wire", "chronik-broker", "chronik-client"], "tier knows the store, and no request"),
     ("chronik-client", &["chronik-state", "chronik-log", "chronik-broker"], "client knows only the wire"),
     ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-broker"], "lines only converts records"),
     (
