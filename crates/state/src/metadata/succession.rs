@@ -415,6 +415,28 @@ mod tests {
         assert_eq!(new.follow(&old), Ok(()), "one history");
     }
 
+    #[test]
+    fn a_promotion_before_the_first_upload_supersedes_the_former_leader() {
+        use crate::ids::LogId;
+        use crate::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind};
+        use crate::tier::owner::{NotOwner, claim};
+        use crate::tier::{Action, Change, Outcome};
+
+        let [mut old, mut new, _] = three();
+        assert!(new.lead(2).is_promotion);
+        for node in [&mut old, &mut new] {
+            let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: "t".into() };
+            let config = ConfigRecord { resource, name: "remote.storage.enable".into(), value: Some("true".into()) };
+            node.controller.apply(&Record::Config(config));
+            let log = LogId { topic: TopicId([2; 16]), partition: 0 };
+            let change = Change { log, leader_epoch: node.partition("t").leader_epoch, action: Action::Open };
+            let opened = node.controller.alter_tier(&change, node.log_end);
+            assert_eq!(node.carry_out(opened), Outcome::Committed);
+        }
+        let marker = claim(new.controller.image().tier(), None, 7).unwrap();
+        assert_eq!(claim(old.controller.image().tier(), Some(marker), 8), Err(NotOwner::Superseded));
+    }
+
     /// Two copies of everything were asked for, and one is left.
     #[test]
     fn who_takes_over_goes_by_its_own_minimum() {

@@ -91,7 +91,9 @@ impl Controller {
             return Vec::new();
         }
         let directory = self.image().cluster_id().unwrap_or_default().into();
-        let root = catalog.root().cloned().unwrap_or(Root { directory, ..Root::default() });
+        // Promotions without a root count too: the former leaders have the same directory and may still run.
+        let owner_epoch = self.image().succession().len().saturating_sub(1) as u32;
+        let root = catalog.root().cloned().unwrap_or(Root { directory, owner_epoch, ..Root::default() });
         // The offset keeps generations growing over a downgrade, which forgets the root.
         let generation = root.last_generation.saturating_add(1).max(next_offset.unsigned_abs());
         Vec::from([
