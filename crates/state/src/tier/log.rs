@@ -99,6 +99,10 @@ impl TieredLog {
     /// Returns the epochs of the whole partition, of which a replica knows only those on its disk.
     pub fn epochs_with(&self, local: &LeaderEpochs) -> LeaderEpochs {
         let mut all = self.epochs.clone();
+        // A later tiered epoch would make `assign` move the start of the first local epoch to the start of the disk.
+        if let Some(first) = local.earliest() {
+            all.truncate_from_end(first.start_offset);
+        }
         local.entries().iter().for_each(|entry| _ = all.assign(entry.epoch, entry.start_offset));
         all
     }

@@ -6,7 +6,7 @@ use crate::ids::{LogId, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::record::Record;
 use crate::metadata::{Controller, ControllerSettings, Image};
-use crate::partition::epochs::EpochStart;
+use crate::partition::epochs::{EpochStart, LeaderEpochs};
 
 const LOG: LogId = LogId { topic: TopicId([1; 16]), partition: 0 };
 
@@ -71,6 +71,19 @@ fn a_catalog_can_be_copied_over_any_other_and_a_downgrade_empties_it() {
     }
     catalog.apply(&Record::of_version(4));
     assert_eq!(catalog, Catalog::default());
+}
+
+#[test]
+fn an_epoch_that_began_before_the_disk_keeps_its_start() {
+    let epochs = [(0, 0), (1, 20), (2, 80)].map(|(epoch, start_offset)| EpochStart { epoch, start_offset });
+    let mut tiered = TieredLog::default();
+    tiered.push(TieredSegment { end_offset: 100, ..Default::default() }, &epochs);
+    for local_start in [0, 10, 20, 50, 80, 100] {
+        let mut local = LeaderEpochs::default();
+        epochs.iter().for_each(|entry| _ = local.assign(entry.epoch, entry.start_offset));
+        local.truncate_from_start(local_start);
+        assert_eq!(tiered.epochs_with(&local).entries(), epochs, "the disk begins at {local_start}");
+    }
 }
 
 #[test]
