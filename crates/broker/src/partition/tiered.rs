@@ -97,8 +97,9 @@ impl Partition {
             true => self.log.read_with_aborted(request),
             false => self.log.read(request).map(|outcome| (outcome, Vec::new())),
         };
-        let Some(tiered) = self.tiered() else { return local.map(Some).map_err(NotGiven::Log) };
+        // Before the tiered log is loaded, so that it has all records that local retention has deleted.
         let (offset, local_start) = (request.offset, self.log.log_start_offset());
+        let Some(tiered) = self.tiered() else { return local.map(Some).map_err(NotGiven::Log) };
         let (log_start_offset, log_end_offset) = (tiered.log.readable_from(local_start), self.log.log_end_offset());
         if offset < log_start_offset {
             return Err(NotGiven::Log(ReadError::OffsetOutOfRange { offset, log_start_offset, log_end_offset }));
