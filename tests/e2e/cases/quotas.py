@@ -70,6 +70,19 @@ def a_consumer_gets_every_record_at_no_more_than_its_quota(cx):
     assert answer["throttle_time_ms"] > 1_000_000, answer["throttle_time_ms"]
 
 
+@case(fresh=True, only_chronik=True, settings=ONE_SECOND_OF_BURST)
+def a_new_connection_does_not_escape_the_fetch_quota(cx):
+    topic = cx.topic()
+    Connection(cx.port, "producer").call(produce(topic), 9)
+    alter(cx.port, {"user": "ANONYMOUS"}, consumer_byte_rate=10)
+    connections = [Connection(cx.port, f"client-{number}") for number in range(4)]
+    answers = [fetch(connection, topic, 0) for connection in connections]
+    equal([records_in(answer) for answer in answers], [1, 0, 0, 0])
+    assert all(answer["throttle_time_ms"] > 900_000 for answer in answers), answers[-1]
+    alter(cx.port, {"user": "ANONYMOUS"}, consumer_byte_rate=None)
+    equal(records_in(fetch(connections[-1], topic, 0)), 1)
+
+
 @case(fresh=True, only_chronik=True, settings={"quota.window.num": "1000"})
 def request_time_throttles_every_kind_of_request(cx):
     topic = cx.topic()

@@ -142,6 +142,10 @@ impl Gone {
         self.told.notify_one();
     }
 
+    pub(crate) fn is_set(&self) -> bool {
+        self.is_set.get()
+    }
+
     /// Returns once the client has gone.
     pub(crate) async fn wait(&self) {
         while !self.is_set.get() {

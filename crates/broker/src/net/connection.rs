@@ -589,7 +589,15 @@ impl<'a> Connection<'a> {
     async fn wait_while_muted(&mut self) -> Result<(), Closed> {
         self.wait_for_release().await?;
         self.settle().await?;
+        let (stream, gone) = (&self.stream, self.context.gone());
+        // The requests of a client that has gone are still served afterwards: they may carry records.
+        let watching = async {
+            let _ = stream.ready(Interest::PRIORITY).await;
+            gone.set();
+            std::future::pending::<Closed>().await
+        };
         tokio::select! {
+            closed = watching => Err(closed),
             () = self.context.throttle.unmuted(&self.reactor.node.quotas) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
             () = tokio::time::sleep(self.idle_max) => Err(Closed::Idle),

@@ -54,9 +54,17 @@ pub(crate) fn charge_produce(node: &Node, connection: &Connection, header: &Requ
 }
 
 /// Returns the most bytes of a fetch or share fetch: `fetch.max.bytes`, or less if the client is near its quota.
+///
+/// Returns 0 if the response must have no records. A new connection has not been muted yet, so its first fetch gets none
+/// while the quota is exceeded. A client that has gone would pay for records that it never reads.
 pub(crate) fn fetch_bytes_max(request: &Request<'_>) -> usize {
-    let allowance = Client::of(request.node(), request.connection, Some(request.client_id())).and_then(|client| {
-        client.with_usage(QuotaKind::Fetch, |usage, quota, settings| usage.allowance(quota, settings, steady_ms()))
+    let connection = &*request.connection;
+    let allowance = Client::of(request.node(), connection, Some(request.client_id())).and_then(|client| {
+        client.with_usage(QuotaKind::Fetch, |usage, quota, settings| {
+            let now_ms = steady_ms();
+            let skips_mute = connection.throttle.begin_fetching() && usage.charge(quota, 0.0, settings, now_ms) > 0;
+            if skips_mute || connection.gone().is_set() { 0 } else { usage.allowance(quota, settings, now_ms) }
+        })
     });
     request.node().settings.fetch_bytes_max.min(allowance.unwrap_or(usize::MAX))
 }

@@ -18,6 +18,8 @@ pub(crate) struct Throttle {
     running_since: Cell<Option<Instant>>,
     /// The running time that no request was charged with yet.
     busy: Cell<Duration>,
+    /// The connection has sent a fetch under a quota.
+    has_fetched: Cell<bool>,
 }
 
 impl Throttle {
@@ -49,6 +51,11 @@ impl Throttle {
     pub(super) fn mute(&self, throttle_ms: u32, generation: u64) {
         self.mute
             .set((throttle_ms > 0).then(|| (Instant::now() + Duration::from_millis(throttle_ms.into()), generation)));
+    }
+
+    /// Returns true for the first fetch of the connection under a quota.
+    pub(super) fn begin_fetching(&self) -> bool {
+        !self.has_fetched.replace(true)
     }
 
     /// Returns the running time since the last call.

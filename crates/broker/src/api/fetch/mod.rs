@@ -52,9 +52,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     };
     let targets = exchange.targets();
+    let allowed_bytes = fetch_bytes_max(&request);
     let mut reading = Reading {
         node: request.node(),
-        bytes_max: (body.max_bytes.max(0) as usize).min(fetch_bytes_max(&request)),
+        is_throttled: allowed_bytes == 0,
+        bytes_max: (body.max_bytes.max(0) as usize).min(allowed_bytes),
         bytes_min: body.min_bytes.max(0) as usize,
         committed_only: body.isolation_level == 1,
         targets: &targets,
@@ -67,7 +69,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     if round.bytes == 0 && round.partitions.iter().flatten().any(|given| given.is_loading) {
         (wait_ms, reading.bytes_min) = (wait_ms.max(TIERED_WAIT_MS), reading.bytes_min.max(1));
     }
-    if !round.is_enough(&reading) && wait_ms > 0 {
+    if !round.is_enough(&reading) && wait_ms > 0 && !reading.is_throttled {
         // Who has not been sent elsewhere by now is to stay.
         reading.elsewhere = None;
         let deadline = Instant::now() + Duration::from_millis(wait_ms);
@@ -146,6 +148,8 @@ impl Elsewhere {
 /// What is to be read, and when it is enough.
 struct Reading<'a> {
     node: &'a Node,
+    /// The quota allows no records, not even one batch.
+    is_throttled: bool,
     bytes_max: usize,
     bytes_min: usize,
     committed_only: bool,
@@ -173,7 +177,8 @@ impl Reading<'_> {
         let now_ms = now_ms();
         let mut round = Round { partitions: Vec::with_capacity(self.targets.len()), bytes: 0, urgent: false };
         for target in self.targets {
-            let result = self.read_one(target, self.bytes_max.saturating_sub(round.bytes), round.bytes == 0, now_ms);
+            let must_advance = round.bytes == 0 && !self.is_throttled;
+            let result = self.read_one(target, self.bytes_max.saturating_sub(round.bytes), must_advance, now_ms);
             match &result {
                 Ok(given) => {
                     round.bytes += given.bytes;
