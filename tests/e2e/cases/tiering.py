@@ -7,10 +7,12 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import KafkaError, KafkaException
-from harness import commands, http, share, transactions
+from harness import acls, commands, http, share, transactions
 from harness.applications import SOURCES, Application
 from harness.context import equal, eventually
+from harness.messages import values_of
 from harness.registry import case
+from harness.security import Security
 from harness.store import S3, Directory
 from harness.tiering import (
     CONFIGS,
@@ -198,6 +200,22 @@ def damage_and_wrong_stores(cx):
     (other / "copy").rename(other / "tiered")
     topic.until_tiered()
     topic.check()
+
+
+@case(acls.SETTINGS, fresh=True, only_chronik=True)
+def the_state_of_the_store_needs_describe_on_the_cluster(cx):
+    node, store = cx.use(cx.new_broker("node")), Directory(cx)
+    store.attach(node)
+    security = Security(cx).attach(node, acl={"enabled": True})
+    node.start()
+    topic, admin = TieredTopic(cx, store), acls.Administrator([node], security)
+    security.add_user("reader")
+    reader = acls.User("User:reader", [security.log_in("reader", acls.MECHANISMS[0], node)])
+    request = {"ReplicaId": -2, "Topics": [{"Name": topic.name, "Partitions": [{"Timestamp": LATEST}]}]}
+    read, tier_status_tag = acls.Right(acls.READ, acls.TOPIC, topic.name), "10003"
+    for rights, count in [([read], 0), ([read, acls.Right(acls.DESCRIBE)], 1)]:
+        admin.give(reader, *rights)
+        equal(len(values_of(reader.do("ListOffsets", request), tier_status_tag)), count, rights)
 
 
 @tiering_case

@@ -144,7 +144,9 @@ impl Lookup<'_> {
             let partition = held_here(self.node, self.image, topic, asked.partition_index)?;
             let (offset, leader_epoch) = (partition.log.log_end_offset(), partition.leader_epoch());
             let (is_damaged, transaction_age_ms) = (partition.log.has_damage(), partition.transaction_age_ms());
+            // A failure names the object store and quotes its answer.
             let tier = tier::status::of(self.node, &partition);
+            let tier = tier.filter(|_| self.access.allows(Operation::Describe, Resource::Cluster));
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier }));
         }
         let partition = read_here(self.node, self.image, topic, asked.partition_index)?;
