@@ -94,6 +94,16 @@ def request_time_throttles_every_kind_of_request(cx):
         equal((free["throttle_time_ms"], throttled["throttle_time_ms"]), (0, 1000), type(request).__name__)
 
 
+@case(fresh=True, only_chronik=True, settings={"quota.window.num": "1000"})
+def sasl_requests_outside_a_login_count_as_request_time(cx):
+    sasl_authenticate, connection = 36, wire.Connection(cx.port)
+    alter(cx.port, {"user": "ANONYMOUS"}, request_percentage=1e-12)
+    began = time.monotonic()
+    for _ in range(2):
+        connection.request(sasl_authenticate, 0, bytes(4))
+    assert time.monotonic() - began > 0.9
+
+
 @case(nodes=3, only_chronik=True)
 def mutations_are_limited_through_every_node_after_a_crash(cx):
     cluster = cx.cluster

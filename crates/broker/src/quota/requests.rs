@@ -10,13 +10,12 @@ use crate::dispatch::{Connection, Reply, Request};
 use crate::net::output::Run;
 use crate::node::{Node, steady_ms};
 
-/// Returns the header that [`charge`] needs, unless the request is exempt or there are no client quotas.
+/// Returns the header that [`charge`] needs, unless there are no client quotas. A first login does not come here.
 pub(crate) fn header(node: &Node, frame: &[u8]) -> Option<Box<RequestHeader>> {
     if !node.quotas.limits_clients() {
         return None;
     }
-    let (header, _) = chronik_wire::Request::split(frame).ok()?;
-    (!matches!(header.api_key, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate)).then(|| Box::new(header))
+    chronik_wire::Request::split(frame).ok().map(|(header, _)| Box::new(header))
 }
 
 /// Charges any request but Produce, and returns its response with the throttle time.
