@@ -6,6 +6,7 @@ import ssl
 from http.client import HTTPConnection, HTTPSConnection
 
 from cases.containers import url, wait_until_ready
+from harness import sasl
 from harness.acls import DESCRIBE, Administrator, Right, User
 from harness.cluster import tolerant
 from harness.context import equal, eventually
@@ -27,6 +28,27 @@ def get(address, path, context=None, authorization=None):
         body = response.read().decode()
         assert response.status != 401 or "Basic realm" in response.getheader("WWW-Authenticate")
         return body if response.status == 200 else (response.status, json.loads(body).get("code"))
+
+
+@case(nodes=3, only_chronik=True)
+def a_node_without_its_users_accepts_no_password(cx):
+    security = start_secured(cx, http={"authentication": True, "tls": False})
+    with security.log_in() as admin:
+        equal(sasl.alter_user(admin, ADMIN, "changed"), 0)
+    cx.cluster.kill()
+    node = cx.cluster.nodes[0]
+    node.launch()
+    address = f"127.0.0.1:{node.http_port}"
+    eventually(tolerant(lambda: "NO_METADATA_LEADER" in readiness(address)), "the node waits for the others")
+    for password in (password_of(ADMIN), "changed"):
+        equal(get(address, "/version", None, basic(ADMIN, password)), (503, "STARTING"), password)
+
+
+def readiness(address):
+    connection = HTTPConnection(address, timeout=30)
+    connection.request("GET", "/readyz")
+    with connection.getresponse() as response:
+        return response.read().decode()
 
 
 @case(fresh=True, only_chronik=True)

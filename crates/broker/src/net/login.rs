@@ -64,6 +64,10 @@ impl Login<'_> {
             self.shake_hands(certificates).await?;
         }
         if listener.config.protocol.has_sasl() {
+            // A new follower accepts connections before its first copy of the metadata.
+            if !security::has_users(&self.reactor.node) {
+                self.reactor.node.metadata.until_current().await;
+            }
             return self.exchange().await;
         }
         if let Some([certificate, ..]) = self.tls.as_ref().and_then(|tls| tls.connection().peer_certificates()) {

@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::config::ListenerConfig;
 use super::sasl::REFUSAL_DELAY;
-use super::{check_password, principal_of_certificate};
+use super::{check_password, has_users, principal_of_certificate};
 use crate::config::Config;
 use crate::dispatch::authorize::{self, Operation, Resource};
 use crate::net::tally::{self, Event};
@@ -107,6 +107,9 @@ fn verifies_like(listener: &ListenerConfig, files: &TlsFiles) -> bool {
 
 /// Checks the credentials, then the right to describe the cluster.
 pub(crate) async fn admit(node: &Arc<Node>, client: &HttpClient) -> Result<(), HttpRefusal> {
+    if matches!(client.login, Some(HttpLogin::Basic(..))) && !has_users(node) {
+        return Err(HttpRefusal::Starting);
+    }
     let (peer, deadline) = (client.peer, Instant::now() + REFUSAL_DELAY);
     match authenticate(node, client).await {
         Ok(Some(principal))

@@ -16,7 +16,7 @@ use chronik_security::sasl::{LoginError, Mechanism};
 use chronik_security::tls::{self, Certificates};
 use chronik_security::{FileError, Secret};
 use chronik_state::access::Principal;
-pub(crate) use passwords::check_password;
+pub(crate) use passwords::{check_password, has_users};
 use tracing::{debug, warn};
 
 use crate::config::Config;

@@ -18,6 +18,12 @@ static HASHING: Semaphore = Semaphore::const_new(2);
 #[derive(Default)]
 pub(super) struct Passwords([Mutex<Verifier>; 2]);
 
+/// Tells whether the node has its users. Until then it would refuse all of them, and accept a password from
+/// `sasl.admin_password_file` that a stored one has replaced.
+pub(crate) fn has_users(node: &Node) -> bool {
+    node.metadata.is_current() || node.metadata.image().cluster_id().is_some()
+}
+
 /// Checks a password in clear text against the user's SCRAM credential.
 pub(crate) async fn check_password(node: &Node, user: &str, password: Secret) -> Result<Principal, LoginError> {
     let turn = HASHING.acquire().await;
