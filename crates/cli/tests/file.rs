@@ -27,6 +27,20 @@ fix   rename it to `advertise`
 }
 
 #[test]
+fn a_secret_in_a_wrong_place_is_not_shown() {
+    for file in [
+        "[sasl]\nadmin_password = \"hunter2\"\n",
+        "[kafka]\n\"ssl.keystore.password\" = \"hunter2\"\n",
+        "sasl.jaas.config=Module required password=\"hunter2\";\n",
+        "[tls]\ncert_file = \"-----BEGIN PRIVATE KEY----- hunter2\"\n",
+    ] {
+        let run = Workplace::with_file(file).run(CHECK, &[("CHRONIK_SASL__ADMIN_PASSWORD", "hunter2")]);
+        run.says(3, &["CHRONIK_SASL__ADMIN_PASSWORD=[hidden]"]);
+        assert!(!run.stderr.contains("hunter2"), "{}", run.stderr);
+    }
+}
+
+#[test]
 fn a_key_in_the_wrong_table_is_sent_to_the_right_one() {
     refused("sync = \"commit\"\n", &["unknown key `sync`", "move it to [storage]"]);
     refused(

@@ -16,7 +16,7 @@ use super::Layer;
 use super::foreign;
 use super::listeners::{Listener, TABLE as LISTENERS};
 use super::peers::{Peer, TABLE as PEERS};
-use super::problem::{Code, FilePlace, Place, Problem};
+use super::problem::{Code, FilePlace, Place, Problem, without_secret};
 use super::schema::{self, KAFKA, KEYS, Key};
 use super::settings::{Assignment, Origin};
 use super::value::{Kind, Mismatch, Reason, Value};
@@ -196,7 +196,7 @@ impl Reader<'_> {
 
     fn place(&self, span: &Range<usize>, label: &str) -> Place {
         let (line, column) = self.position(span.start);
-        let whole = self.text.lines().nth(line - 1).unwrap_or("");
+        let whole = without_secret(self.text.lines().nth(line - 1).unwrap_or(""));
         // Of a long line only what is around the place.
         let hidden = if whole.chars().nth(SHOWN_MAX).is_some() { (column - 1).saturating_sub(SHOWN_MAX / 2) } else { 0 };
         let source_line: String = whole.chars().skip(hidden).take(SHOWN_MAX).map(|c| if c == '\t' { ' ' } else { c }).collect();

@@ -212,12 +212,24 @@ impl Problem {
 impl Place {
     /// A value from the environment.
     pub(crate) fn variable(name: &str, value: &str) -> Place {
-        Place::Given(format!("environment: {name}={value}"))
+        Place::Given(format!("environment: {}", without_secret(&format!("{name}={value}"))))
     }
 
     /// A value from the command line.
     pub(crate) fn flag(flag: &str, value: &str) -> Place {
         Place::Given(format!("command line: {flag} {value}").trim_end().to_owned())
+    }
+}
+
+/// Cuts off a line or a variable after the `=` that follows the name of a secret. No setting takes a secret, but
+/// operators try such names, and copy them from Kafka's configuration.
+pub(super) fn without_secret(assignment: &str) -> String {
+    const NAMES: [&str; 6] = ["password", "secret", "token", "jaas", "keystore.key", "keystore_key"];
+    let lower = assignment.to_ascii_lowercase();
+    let name = NAMES.iter().filter_map(|name| lower.find(name)).min();
+    match name.and_then(|start| lower[start..].find('=').map(|length| start + length)) {
+        Some(equals) => format!("{}=[hidden]", &assignment[..equals]),
+        None => assignment.to_owned(),
     }
 }
 

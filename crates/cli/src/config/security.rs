@@ -148,6 +148,10 @@ pub(super) fn read_files(broker: &mut Config, settings: &Settings, problems: &mu
 
 /// Describes a file that cannot be used.
 pub(crate) fn unusable(error: &FileError) -> Problem {
+    if error.path.to_string_lossy().contains("-----BEGIN") {
+        return Problem::error(Code::Unreadable, "a TLS setting has PEM text in place of a path")
+            .fix("save the text in a file, and give the path of that file");
+    }
     Problem::error(Code::Unreadable, format!("cannot use {}", error.path.display())).why(&error.why).fix(error.fix)
 }
 
