@@ -43,7 +43,7 @@ impl Login<'_> {
         let of_node = node.live.load().connections_max.saturating_sub(node.connections.load(Relaxed));
         let of_listener =
             listener.config.connections_max.map(|max| max.saturating_sub(listener.connections.load(Relaxed)));
-        let mut pending = listener.pending.add(of_node.min(of_listener.unwrap_or(usize::MAX)));
+        let mut pending = listener.pending.add(self.context.peer.ip(), of_node.min(of_listener.unwrap_or(usize::MAX)));
         let mut stopping = node.stopping();
         let result = tokio::select! {
             result = self.authenticate(listener) => result,
