@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -72,9 +73,15 @@ pub(crate) struct Site {
     pub(crate) shelf: Arc<Shelf>,
 }
 
-/// Answers a request; there is always an answer.
-pub(crate) async fn answer(request: Request<Incoming>, peer: Peer, site: Arc<Site>) -> Result<Answer, Infallible> {
+/// Answers a request; there is always an answer. Sets `is_admitted` once the request has passed the check of its credentials.
+pub(crate) async fn answer(
+    request: Request<Incoming>,
+    peer: Peer,
+    site: Arc<Site>,
+    is_admitted: Arc<AtomicBool>,
+) -> Result<Answer, Infallible> {
     let refusal = site.access.check(&request, peer, &site.observer).await.err();
+    is_admitted.store(refusal.is_none(), Ordering::Relaxed);
     Ok(match refusal.or_else(|| check(&request, site.surface)) {
         Some(problem) => refused(&problem),
         None => look(request.uri().path(), &site.observer, &site.shelf).await,

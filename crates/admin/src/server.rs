@@ -25,7 +25,7 @@ use crate::Port;
 use crate::access::Peer;
 use crate::routes::{self, Shelf, Site};
 
-/// Connections at one time. When one more comes, the oldest ends that has not asked anything yet, or else the oldest: whoever holds
+/// Connections at one time. When one more comes, the oldest ends that has no admitted request yet, or else the oldest: whoever holds
 /// connections open keeps nobody out.
 const CONNECTIONS_MAX: usize = 64;
 /// Within this a request has to be there, to the end of its headers.
@@ -65,7 +65,7 @@ pub(crate) fn run(ports: Vec<Port>, observer: Observer) -> io::Result<()> {
 /// A connection that is served.
 struct Open {
     task: AbortHandle,
-    has_asked: Arc<AtomicBool>,
+    is_admitted: Arc<AtomicBool>,
 }
 
 async fn accept(listener: tokio::net::TcpListener, site: Arc<Site>) {
@@ -75,14 +75,14 @@ async fn accept(listener: tokio::net::TcpListener, site: Arc<Site>) {
             Ok((stream, peer)) => {
                 open.retain(|connection| !connection.task.is_finished());
                 if open.len() >= CONNECTIONS_MAX {
-                    let silent = open.iter().position(|connection| !connection.has_asked.load(Ordering::Relaxed));
-                    if let Some(ends) = open.remove(silent.unwrap_or(0)) {
+                    let waiting = open.iter().position(|connection| !connection.is_admitted.load(Ordering::Relaxed));
+                    if let Some(ends) = open.remove(waiting.unwrap_or(0)) {
                         ends.task.abort();
                     }
                 }
-                let has_asked = Arc::new(AtomicBool::new(false));
-                let serving = serve(stream, peer, Arc::clone(&site), Arc::clone(&has_asked));
-                open.push_back(Open { task: tokio::spawn(serving).abort_handle(), has_asked });
+                let is_admitted = Arc::new(AtomicBool::new(false));
+                let serving = serve(stream, peer, Arc::clone(&site), Arc::clone(&is_admitted));
+                open.push_back(Open { task: tokio::spawn(serving).abort_handle(), is_admitted });
             }
             Err(error) => {
                 warn!(%error, "an HTTP connection could not be accepted");
@@ -111,16 +111,14 @@ async fn handshake(stream: TcpStream, address: SocketAddr, site: &Site) -> io::R
     Ok((Box::new(stream), Peer { address, has_tls: false, certificate: None }))
 }
 
-async fn serve(stream: TcpStream, peer: SocketAddr, site: Arc<Site>, has_asked: Arc<AtomicBool>) {
+async fn serve(stream: TcpStream, peer: SocketAddr, site: Arc<Site>, is_admitted: Arc<AtomicBool>) {
     let shaken = timeout(HEADERS_WITHIN, handshake(stream, peer, &site)).await;
     let (stream, client) = match shaken.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         Ok(shaken) => shaken,
         Err(error) => return debug!(%peer, %error, "HTTP connection closed in its TLS handshake"),
     };
-    let service = service_fn(move |request| {
-        has_asked.store(true, Ordering::Relaxed);
-        routes::answer(request, client.clone(), Arc::clone(&site))
-    });
+    let service =
+        service_fn(move |request| routes::answer(request, client.clone(), Arc::clone(&site), Arc::clone(&is_admitted)));
     let connection = http1::Builder::new()
         .keep_alive(false)
         .max_buf_size(HEADERS_BYTES_MAX)

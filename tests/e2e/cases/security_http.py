@@ -3,6 +3,7 @@
 import base64
 import json
 import ssl
+import time
 from http.client import HTTPConnection, HTTPSConnection
 
 from cases.containers import url, wait_until_ready
@@ -111,3 +112,21 @@ def a_secured_chart_serves_probes_and_grows(cx):
     assert "without authentication on nodes 1, 2, 3: wal, raft\n" in status, status
     nodes = json.loads(eventually(lambda: healthy_status("-o", "json"), "the status"))["nodes"]
     equal([[port["name"] for port in node["open_ports"]] for node in nodes], [["wal", "raft"]] * 3 + [[]])
+
+
+@case(fresh=True, only_chronik=True)
+def failing_logins_do_not_displace_a_probe(cx):
+    start_secured(cx, http={"authentication": True, "tls": False})
+    address = f"127.0.0.1:{cx.broker.http_port}"
+    # A token with an unknown key waits until the node reads its keys again, a second after this refusal.
+    unknown = "Bearer " + base64.urlsafe_b64encode(b'{"alg":"RS256","kid":"absent1"}').decode().rstrip("=") + ".e30.AA"
+    equal(get(address, "/version", None, unknown), (401, "UNAUTHENTICATED"))
+    *failing, probe, later = [HTTPConnection(address, timeout=30) for _ in range(65)]
+    for connection in failing:
+        connection.request("GET", "/version", headers={"Authorization": unknown})
+    for connection in (probe, later):
+        time.sleep(0.1)
+        connection.connect()
+    time.sleep(0.1)
+    probe.request("GET", "/livez")
+    equal(probe.getresponse().status, 200)
