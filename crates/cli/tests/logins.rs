@@ -2,6 +2,8 @@
 
 mod common;
 
+use std::os::unix::fs::PermissionsExt;
+
 use common::Workplace;
 use common::server::Server;
 
@@ -20,4 +22,14 @@ fn a_login_at_a_plain_listener_and_a_password_in_an_argument_are_named() {
     let line = format!("topic list -b 127.0.0.1:{} {login}", server.port);
     let run = workplace.run(&line.split(' ').collect::<Vec<_>>(), &[]);
     run.says(3, &["warning[CHK0114]: -X sasl.password", "error[CHK0510]", "the listener does not use SASL"]);
+}
+
+#[test]
+fn a_credentials_file_that_all_users_can_read_is_named() {
+    let workplace = Workplace::with_file("[tier]\nurl = \"s3://bucket/prefix\"\ncredentials_file = \"keys\"\n");
+    let file = workplace.path().join("keys");
+    std::fs::write(&file, "[default]\n").expect("a file can be written");
+    std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).expect("the file is ours");
+    let run = workplace.run(&["config", "check", "-c", "chronik.toml"], &[]);
+    run.says_together(&["warning[CHK0114]", "every user of this machine can read keys"]);
 }

@@ -90,6 +90,7 @@ class S3(Store):
         directory.mkdir(parents=True, exist_ok=True)
         credentials = directory / "s3-credentials"
         credentials.write_text(f"[default]\naws_access_key_id = {KEY_ID}\naws_secret_access_key = {SECRET}\n")
+        credentials.chmod(0o600)
         isolate_from_aws()
         self.port = free_port()
         server = cx.own(OwnProcess(start_server(directory, self.port))).process

@@ -141,6 +141,7 @@ pub(super) fn read_files(broker: &mut Config, settings: &Settings, problems: &mu
         secrets.insert(files.key_file);
     }
     errors.extend(broker.security.oauth.as_ref().and_then(|oauth| oauth.jwks.read_local().err()));
+    secrets.extend(broker.tier.store.as_ref().and_then(|store| store.credentials_file.clone()));
     errors.dedup();
     problems.extend(errors.iter().map(unusable));
     problems.extend(secrets.iter().filter_map(|path| exposed(path)));
