@@ -6,7 +6,7 @@ from pathlib import Path
 
 import kafka
 from confluent_kafka import TopicPartition
-from confluent_kafka.admin import ConfigResource
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from harness import commands, share, transactions, wire
 from harness.backups import MIB, Backups, commit, committed, destroy, fill, records
 from harness.commands import FAILED, NOT_FOUND, REFUSED, USAGE
@@ -87,6 +87,22 @@ def a_destroyed_node_comes_back(cx):
     assert "exists" in backups.run("restore", code=REFUSED).error
     backups("create")
     assert "several clusters" in backups.run("restore", code=USAGE).error
+
+
+@case(fresh=True, only_chronik=True)
+def a_restore_keeps_the_retention_of_other_topics(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic(name="short")
+    entry = ConfigEntry("log.retention.ms", "60000", incremental_operation=AlterConfigOpType.SET)
+    [altered] = cx.admin().incremental_alter_configs([ConfigResource("broker", "", incremental_configs=[entry])]).values()
+    altered.result(30)
+    backups("create")
+    destroy(cx, [cx.broker])
+    cx.broker.start()
+    other = cx.topic(name="other")
+    before = configs(cx, "topic", other)
+    assert "log.retention.ms is left out" in backups.run("restore").error
+    equal(configs(cx, "topic", other), before)
+    equal(configs(cx, "topic", topic)["retention.ms"], "60000")
 
 
 @case(fresh=True, only_chronik=True)

@@ -6,7 +6,7 @@ use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_client::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest};
 use chronik_client::{Cluster, To, Topics, Versions, message};
-use chronik_state::metadata::configs::ConfigSource;
+use chronik_state::metadata::configs::{ConfigSource, TOPIC_CONFIGS};
 use chronik_tier::backup::{Configs, Settings};
 
 use super::requests::{check, not_yet, patiently};
@@ -104,6 +104,19 @@ pub(super) async fn read_settings(cluster: &Cluster) -> Result<Vec<Settings>, Fa
         settings.extend(described.map(|found| Settings { resource_type, name: name.to_owned(), configs: found.own }));
     }
     Ok(settings)
+}
+
+/// Removes the broker configs that are the defaults of [`RETENTION`]. They would delete records of existing topics.
+pub(super) fn leave_out_retention(settings: &mut [Settings]) {
+    let configs = TOPIC_CONFIGS.iter().filter(|config| RETENTION.contains(&config.name));
+    for name in configs.flat_map(|config| config.broker_names).map(|synonym| synonym.name) {
+        let brokers = settings.iter_mut().filter(|saved| saved.resource_type == BROKER);
+        if brokers.filter_map(|saved| saved.configs.remove(name)).count() > 0 {
+            crate::print::remark(&format!(
+                "warning: the broker config {name} is left out, because it would apply to other topics of the cluster"
+            ));
+        }
+    }
 }
 
 /// Sets those of the configs that are not set in the cluster.

@@ -37,7 +37,8 @@ pub(super) async fn make(
         topic.retention.iter_mut().for_each(|(name, value)| *value = topic.configs.get(name).unwrap_or(value).clone());
         topic.configs.insert(RESTORE_CONFIG.to_owned(), format!("{} --backup {}{until}", topic.name, summary.id));
     }
-    let nodes = cluster.metadata(Topics::None).await?.brokers.len() as i16;
+    let metadata = cluster.metadata(Topics::All).await?;
+    let nodes = metadata.brokers.len() as i16;
     warn(arguments, &summary, &contents.topics, nodes);
     for topic in &mut contents.topics {
         topic.replication_factor = arguments.replication_factor.unwrap_or(topic.replication_factor.min(nodes));
@@ -45,6 +46,10 @@ pub(super) async fn make(
     rename(arguments, &mut contents)?;
     contents.groups.retain(|group| arguments.restores(Part::Groups) && !group.offsets.is_empty());
     contents.settings.retain(|_| arguments.restores(Part::Settings));
+    let restored: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
+    if metadata.topics.values().any(|topic| !topic.is_internal && !restored.contains(&topic.name)) {
+        crate::backup::configs::leave_out_retention(&mut contents.settings);
+    }
     contents.users.retain(|_| arguments.restores(Part::Users));
     contents.acls.retain(|_| arguments.restores(Part::Acls));
     contents.quotas.retain(|_| arguments.restores(Part::Quotas));
