@@ -220,6 +220,21 @@ def backups_share_chunks_and_damage_is_named(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_point_before_a_deletion_names_the_earlier_backup(cx):
+    backups, topic = Backups(cx, Directory(cx)), cx.topic(name="orders")
+    deliver(cx.producer(), topic, value="old")
+    earlier = backups("create")["backup"]
+    until_ms = int(time.time() * 1000)
+    commands.run(cx, "topic", "delete", topic, "--yes")
+    deliver(cx.producer(), cx.topic(name=topic), value="new")
+    backups("create")
+    restore = ("restore", topic, "--until", until_ms, "--prefix", "old.")
+    assert f"--backup {earlier}" in backups.run(*restore, "--dry-run").error
+    backups(*restore, "--backup", earlier)
+    equal([record.value for record in records(cx, "old.orders")], [b"old"])
+
+
+@case(fresh=True, only_chronik=True)
 def topics_change_during_a_backup(cx):
     backups = Backups(cx, S3(cx))
     first, deleted, shortened = (cx.topic(name=name) for name in "abc")

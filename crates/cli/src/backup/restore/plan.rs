@@ -82,12 +82,35 @@ async fn choose(arguments: &RestoreArguments, repository: &Repository) -> Result
         let is_partial = wanted.is_empty() && !summary.selection.is_empty();
         (is_partial, summary.point_ms < until_ms, summary.point_ms.abs_diff(until_ms))
     });
-    for summary in summaries {
+    for summary in &summaries {
         if let Some(manifest) = select(repository.manifest(&summary.id).await?) {
+            let before =
+                summaries.iter().find(|other| other.point_ms < until_ms && other.selection == summary.selection);
+            if let Some(before) = before.filter(|_| summary.point_ms >= until_ms)
+                && let Ok(before) = repository.manifest(&before.id).await
+            {
+                warn_of_deleted(wanted, &before, &manifest);
+            }
             return Ok(manifest);
         }
     }
     Err(no_backup(repository, &with_topics))
+}
+
+/// Names the wanted topics that were deleted between the backups `before` and `after` the time of `--until`.
+fn warn_of_deleted(wanted: &[String], before: &Manifest, after: &Manifest) {
+    let ids: BTreeSet<_> = after.contents.topics.iter().map(|topic| &topic.id).collect();
+    let deleted = before.contents.topics.iter().filter(|topic| !ids.contains(&topic.id));
+    let chosen = Patterns::new(wanted).choose(deleted.map(|topic| topic.name.clone()), |_| false);
+    let names: Vec<&str> = chosen.names.iter().map(String::as_str).collect();
+    if !names.is_empty() {
+        print::remark(&print::harmless(&format!(
+            "warning: {}: deleted before backup {}, which lacks the old records; to restore them, add --backup {}",
+            listed("topic", &names),
+            after.summary.id,
+            before.summary.id
+        )));
+    }
 }
 
 /// Ends a partition before its first record or marker after `until_ms`.
