@@ -21,6 +21,13 @@ impl<'a> Patterns<'a> {
         !self.0.is_empty() && !self.0.iter().any(|argument| is_pattern(argument))
     }
 
+    /// Whether the arguments certainly choose every name that `pattern` matches.
+    pub(crate) fn covers(&self, pattern: &str) -> bool {
+        // A `?` would match the `*` of the pattern, which stands for any number of letters.
+        let is_wider = |given: &String| given == pattern || (!given.contains('?') && matches(given, pattern));
+        self.0.is_empty() || self.0.iter().any(is_wider)
+    }
+
     /// Chooses from `names`, in their order: all where no argument was given. `is_hidden` names are chosen only by a
     /// whole name.
     pub(crate) fn choose(&self, names: impl Iterator<Item = String>, is_hidden: impl Fn(&str) -> bool) -> Chosen<'a> {
@@ -88,6 +95,13 @@ mod tests {
         ] {
             assert_eq!(matches(pattern, name), expected, "{pattern} {name}");
         }
+    }
+
+    #[test]
+    fn only_a_wider_pattern_covers_a_pattern() {
+        let covers = |given: &str| Patterns::new(&[given.to_owned()]).covers("orders.*");
+        assert_eq!(["*", "ord*", "orders.*"].map(covers), [true; 3]);
+        assert_eq!(["orders.eu", "orders.e*", "orders.?"].map(covers), [false; 3]);
     }
 
     #[test]

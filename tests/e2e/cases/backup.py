@@ -174,6 +174,17 @@ def a_point_in_time_is_restored_beside_the_topic(cx):
 
 
 @case(fresh=True, only_chronik=True)
+def a_pattern_prefers_a_backup_of_all_its_topics(cx):
+    backups = Backups(cx, Directory(cx))
+    for name in ("orders.eu", "orders.us"):
+        cx.topic(name=name)
+    backups("create")
+    newest = backups("create", "orders.eu")["backup"]
+    equal(backups("restore", "orders.*", "--prefix", "a.")["topics"], 2)
+    equal(backups("restore", "orders.eu", "--prefix", "b.")["backup"], newest)
+
+
+@case(fresh=True, only_chronik=True)
 def backups_share_chunks_and_damage_is_named(cx):
     store = S3(cx)
     backups, topic = Backups(cx, store), cx.topic()

@@ -13,7 +13,7 @@ use crate::backup::catalogue::{self, Catalogue, no_backup};
 use crate::backup::failure;
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::patterns::Patterns;
+use crate::patterns::{Patterns, is_pattern};
 use crate::position::now_ms;
 use crate::print;
 use crate::text::listed;
@@ -79,7 +79,9 @@ async fn choose(arguments: &RestoreArguments, repository: &Repository) -> Result
     }
     let until_ms = arguments.until.unwrap_or(i64::MAX);
     summaries.sort_by_key(|summary| {
-        let is_partial = wanted.is_empty() && !summary.selection.is_empty();
+        let saved = Patterns::new(&summary.selection);
+        let is_partial = (wanted.is_empty() && !saved.covers("*"))
+            || wanted.iter().any(|name| is_pattern(name) && !saved.covers(name));
         (is_partial, summary.point_ms < until_ms, summary.point_ms.abs_diff(until_ms))
     });
     for summary in &summaries {
