@@ -12,7 +12,7 @@ from kafka import KafkaAdminClient, KafkaConsumer
 from kafka import TopicPartition as KafkaPartition
 from kafka.errors import InvalidReplicationAssignmentError
 
-from harness import checker, http, wire
+from harness import checker, commands, http, wire
 from harness.broker import Chronik, free_port
 from harness.cluster import tolerant
 from harness.context import equal, eventually
@@ -126,6 +126,14 @@ def followers_have_everything_and_are_only_read(cx):
     moved = {KafkaPartition(topic, 0): [2]}
     equal(admin.alter_partition_reassignments(moved), dict.fromkeys(moved, InvalidReplicationAssignmentError), "its partitions stay with a leader by hand")
     admin.close()
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def only_the_leader_is_backed_up(cx):
+    leader, first, _, _ = three(cx)
+    create = ("backup", "create", "--store", cx.directory / "store", "--skip", "settings")
+    assert "read-only follower" in commands.run(cx, *create, bootstrap=first.bootstrap, code=commands.REFUSED).error
+    commands.run(cx, *create, bootstrap=leader.bootstrap)
 
 
 def refuses_writes(cx, follower, topic):

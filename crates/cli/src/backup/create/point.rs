@@ -3,11 +3,12 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use chronik_client::messages::ListTransactionsRequest;
-use chronik_client::{Cluster, OffsetQuery, To, Topics, Versions, message};
+use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
+use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
+use chronik_client::{Cluster, OffsetQuery, To, Topics, Versions, leader_silence, message};
 use chronik_lines::timestamp::rfc3339;
 use chronik_state::backup::RESTORE_CONFIG;
-use chronik_state::metadata::topic_name::TRANSACTION_STATE;
+use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
 use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
 use clap::ValueEnum;
 
@@ -20,6 +21,10 @@ use crate::position::now_ms;
 use crate::topic::select::select;
 
 pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Result<Manifest, Failure> {
+    if is_read_only_follower(cluster).await? {
+        let what = "the node is a read-only follower, and may lack acknowledged records";
+        return Err(failure(Exit::Refused, what, "connect to its leader"));
+    }
     if let Some((_, failure)) = select(cluster, &arguments.topics).await?.missing.pop() {
         return Err(failure);
     }
@@ -38,6 +43,19 @@ pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Re
         size_bytes: 0,
     };
     Ok(Manifest { summary, contents })
+}
+
+/// Such a node advertises itself as the only broker and the leader of all partitions, however far it is behind.
+async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Failure> {
+    if cluster.metadata(Topics::None).await?.brokers.len() > 1 {
+        return Ok(false);
+    }
+    let partitions = vec![message!(PartitionData { partition_index: 0 })];
+    let topics = vec![message!(TopicData { topic_name: METADATA_TOPIC.into(), partitions })];
+    let request = message!(DescribeQuorumRequest { topics });
+    let response = access::if_served(cluster.ask(To::Any, &request, Versions::new(0, 2), |_| 0).await)?;
+    let mut partitions = response.iter().flat_map(|response| &response.topics).flat_map(|topic| &topic.partitions);
+    Ok(partitions.any(|partition| leader_silence(&partition.unknown_tagged_fields).is_some()))
 }
 
 /// Reads the offsets of groups before the ends of the logs, so that the backup has the output of every consumed record.
