@@ -15,6 +15,7 @@ from harness.registry import case
 from harness.store import S3, Directory
 
 from cases.backup import assert_closed
+from cases.one_leader import PARTITIONS, three
 
 PAGE = Path(__file__).resolve().parents[3] / "docs/operate/disaster-recovery.md"
 # The records of `fill` in one chunk.
@@ -111,6 +112,16 @@ def replaced_records_are_backed_up_again(cx):
     assert backups("create")["upload_bytes"] < 2.1 * MIB
     backups("restore", "--rename", f"{topic}=copy")
     equal(records(cx, "copy"), records(cx, topic))
+
+
+@case(fresh=True, only_chronik=True, timeout_s=200)
+def a_leader_with_followers_is_backed_up(cx):
+    *_, topic = three(cx)
+    backups = Backups(cx, Directory(cx))
+    fill(cx, topic, 1)
+    backups("create")
+    backups("restore", "--rename", f"{topic}=copy")
+    equal(records(cx, "copy", PARTITIONS), records(cx, topic, PARTITIONS))
 
 
 def follow(cluster, heading):

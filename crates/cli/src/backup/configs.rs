@@ -96,7 +96,11 @@ pub(super) async fn read_settings(cluster: &Cluster) -> Result<Vec<Settings>, Fa
     let request = message!(ListConfigResourcesRequest { resource_types: vec![BROKER, CLIENT_METRICS, GROUP] });
     let listed = cluster.ask(To::Any, &request, Versions::new(1, 1), |_| 0).await?;
     check("list the resources that have configs", listed.error_code, None)?;
+    // A leader lists its read-only followers, but does not advertise them.
+    let brokers = cluster.metadata(Topics::None).await?.brokers;
     let resources = listed.config_resources.iter().map(|found| (found.resource_type, found.resource_name.as_str()));
+    let resources =
+        resources.filter(|(kind, name)| *kind != BROKER || name.parse().is_ok_and(|id| brokers.contains_key(&id)));
     let mut settings = Vec::new();
     for (resource_type, name) in [(BROKER, "")].into_iter().chain(resources) {
         let described =
