@@ -59,6 +59,7 @@ const SHOWN: &[(&str, &[&str])] = &[
     ("tests/e2e/cases/quotas.py::connections_are_limited_by_address_and_rate", &["max.connection.creation.rate", "max.connections.per.ip", "max.connections.per.ip.overrides"]),
     ("crates/state/src/access/quota/tests.rs::the_windows_set_the_bursts_and_the_longest_throttle_for_request_time", &["quota.window.num", "quota.window.size.seconds", "controller.quota.window.num", "controller.quota.window.size.seconds"]),
     ("tests/e2e/cases/librdkafka_records.py::timestamps_are_kept", &["log.message.timestamp.type", "message.timestamp.type"]),
+    ("tests/e2e/cases/sasl_logins.py::a_session_ends_unless_the_same_user_logs_in_again", &["connections.max.reauth.ms"]),
     ("tests/e2e/cases/tiering.py::broker_configs_apply", &["log.local.retention.bytes", "log.local.retention.ms", "remote.log.manager.copy.max.bytes.per.second"]),
     ("tests/e2e/cases/tiering.py::reads_lookups_and_retention", &["local.retention.bytes", "local.retention.ms"]),
     ("tests/e2e/cases/tiering.py::tiering_is_switched_on_and_off", &["remote.log.copy.disable", "remote.log.delete.on.disable", "remote.storage.enable"]),

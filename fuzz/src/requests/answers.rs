@@ -102,6 +102,8 @@ apis! {
     ConsumerGroupHeartbeat ConsumerGroupHeartbeatRequest ConsumerGroupHeartbeatResponse;
     AlterClientQuotas AlterClientQuotasRequest AlterClientQuotasResponse;
     DescribeClientQuotas DescribeClientQuotasRequest DescribeClientQuotasResponse;
+    AlterUserScramCredentials AlterUserScramCredentialsRequest AlterUserScramCredentialsResponse;
+    DescribeUserScramCredentials DescribeUserScramCredentialsRequest DescribeUserScramCredentialsResponse;
     CreateAcls CreateAclsRequest CreateAclsResponse;
     DeleteAcls DeleteAclsRequest DeleteAclsResponse;
     DescribeAcls DescribeAclsRequest DescribeAclsResponse;

@@ -132,6 +132,8 @@ pub(super) fn everything() -> Vec<u8> {
             SaslAuthenticate: message!(SaslAuthenticateRequest { auth_bytes: Bytes::from_static(b"\0user\0secret") });
             AlterClientQuotas: message!(AlterClientQuotasRequest { entries: vec![Default::default()] });
             DescribeClientQuotas: message!(DescribeClientQuotasRequest { components: vec![Default::default()] });
+            AlterUserScramCredentials: add_user();
+            DescribeUserScramCredentials: message!(DescribeUserScramCredentialsRequest { users: None });
             CreateAcls: message!(CreateAclsRequest { creations: vec![Default::default()] });
             DeleteAcls: message!(DeleteAclsRequest { filters: vec![Default::default()] });
             DescribeAcls: message!(DescribeAclsRequest {});
@@ -328,6 +330,17 @@ fn describe_quorum() -> DescribeQuorumRequest {
 fn update_features() -> UpdateFeaturesRequest {
     let update = message!(update_features_request::FeatureUpdateKey { feature: "metadata.version".into(), max_version_level: 20 });
     message!(UpdateFeaturesRequest { timeout_ms: 1000, feature_updates: vec![update] })
+}
+
+fn add_user() -> AlterUserScramCredentialsRequest {
+    let user = message!(alter_user_scram_credentials_request::ScramCredentialUpsertion {
+        name: "alice".into(),
+        mechanism: 1,
+        iterations: 4096,
+        salt: Bytes::from_static(b"salt"),
+        salted_password: Bytes::from_static(&[7; 32]),
+    });
+    message!(AlterUserScramCredentialsRequest { upsertions: vec![user] })
 }
 
 fn elect() -> ElectLeadersRequest {

@@ -34,9 +34,7 @@ def a_newcomer_gets_tls_a_user_and_an_acl(cx):
     run("\n".join(setup[:-1]))
     log = cx.directory / "node.log"
     with log.open("w") as output:
-        node = subprocess.Popen(
-            ["bash", "-c", f"exec {setup[-1]}"], cwd=directory, env=environment, stdout=output, stderr=output
-        )
+        node = subprocess.Popen(["bash", "-c", f"exec {setup[-1]}"], cwd=directory, env=environment, stdout=output, stderr=output)
     try:
         eventually(lambda: in_use(port), log.read_text)
         equal([run(line).stdout for line in allowed][-1], "hello\n")

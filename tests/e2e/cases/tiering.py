@@ -123,6 +123,27 @@ def aborted_records_are_skipped(cx):
 
 
 @tiering_case
+def a_dry_run_estimates_the_requests_of_the_store(cx):
+    node, store, topic = in_directory(cx, {"remote.storage.enable": "false", "segment.bytes": str(6 << 20)})
+    topic.write(5000)
+    dry_run = ("topic", "set", topic.name, "remote.storage.enable=true", "--dry-run")
+    [estimate] = commands.document(cx, *dry_run)
+
+    def counted(name, kind):
+        return http.scrape(node)(f"chronik_store_{name}_total", type=kind)
+
+    equal(counted("bytes", "put"), 0)
+    topic.alter({"remote.storage.enable": "true"})
+    topic.until_tiered()
+    uploaded = {"upload_bytes": counted("bytes", "put"), "upload_puts": counted("requests", "put")}
+    uploaded["upload_gets"] = counted("requests", "get")
+    topic.check()
+    measured = {**uploaded, "read_gets": counted("requests", "get") - uploaded["upload_gets"]}
+    assert all(0.7 < estimate[key] / measured[key] < 1.3 for key in measured), (estimate, measured)
+    equal(commands.document(cx, *dry_run)[0]["upload_bytes"], None)
+
+
+@tiering_case
 def tiering_is_switched_on_and_off(cx):
     _, store, topic = in_directory(cx, {"remote.storage.enable": "false"})
     refused(lambda: TieredTopic(cx, store, {"cleanup.policy": "compact"}), "compacted")

@@ -20,6 +20,11 @@ const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
 const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
 const NODES: (&str, &str) = ("tests/e2e/cases/security_nodes.py", "a_node_joins_only_with_its_credentials");
 const HTTPS: (&str, &str) = ("tests/e2e/cases/security_http.py", "http_demands_the_credentials_of_a_client");
+const SASL: &str = "tests/e2e/cases/sasl_logins.py";
+const TLS: &str = "tests/e2e/cases/tls_listeners.py";
+const NEWCOMER: (&str, &str) = ("tests/e2e/cases/security_page.py", "a_newcomer_gets_tls_a_user_and_an_acl");
+const CERTIFICATES: (&str, &str) = (TLS, "wrong_expired_foreign_and_revoked_certificates_are_refused");
+const TOKENS: (&str, &str) = (SASL, "invalid_tokens_are_refused_with_their_cause_in_the_log");
 const HTTP: &str = "crates/cli/tests/http.rs";
 
 #[rustfmt::skip]
@@ -80,6 +85,23 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("http.tls", HTTPS),
     ("http.authentication", HTTPS),
     ("http.open_probes", HTTPS),
+    ("security.protocol", NEWCOMER),
+    ("security.insecure", ("tests/e2e/cases/open_ports.py", "an_open_port_is_named_until_it_is_acknowledged")),
+    ("tls.cert_file", NEWCOMER),
+    ("tls.key_file", NEWCOMER),
+    ("tls.ca_file", CERTIFICATES),
+    ("tls.crl_file", CERTIFICATES),
+    ("tls.principal_mapping_rules", CERTIFICATES),
+    ("tls.client_certificates", (TLS, "a_requested_certificate_is_optional_but_checked")),
+    ("sasl.mechanisms", (SASL, "only_the_configured_mechanisms_are_offered")),
+    ("sasl.allow_plain_without_tls", (SASL, "every_mechanism_logs_in_and_no_secret_is_shown")),
+    ("sasl.session_max", (SASL, "a_session_ends_unless_the_same_user_logs_in_again")),
+    ("sasl.admin_user", NEWCOMER),
+    ("sasl.admin_password_file", NEWCOMER),
+    ("oauth.jwks", TOKENS),
+    ("oauth.issuer", TOKENS),
+    ("oauth.audience", TOKENS),
+    ("oauth.subject_claim", TOKENS),
     ("security.cluster_secret_file", NODES),
     ("security.between_nodes", NODES),
     ("acl.enabled", ("tests/e2e/cases/acls.py", "the_settings_work_under_both_names")),

@@ -9,6 +9,7 @@ mod list;
 mod ready;
 pub(crate) mod select;
 mod set;
+mod tier_cost;
 mod words;
 
 use chronik_client::Cluster;

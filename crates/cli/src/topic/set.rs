@@ -12,6 +12,7 @@ use chronik_client::{Cluster, To, Topic, Versions, message};
 use super::arguments::SetArguments;
 use super::configs::TOPIC;
 use super::select::{refusal, select};
+use super::tier_cost;
 use super::words::TopicConfig;
 use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
@@ -49,7 +50,11 @@ pub(super) async fn run(arguments: &SetArguments, given: Vec<TopicConfig>, clust
         answers.extend(add_partitions(cluster, &topics, count, arguments.dry_run).await?);
     }
     let outcomes = selected.topics.iter().map(|topic| outcome_of(&topic.name, &answers, arguments.dry_run));
-    Ok(outcome::finish("TOPIC", outcomes.collect(), arguments.output.output))
+    let mut outcomes: Vec<Outcome> = outcomes.collect();
+    if arguments.dry_run && tier_cost::is_enabled_by(&configs) {
+        tier_cost::add(cluster, &selected.topics, &mut outcomes).await?;
+    }
+    Ok(outcome::finish("TOPIC", outcomes, arguments.output.output))
 }
 
 fn check(arguments: &SetArguments, topics: &[String], configs: &[TopicConfig]) -> Result<(), Failure> {

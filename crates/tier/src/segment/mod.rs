@@ -1,5 +1,6 @@
 //! Tiered segments in the object store: their names and bytes (docs/format.md), and how they are written and read.
 
+mod cost;
 mod format;
 pub mod names;
 mod owner;
@@ -11,6 +12,7 @@ mod upload;
 use chronik_log::ReadError;
 use chronik_state::tier::owner::NotOwner;
 
+pub use cost::Cost;
 pub use format::{Chunk, ChunkEntry, Index};
 pub use owner::claim;
 pub use read::{read_checked, read_chunk, read_index, read_producers};

@@ -23,8 +23,8 @@ use super::{Chunk, ChunkEntry, Index, TierError, names, read_producers};
 use crate::{Store, StoreError};
 
 /// The default of a consumer's `max.partition.fetch.bytes`.
-const CHUNK_BYTES: usize = 1 << 20;
-const PART_BYTES: usize = 4 * CHUNK_BYTES;
+pub(super) const CHUNK_BYTES: usize = 1 << 20;
+pub(super) const PART_BYTES: usize = 4 * CHUNK_BYTES;
 const REQUESTS_MAX: usize = 3;
 
 /// One attempt to upload a segment.
