@@ -6,8 +6,8 @@ from pathlib import Path
 
 import kafka
 from confluent_kafka import TopicPartition
-from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
-from harness import commands, share, transactions, wire
+from confluent_kafka.admin import ConfigResource
+from harness import acls, commands, share, transactions, wire
 from harness.backups import MIB, Backups, commit, committed, destroy, fill, records
 from harness.commands import FAILED, NOT_FOUND, REFUSED, USAGE
 from harness.context import equal, eventually
@@ -20,6 +20,7 @@ from cases.compaction import COMPACT, compact
 UNFINISHED = "chronik.restore.unfinished"
 CORRUPT_MESSAGE, LEADER_NOT_AVAILABLE, OFFSET_NOT_AVAILABLE, INVALID_RECORD = 2, 5, 78, 87
 VERSION_1 = Path(__file__).resolve().parents[3] / "crates/tier/testdata/version-1"
+BROKER = 4
 DAY_MS = 86_400_000
 
 
@@ -92,9 +93,7 @@ def a_destroyed_node_comes_back(cx):
 @case(fresh=True, only_chronik=True)
 def a_restore_keeps_the_retention_of_other_topics(cx):
     backups, topic = Backups(cx, Directory(cx)), cx.topic(name="short")
-    entry = ConfigEntry("log.retention.ms", "60000", incremental_operation=AlterConfigOpType.SET)
-    [altered] = cx.admin().incremental_alter_configs([ConfigResource("broker", "", incremental_configs=[entry])]).values()
-    altered.result(30)
+    acls.anonymous(cx.broker).do("IncrementalAlterConfigs", acls.config(BROKER, "", "log.retention.ms", "60000"))
     backups("create")
     destroy(cx, [cx.broker])
     cx.broker.start()

@@ -16,7 +16,7 @@ from harness.registry import case
 from cases.cluster_moves import arrives
 from cases.librdkafka_admin import AlterConfigOpType, alter
 from cases.one_leader import in_sync, three
-from cases.released_version import FEATURE, features, wait_for_level
+from cases.released_version import FEATURE, LEVEL, features, wait_for_level
 
 OFTEN = {"log.cleaner.backoff.ms": "50"}
 ON_COMMAND = {"log.cleaner.enable": "false", "min.insync.replicas": "1"}
@@ -233,7 +233,7 @@ def the_released_program_reads_the_log(cx):
         node.start()
         produce_all(cx.producer(), topic, pairs(5, "later"))
         equal(read(cx, topic)[:5], compacted)
-    features(cx, "upgrade", "--feature", f"{FEATURE}=4")
+    wait_for_level(node, LEVEL)
     compact(cx, node)
     equal(values(cx, topic), ["later"] * 5)
 

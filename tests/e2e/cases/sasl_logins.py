@@ -1,6 +1,7 @@
 """SASL on raw connections: users, tokens, sessions, and exchanges that must fail."""
 
 import hmac
+import os
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -28,7 +29,7 @@ def refusal(action, *arguments, **named):
 def every_mechanism_logs_in_and_no_secret_is_shown(cx):
     security = start_secured(cx, sasl={"allow_plain_without_tls": True})
     cx.broker.stop()
-    cx.broker.environment["CHRONIK_LOG_LEVEL"] = "trace"
+    os.environ["CHRONIK_LOG_LEVEL"] = "trace"
     cx.broker.start()
     security.add_user("älice,=")
     secrets = ["secret-of-", security.node_file.read_text().splitlines()[1]]
