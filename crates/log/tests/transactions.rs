@@ -160,6 +160,20 @@ fn compaction_retention_and_a_reset_remove_entries_and_files() {
 }
 
 #[test]
+fn an_abort_covers_the_whole_batch_in_which_the_log_starts() {
+    let node = Node::new();
+    let mut builder = BatchBuilder::new().producer(1, 0, 0).transactional();
+    (0..10).for_each(|_| builder.record(1, None, Some(b"value"), &[]));
+    node.log.append(builder.build().as_valid(), APPEND).unwrap();
+    node.checkpoint();
+    node.log.advance_log_start(4).unwrap();
+    assert_eq!(node.stable(), 4);
+    node.end(1, 0, false);
+    assert_eq!((node.stable(), node.aborted(4, 11)), (11, vec![(1, 0)]));
+    assert_eq!(node.crash().aborted(4, 11), vec![(1, 0)]);
+}
+
+#[test]
 fn a_missing_or_damaged_file_is_rebuilt_from_the_log() {
     let node = Node::with_aborts(MANY);
     let all = node.aborted(0, Offset::MAX);

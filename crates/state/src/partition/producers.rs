@@ -192,12 +192,9 @@ impl Producers {
     }
 
     /// The log now begins at `log_start_offset`. Producers stay: a retry of a deleted record is still a duplicate
-    /// (KAFKA-7190). An open transaction is held to begin where the log does.
+    /// (KAFKA-7190). An open transaction keeps its first offset: the log may begin inside one of its batches, and librdkafka
+    /// skips a batch only if its base offset lies in the aborted range.
     pub fn advance_log_start(&mut self, log_start_offset: Offset) {
-        for state in self.states.values_mut() {
-            state.transaction_first_offset = state.transaction_first_offset.map(|first| first.max(log_start_offset));
-        }
-        self.list_open_transactions();
         self.forget_aborted_before(log_start_offset);
     }
 

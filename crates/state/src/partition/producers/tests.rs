@@ -101,7 +101,7 @@ fn an_open_transaction_keeps_its_producer() {
     assert_eq!(producers.expire(DEFAULT_EXPIRATION_MS, DEFAULT_EXPIRATION_MS), 1);
     assert_eq!(producers.check(&batch(1, 0, 1, 1)), Err(ProducerError::TransactionOpen { producer_id: 1 }));
     producers.advance_log_start(9);
-    assert_eq!(producers.iter().next().unwrap().1.transaction_first_offset(), Some(9));
+    assert_eq!(producers.iter().next().unwrap().1.transaction_first_offset(), Some(7));
 }
 
 #[test]
