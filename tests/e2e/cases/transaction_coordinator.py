@@ -47,6 +47,13 @@ def internal_topics_follow_their_settings(cx):
         equal(int(configs.result(30)["segment.bytes"].value), SIZES[f"{prefix}.segment.bytes"])
 
 
+@case({"unclean.leader.election.enable": "true"}, fresh=True)
+def the_transaction_log_ignores_a_default_that_allows_unclean_elections(cx):
+    transactions.producer(cx)
+    (configs,) = cx.admin().describe_configs([ConfigResource("topic", "__transaction_state")]).values()
+    equal(configs.result(30)["unclean.leader.election.enable"].value, "false")
+
+
 @case(LIMITS, fresh=True)
 def timeouts_are_limited_and_idle_ids_expire(cx):
     topic = cx.topic()

@@ -79,6 +79,15 @@ impl InternalTopic {
 
     fn creatable(&self, settings: &Settings) -> CreatableTopic {
         let config = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
+        let mut configs = vec![
+            config("cleanup.policy", "compact"),
+            config("compression.type", "producer"),
+            config("segment.bytes", &(self.segment_bytes)(settings).to_string()),
+        ];
+        if self.name == topic_name::TRANSACTION_STATE {
+            // A coordinator that lacks a commit would abort the transaction in the partitions without a marker.
+            configs.push(config("unclean.leader.election.enable", "false"));
+        }
         CreatableTopic {
             name: self.name.to_owned(),
             topic_id: TopicId(random_id()),
@@ -86,11 +95,7 @@ impl InternalTopic {
             // The default of the cluster.
             replication_factor: -1,
             assignments: Vec::new(),
-            configs: vec![
-                config("cleanup.policy", "compact"),
-                config("compression.type", "producer"),
-                config("segment.bytes", &(self.segment_bytes)(settings).to_string()),
-            ],
+            configs,
         }
     }
 }
