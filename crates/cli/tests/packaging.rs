@@ -298,3 +298,12 @@ fn commands_of_the_documentation_name_compose_files_and_their_services() {
     }
     assert!(checked > 5, "{checked} commands");
 }
+
+/// The chart pulls the image with the tag of its `appVersion`.
+#[test]
+fn the_chart_has_the_version_of_the_program() {
+    let (chart, version) = (lines(&read("packaging/helm/chronik/Chart.yaml")), env!("CARGO_PKG_VERSION"));
+    for line in [format!("version: {version}"), format!("appVersion: \"{version}\"")] {
+        assert!(chart.contains(&line), "the chart lacks {line}");
+    }
+}

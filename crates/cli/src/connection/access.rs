@@ -12,7 +12,7 @@ use crate::print;
 type Advice = (&'static str, &'static str, Exit);
 
 const MISMATCH: &str =
-    "`security.protocol` of the client must be the protocol of the listener; the default is PLAINTEXT";
+    "`security.protocol` of the client must be the protocol of the listener; if it is not set, it is PLAINTEXT";
 const NO_TLS: Advice = (
     "the listener probably does not use TLS; else it shares no TLS version and cipher with this client, or needs a \
      client certificate",
@@ -23,7 +23,7 @@ const NO_TLS: Advice = (
 pub(super) fn explain(address: &str, error: &AccessError) -> Failure {
     let mismatch = |fix| (MISMATCH, fix, Exit::Configuration);
     let (why, fix, exit) = match error {
-        AccessError::TlsRequired => mismatch("give --client-config FILE with security.protocol=SSL or SASL_SSL"),
+        AccessError::TlsRequired => mismatch("set security.protocol=SSL or SASL_SSL in the file of --client-config"),
         AccessError::SaslRequired { .. } => mismatch(
             "give --client-config FILE with security.protocol=SASL_SSL or SASL_PLAINTEXT, sasl.mechanism, \
              sasl.username and sasl.password",

@@ -65,5 +65,8 @@ fn unreadable(error: io::Error) -> Failure {
 
 fn refused(why: &str) -> Failure {
     let problem = Problem::error(Code::Argument, "the password cannot be used; nothing was changed").why(why);
-    Failure::new(problem.fix("type it on a terminal, or give it as one line on standard input"), Exit::Usage)
+    Failure::new(
+        problem.fix("type it on a terminal, or give it as one line on standard input, without spaces around it"),
+        Exit::Usage,
+    )
 }
