@@ -186,6 +186,32 @@ def an_unclean_election_restores_values(cx):
     equal(values(cx, topic), ["shared"] * 5)
 
 
+@case(ON_COMMAND, nodes=5, only_chronik=True, timeout_s=200)
+def a_killed_copy_restores_values(cx):
+    """Node 3 copies a compacted log, and is killed before a checkpoint has its high watermark."""
+    cluster, topic, configs = cx.cluster, cx.name(), {**COMPACT, "unclean.leader.election.enable": "true"}
+    cluster.wait_for_nodes()
+    cx.admin().create_topics([NewTopic(topic, 1, replica_assignment=[[1, 2, 3]], config=configs)])[topic].result(30)
+    cluster.wait_in_sync(topic)
+    cluster[3].stop()
+    for record in (("a", "shared"), ("b", "shared")):
+        produce_all(cx.producer(), topic, [record])
+    cluster[2].stop()
+    produce_all(cx.producer(), topic, [("a", "lost")])
+    compact(cx, cluster[1])
+    cluster.come_back([cluster[3]])
+    eventually(tolerant(lambda: 3 in cluster.partitions(topic, cluster[1])[0].in_sync), "node 3 has copied the log")
+    cluster[3].kill()
+    cluster[1].kill()
+    cluster.come_back([cluster[2]])
+    eventually(tolerant(lambda: cluster.partitions(topic, cluster[4])[0].leader == 2), "node 2 leads", timeout_s=60)
+    cluster.come_back([cluster[1], cluster[3]])
+    cluster.wait_in_sync(topic)
+    cluster[1].stop()
+    cluster[2].stop()
+    equal(values(cx, topic), ["shared"] * 2)
+
+
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def fixed_followers_remove_tombstones(cx):
     *nodes, topic = three(cx)

@@ -381,7 +381,12 @@ impl Partition {
             tracing::info!(partition = %self.id, offset, log_end_offset, "truncating records that the leader does not have");
         }
         // A replica that has copied a compacted log does not know how far its leader had compacted it.
-        if self.settings().compact && truncation_drops_log(offset, high_watermark) {
+        // After a crash its high watermark is that of the last checkpoint; a compacted batch above it shows that it is too low.
+        // Without unclean elections that is harmless, and the replica may be an eligible leader, which must keep its log.
+        let is_too_low = || {
+            self.settings().unclean_elections && offset < log_end_offset && self.log.has_compacted_batches(high_watermark..offset, now_ms()).unwrap_or(false)
+        };
+        if self.settings().compact && (truncation_drops_log(offset, high_watermark) || is_too_low()) {
             return self.log.reset_to(self.log.log_start_offset());
         }
         self.log.truncate_to(offset, now_ms()).inspect(|()| _ = self.rebuilds_transactions())

@@ -16,6 +16,7 @@ mod scan;
 mod select;
 mod swap;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use chronik_state::ids::{Offset, TimestampMs};
@@ -25,8 +26,12 @@ pub use copy::SegmentCopy;
 use progress::Progress;
 
 use super::segment::{ReadContext, SegmentView};
-use super::{Opened, PartitionLog};
+use super::{Opened, PartitionLog, ReadRequest};
+use crate::batch::batches;
 use crate::errors::{ReadError, UpkeepError};
+
+/// A search for compacted batches reads this much at a time.
+const SEARCH_STEP_BYTES: usize = 1 << 20;
 
 /// The arguments of one pass.
 #[derive(Debug, Clone, Copy)]
@@ -147,6 +152,26 @@ impl PartitionLog {
         // A truncation during the pass could not do this.
         self.rebuild_transactions(compact.now_ms)?;
         result
+    }
+
+    /// Whether compaction, on any replica, has removed a record from the batches within `offsets`. It reads these batches.
+    pub fn has_compacted_batches(&self, offsets: Range<Offset>, now_ms: TimestampMs) -> Result<bool, ReadError> {
+        let (mut offset, end_offset) = (offsets.start.max(self.log_start_offset()), offsets.end);
+        while offset < end_offset {
+            let read = self.read(ReadRequest {
+                offset,
+                max_bytes: SEARCH_STEP_BYTES,
+                end_offset,
+                at_least_one: true,
+                now_ms,
+            })?;
+            let bytes = read.to_vec().map_err(|source| ReadError::Io { path: self.directory(), source })?;
+            if batches(&bytes).flatten().any(|batch| batch.record_count() <= batch.last_offset_delta()) {
+                return Ok(true);
+            }
+            offset = if bytes.is_empty() { end_offset } else { read.next_offset };
+        }
+        Ok(false)
     }
 
     /// Closes the active segment, if it contains a record before `offset`, and begins an empty one.
