@@ -242,6 +242,35 @@ def fixed_followers_remove_tombstones(cx):
     eventually(lambda: values(cx, topic) == ["new"], "the old leader has dropped the deleted key")
 
 
+@case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
+def a_repair_outlasts_a_lost_tail(cx):
+    """The damaged segment ends with a record that the new leader lacks."""
+    cluster, topic = cx.cluster, on_two_nodes(cx, {**COMPACT, "min.insync.replicas": "2"})
+    produce_all(cx.producer(), topic, pairs(2, "committed"))
+    cluster[2].stop()
+    produce_all(cx.producer(acks=1, enable_idempotence=False), topic, [("tail", "uncommitted")])
+    directory = disk.directory(cluster[1], topic, disk.topic_id(cx, topic), 0)
+    cluster[1].stop()
+    segment = min(directory.glob("*.log"))
+    segment.write_bytes(b"\1" + segment.read_bytes()[1:])
+    cluster.come_back([cluster[1]])
+
+    def is_found():
+        commands.run(cx, "compact", "-d", cluster[1].data_dir, bootstrap=False, code=None)
+        return "are damaged on the disk" in cluster[1].log_path.read_text()
+
+    eventually(is_found, "node 1 has found the damage")
+    time.sleep(1)
+    cluster[1].kill()
+    cluster.come_back([cluster[2]])
+    eventually(tolerant(lambda: cluster.partitions(topic, cluster[3])[0].leader == 2), "node 2 leads", timeout_s=60)
+    cluster.come_back([cluster[1]])
+    eventually(lambda: "the damaged segment is repaired" in cluster[1].log_path.read_text(), "node 1 is repaired", timeout_s=120)
+    cluster.wait_in_sync(topic)
+    cluster[2].stop()
+    equal(values(cx, topic), ["committed"] * 2)
+
+
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def the_released_program_reads_the_log(cx):
     node, topic = cx.broker, cx.topic(configs={"cleanup.policy": "compact"})

@@ -1,11 +1,17 @@
 //! Chooses between overwriting damaged batches and, in a compacted log, copying the rest of their segment.
 
+use std::time::{Duration, Instant};
+
 use bytes::Bytes;
 use chronik_log::batch::batches;
 use chronik_log::{CompactError, MendError, PartitionLog, Place, UpkeepError};
 
 use super::peer::{self, Answer, Route};
 use crate::node::{Node, now_ms};
+
+/// How long a follower waits for the other replica to serve records that are not known to be committed.
+const UNCOMMITTED_PATIENCE: Duration = Duration::from_secs(2);
+const UNCOMMITTED_PAUSE: Duration = Duration::from_millis(200);
 
 /// Repairs the damage at `place`. `records` are the batches that the replica on `route` has there.
 pub(super) async fn repair(
@@ -48,10 +54,20 @@ async fn copy(
     if copy.next_offset().is_some() {
         copy.extend(records)?;
     }
+    let follows = || node.partitions.partition(log.id()).is_some_and(|partition| partition.follows().is_some());
+    let mut waiting_since = None;
     while let Some(offset) = copy.next_offset() {
         match peer::fetch(node, route, log.id(), offset).await {
             Ok(Answer::Records(records)) => copy.extend(&records)?,
             Ok(Answer::None) => return Err(CompactError::Unlike),
+            // These records may be truncated or committed only after this follower has returned to its leader. It returns once
+            // no replica has them, and the repair is tried again later.
+            Ok(Answer::Later) if offset >= log.high_watermark() && follows() => {
+                if waiting_since.get_or_insert_with(Instant::now).elapsed() >= UNCOMMITTED_PATIENCE {
+                    return Err(CompactError::Unlike);
+                }
+                tokio::time::sleep(UNCOMMITTED_PAUSE).await;
+            }
             Ok(Answer::Later) | Err(_) => return Err(CompactError::Interrupted),
         }
     }
