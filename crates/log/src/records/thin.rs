@@ -32,14 +32,21 @@ pub(crate) fn header_of(batch: &BatchView<'_>) -> OwnedBatch {
 
 /// Returns the batch with those of its decompressed `records` whose index `keeps` accepts.
 /// Offsets, sequences, timestamps and the codec stay. The records must be well-formed.
+///
+/// A data batch with a horizon is committed, and leaves its transaction: another replica may remove the tombstones and the marker first.
 pub(crate) fn thin(
     batch: &BatchView<'_>,
     records: &[u8],
     horizon_ms: Option<TimestampMs>,
     keeps: impl Fn(usize) -> bool,
 ) -> OwnedBatch {
+    let attributes = match horizon_ms {
+        None => batch.attributes(),
+        Some(_) if batch.is_control() => batch.attributes() | HeaderFields::DELETE_HORIZON,
+        Some(_) => (batch.attributes() & !HeaderFields::TRANSACTIONAL) | HeaderFields::DELETE_HORIZON,
+    };
     let mut header = HeaderFields {
-        attributes: batch.attributes() | horizon_ms.map_or(0, |_| HeaderFields::DELETE_HORIZON),
+        attributes,
         base_timestamp: horizon_ms.unwrap_or(batch.base_timestamp()),
         ..producer_header(batch)
     };

@@ -86,6 +86,28 @@ fn a_repair_that_loses_an_abort_marker_hides_no_later_commit() {
 }
 
 #[test]
+fn a_repair_that_loses_the_marker_of_a_tombstone_opens_no_transaction() {
+    let [damaged, source] = [1, 4].map(|passes| {
+        let node = Node::new(1);
+        node.put(node.next_of(9).transactional(), &[(1, 0), (2, 0)]);
+        node.put(plain(), &[(3, 2_500)]);
+        node.log.roll_before(i64::MAX, 1).unwrap();
+        node.put(plain(), &[(4, 2_500)]);
+        node.end_transaction(9, true);
+        node.log.note_high_watermark(node.log.log_end_offset());
+        assert_eq!(node.log.expire_producers(10 * RETENTION_MS, 1), 1);
+        (0..passes).for_each(|pass| _ = node.compact(pass * RETENTION_MS));
+        node
+    });
+    assert_eq!(source.offsets(), [2, 3]);
+    let mut copy = damaged.log.copy_segment(Place::start_of(3), 1).unwrap();
+    copy.extend(&source.bytes(3)).unwrap();
+    copy.finish().unwrap();
+    damaged.log.rebuild_transactions(1).unwrap();
+    assert_eq!((damaged.offsets(), damaged.log.last_stable_offset(5)), (vec![0, 1, 2, 3], 5));
+}
+
+#[test]
 fn offsets_beyond_32_bits_take_several_passes_and_segments() {
     let node = Node::new(1);
     for _ in 0..4 {
