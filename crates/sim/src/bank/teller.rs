@@ -21,6 +21,8 @@ use super::writers::profile;
 const COUNT: usize = 3;
 /// Longer than a session and a transaction may last.
 const PAUSE_MS: i64 = 1_200;
+/// Shorter than a transaction may last.
+const LATE_COMMIT_MS: i64 = 300;
 
 pub(super) fn start(world: &Sim) {
     for number in 0..COUNT {
@@ -113,12 +115,18 @@ impl Teller {
         if commit {
             note(Fate::Unknown);
         }
+        // Another member takes the partition while its offset is pending, and the transaction may still commit (KIP-447).
+        if commit && world.fault("late commits", 3) {
+            self.member.leave(&world).await;
+            self.member = Member::new(&world, &self.transaction.id);
+            world.sleep_up_to(LATE_COMMIT_MS).await;
+        }
         let next = self.send(&EndTransaction { transaction: self.transaction.clone(), commit }).await?;
         self.continue_as(next);
         world.count(if commit { "commits" } else { "aborts" });
         if commit {
             note(Fate::Committed);
-            self.member.positions.insert(partition, offset + 1);
+            self.member.positions.entry(partition).and_modify(|position| *position = offset + 1);
         }
         if self.transaction.is_version_2 { Ok(()) } else { written }
     }
