@@ -38,6 +38,10 @@ const RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
 const LIMITED_RATE: i64 = 20 << 20;
 const EARLIEST_LOCAL: i64 = -4;
 const PENDING_UPLOAD: i64 = -6;
+const MEMORY_DIVISOR: usize = 10;
+const READERS: usize = 32;
+/// A node has freed its appends when it uses at most this much more memory than before them.
+const SETTLED_MIB: f64 = 16.0;
 const PHASE_TIMEOUT: Duration = Duration::from_secs(600);
 
 struct Run<'a> {
@@ -52,38 +56,42 @@ struct Run<'a> {
 fn run(lab: &mut Lab) -> Result<Outcome> {
     lab.stop_all();
     let megabytes = std::env::var("CHRONIK_BENCH_TIER_MB").map_or(Ok(lab.size(10_000, 100)), |text| text.parse())?;
+    let outcome = with_partition(lab, megabytes, Outcome::default(), |run, trio, store, target| {
+        run.upload()?;
+        run.add_replica(trio.brokers().nth(1).context("no second node")?)?;
+        run.delete_local_segments()?;
+        Disk::under(run.leader.directory())?.wait_until_idle()?;
+        run.until(|_| Ok(trio.brokers().all(|node| unlinked_bytes(node.id()) < 4 << 20)))?;
+        let description = store.description();
+        run.outcome
+            .remark(format!("The partition has {megabytes} MB. {description} Reads begin with a cold page cache."));
+        run.read(store, target)
+    })?;
+    // On new nodes without a producer, whose recent records would count as memory of tiering.
+    with_partition(lab, megabytes / MEMORY_DIVISOR, outcome, |run, _, _, target| run.memory(target))
+}
+
+/// Starts a store and three nodes, fills a partition, and lets `work` add to `outcome`.
+fn with_partition(
+    lab: &mut Lab,
+    megabytes: usize,
+    outcome: Outcome,
+    work: impl FnOnce(&mut Run<'_>, &Trio, &Store, &Target) -> Result<()>,
+) -> Result<Outcome> {
     let store = Store::start(lab)?;
     let trio = Trio::launch_with(lab, Peer::Ours, &store.table)?;
     let leader = trio.first();
     let (session, cluster) = (Session::open(leader)?, Cluster::connect(&format!("127.0.0.1:{}", leader.port))?);
-    let mut run = Run { lab, leader, session, cluster, records: 0, outcome: Outcome::default() };
+    let mut run = Run { lab, leader, session, cluster, records: 0, outcome };
     run.create(PRODUCER_TOPIC)?;
     let target = run.create(TOPIC)?;
     run.configure("segment.bytes", &(megabytes * 1_000_000 / SEGMENTS).max(1 << 20).to_string())?;
-    run.records = chronik_load::produce(&target, &batches(100, megabytes * 10_000 / RECORD_BYTES, 4))?.records;
-    // After the next checkpoint the node frees the memory of these appends, which would hide that of tiering.
-    std::thread::sleep(lab.time(Duration::from_secs(15)));
     let idle_mib = leader.resident_mib()?;
-    let uploading_mib = peak_mib(leader, || run.upload())?;
-    run.add_replica(trio.brokers().nth(1).context("no second node")?)?;
-    run.configure("local.retention.bytes", "1")?;
-    run.until(|run| Ok(run.offset(EARLIEST_LOCAL)? == run.offset(PENDING_UPLOAD)?))?;
-    Disk::under(leader.directory())?.wait_until_idle()?;
-    run.until(|_| Ok(trio.brokers().all(|node| unlinked_bytes(node.id()) < 4 << 20)))?;
-    let reading_mib = peak_mib(leader, || run.read(&store, &target))?;
-    let mut outcome = run.outcome;
-    for (when, mib) in
-        [("before tiering", idle_mib), ("while uploading", uploading_mib), ("while reading", reading_mib)]
-    {
-        outcome.row(&format!("peak resident memory {when}"), "MiB", vec![(Peer::Ours.name(), sample(mib))]);
-    }
-    let added = vec![uploading_mib.max(reading_mib) - idle_mib];
-    outcome.claim(Claim::at_most("tiering-memory", "tiering: additional resident memory", "MiB", added, 64.0, 48.0));
-    outcome.remark(format!(
-        "The partition has {megabytes} MB. {} Reads begin with a cold page cache.",
-        store.description()
-    ));
-    Ok(outcome)
+    run.records = chronik_load::produce(&target, &batches(100, megabytes * 10_000 / RECORD_BYTES, 4))?.records;
+    // The node frees the memory of these appends after a checkpoint.
+    run.until(|_| Ok(leader.resident_mib()? < idle_mib + SETTLED_MIB))?;
+    work(&mut run, &trio, &store, &target)?;
+    Ok(run.outcome)
 }
 
 impl Run<'_> {
@@ -151,26 +159,55 @@ impl Run<'_> {
         Ok(())
     }
 
+    fn delete_local_segments(&mut self) -> Result<()> {
+        self.configure("local.retention.bytes", "1")?;
+        self.until(|run| Ok(run.offset(EARLIEST_LOCAL)? == run.offset(PENDING_UPLOAD)?))
+    }
+
     fn read(&mut self, store: &Store, target: &Target) -> Result<()> {
-        let (records, offsets) = (self.offset(EARLIEST_LOCAL)?, self.cluster.offsets(target)?);
-        let load = |groups| ConsumeLoad {
-            groups,
-            partition_max_bytes: PIECE_DEFAULT,
-            once: true,
-            ..ConsumeLoad::new(Until::Records(records / groups.min(4) as u64))
-        };
         store.evict()?;
         let began = Instant::now();
         let plain = sample(store.read_all()? as f64 / 1e6 / began.elapsed().as_secs_f64());
         store.evict()?;
-        let consumed = chronik_load::consume(target, &load(1), &offsets)?;
-        let ours = sample(consumed.wire_bytes as f64 / 1e6 / consumed.seconds);
+        let ours = sample(self.consume_tiered(target, 1)?);
         let what = "tiering: sequential read relative to a plain client of the store";
         self.outcome.claim(Claim::at_least("tiering-read", what, "×", ours.over(&plain), 0.8, 1.0));
         self.outcome.row("sequential read", "MB/s", vec![(Peer::Ours.name(), ours), ("plain client", plain)]);
-        // For the memory with many readers.
-        chronik_load::consume(target, &load(32), &offsets)?;
         Ok(())
+    }
+
+    fn memory(&mut self, target: &Target) -> Result<()> {
+        let (leader, idle_mib) = (self.leader, self.leader.resident_mib()?);
+        let uploading_mib = peak_mib(leader, || {
+            self.configure("remote.storage.enable", "true")?;
+            self.until(Self::is_uploaded)
+        })?;
+        self.delete_local_segments()?;
+        let reading_mib = peak_mib(leader, || self.consume_tiered(target, READERS).map(drop))?;
+        for (when, mib) in
+            [("before tiering", idle_mib), ("while uploading", uploading_mib), ("while reading", reading_mib)]
+        {
+            self.outcome.row(&format!("peak resident memory {when}"), "MiB", vec![(Peer::Ours.name(), sample(mib))]);
+        }
+        let (what, added) = ("tiering: additional resident memory", vec![uploading_mib.max(reading_mib) - idle_mib]);
+        self.outcome.claim(Claim::at_most("tiering-memory", what, "MiB", added, 64.0, 48.0));
+        self.outcome.remark(format!(
+            "Memory is measured on new nodes, with 1/{MEMORY_DIVISOR} of that size, no producer, and {READERS} consumers."
+        ));
+        Ok(())
+    }
+
+    /// Lets each of `groups` consumers read the records that are only in the store. Returns the MB/s of all.
+    fn consume_tiered(&mut self, target: &Target, groups: usize) -> Result<f64> {
+        let (records, offsets) = (self.offset(EARLIEST_LOCAL)?, self.cluster.offsets(target)?);
+        let load = ConsumeLoad {
+            groups,
+            partition_max_bytes: PIECE_DEFAULT,
+            once: true,
+            ..ConsumeLoad::new(Until::Records(records))
+        };
+        let consumed = chronik_load::consume(target, &load, &offsets)?;
+        Ok(consumed.wire_bytes as f64 / 1e6 / consumed.seconds)
     }
 
     fn create(&mut self, name: &str) -> Result<Target> {
