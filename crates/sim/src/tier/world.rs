@@ -34,6 +34,9 @@ pub(super) struct World {
     pub(super) acknowledged: BTreeMap<Offset, LeaderEpoch>,
     /// Retention or an operator has deleted the records before this offset.
     pub(super) deleted_until: Offset,
+    /// The leader epoch of the last unclean election. A node that does not know it is not in sync, whatever records it has: it may
+    /// still truncate them for an earlier leader.
+    unclean_epoch: LeaderEpoch,
     pub(super) is_healed: bool,
     pub(super) statistics: Statistics,
     pub(super) trace: Option<Vec<String>>,
@@ -52,6 +55,7 @@ impl World {
             delayed: Vec::new(),
             acknowledged: BTreeMap::new(),
             deleted_until: 0,
+            unclean_epoch: 0,
             is_healed: false,
             statistics: Statistics::default(),
             trace: is_traced.then(Vec::new),
@@ -147,16 +151,20 @@ impl World {
 
     fn elect(&mut self, id: usize) {
         let tiered_end = tiered(self.controller.image()).end_offset();
-        if self
-            .acknowledged
-            .last_key_value()
-            .is_some_and(|(at, epoch)| self.nodes[id].replica.records.get(at) != Some(epoch))
-        {
+        let leader_epoch = leadership(self.controller.image()).map_or(0, |(_, epoch)| epoch + 1);
+        let Node { image, replica, .. } = &self.nodes[id];
+        let known_epoch = leadership(image).map_or(0, |(_, epoch)| epoch);
+        let lacks_records =
+            self.acknowledged.last_key_value().is_some_and(|(at, epoch)| replica.records.get(at) != Some(epoch));
+        if lacks_records || known_epoch < self.unclean_epoch {
             // An unclean election may lose the records that are not tiered.
             self.acknowledged.retain(|offset, _| *offset < tiered_end);
-            self.note("unclean elections", &id);
+            self.unclean_epoch = leader_epoch;
+            self.note(
+                "unclean elections",
+                &format_args!("node {id}, which knows epoch {known_epoch}, lacks records: {lacks_records}"),
+            );
         }
-        let leader_epoch = leadership(self.controller.image()).map_or(0, |(_, epoch)| epoch + 1);
         self.note("elections", &(id, leader_epoch));
         self.commit(&[Record::Partition(PartitionRecord {
             topic_id: LOG.topic,
