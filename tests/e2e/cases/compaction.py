@@ -265,7 +265,7 @@ def a_repair_outlasts_a_lost_tail(cx):
     cluster.come_back([cluster[2]])
     eventually(tolerant(lambda: cluster.partitions(topic, cluster[3])[0].leader == 2), "node 2 leads", timeout_s=60)
     cluster.come_back([cluster[1]])
-    eventually(lambda: "the damaged segment is repaired" in cluster[1].log_path.read_text(), "node 1 is repaired", timeout_s=120)
+    eventually(lambda: "the damaged segment is repaired" in cluster[1].log_path.read_text(), "node 1 is repaired", timeout_s=60)
     cluster.wait_in_sync(topic)
     cluster[2].stop()
     equal(values(cx, topic), ["committed"] * 2)

@@ -1,17 +1,11 @@
 //! Chooses between overwriting damaged batches and, in a compacted log, copying the rest of their segment.
 
-use std::time::{Duration, Instant};
-
 use bytes::Bytes;
 use chronik_log::batch::batches;
 use chronik_log::{CompactError, MendError, PartitionLog, Place, UpkeepError};
 
 use super::peer::{self, Answer, Route};
 use crate::node::{Node, now_ms};
-
-/// How long a follower waits for the other replica to serve records that are not known to be committed.
-const UNCOMMITTED_PATIENCE: Duration = Duration::from_secs(2);
-const UNCOMMITTED_PAUSE: Duration = Duration::from_millis(200);
 
 /// Repairs the damage at `place`. `records` are the batches that the replica on `route` has there.
 pub(super) async fn repair(
@@ -22,10 +16,12 @@ pub(super) async fn repair(
     records: Bytes,
 ) -> Result<(), MendError> {
     let is_allowed = node.metadata.image().allows_compaction();
+    let is_source_compacted =
+        batches(&records).flatten().any(|batch| batch.record_count() <= batch.last_offset_delta());
     let may_differ = (is_allowed
         && node.partitions.partition(log.id()).is_some_and(|partition| partition.settings().compact))
         || log.compacted_end_offset()? > 0
-        || batches(&records).flatten().any(|batch| batch.record_count() <= batch.last_offset_delta());
+        || is_source_compacted;
     if !may_differ {
         match log.mend(place, &records, now_ms()) {
             // This replica may have copied a compacted log before the policy was changed.
@@ -37,6 +33,14 @@ pub(super) async fn repair(
         Ok(()) => Ok(()),
         // The log cannot be opened because its active segment is damaged, which no pass of this replica has rewritten.
         Err(CompactError::Read(_)) => log.mend(place, &records, now_ms()),
+        // The segment may end with records that the leader lacks, which a follower truncates only after its repair. Batches that
+        // neither replica has compacted are equal, so the damaged ones alone can be replaced.
+        Err(CompactError::Interrupted) if !is_source_compacted && log.compacted_end_offset()? <= place.offset => {
+            match log.mend(place, &records, now_ms()) {
+                Err(MendError::Unlike) => Err(MendError::Postponed(CompactError::Interrupted)),
+                mended => mended,
+            }
+        }
         Err(CompactError::Unlike | CompactError::SegmentTooLarge) => Err(MendError::Unlike),
         Err(CompactError::Write(UpkeepError::Fatal(fatal))) => Err(fatal.into()),
         Err(error) => Err(MendError::Postponed(error)),
@@ -54,20 +58,10 @@ async fn copy(
     if copy.next_offset().is_some() {
         copy.extend(records)?;
     }
-    let follows = || node.partitions.partition(log.id()).is_some_and(|partition| partition.follows().is_some());
-    let mut waiting_since = None;
     while let Some(offset) = copy.next_offset() {
         match peer::fetch(node, route, log.id(), offset).await {
             Ok(Answer::Records(records)) => copy.extend(&records)?,
             Ok(Answer::None) => return Err(CompactError::Unlike),
-            // These records may be truncated or committed only after this follower has returned to its leader. It returns once
-            // no replica has them, and the repair is tried again later.
-            Ok(Answer::Later) if offset >= log.high_watermark() && follows() => {
-                if waiting_since.get_or_insert_with(Instant::now).elapsed() >= UNCOMMITTED_PATIENCE {
-                    return Err(CompactError::Unlike);
-                }
-                tokio::time::sleep(UNCOMMITTED_PAUSE).await;
-            }
             Ok(Answer::Later) | Err(_) => return Err(CompactError::Interrupted),
         }
     }
