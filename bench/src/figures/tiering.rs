@@ -39,6 +39,7 @@ const LIMITED_RATE: i64 = 20 << 20;
 const EARLIEST_LOCAL: i64 = -4;
 const PENDING_UPLOAD: i64 = -6;
 const MEMORY_DIVISOR: usize = 10;
+const READ_ROUNDS: usize = 5;
 const READERS: usize = 32;
 /// A node has freed its appends when it uses at most this much more memory than before them.
 const SETTLED_MIB: f64 = 16.0;
@@ -165,11 +166,14 @@ impl Run<'_> {
     }
 
     fn read(&mut self, store: &Store, target: &Target) -> Result<()> {
-        store.evict()?;
-        let began = Instant::now();
-        let plain = sample(store.read_all()? as f64 / 1e6 / began.elapsed().as_secs_f64());
-        store.evict()?;
-        let ours = sample(self.consume_tiered(target, 1)?);
+        let [mut plain, mut ours] = <[Samples; 2]>::default();
+        for _ in 0..self.lab.rounds(READ_ROUNDS) {
+            store.evict()?;
+            let began = Instant::now();
+            plain.add(store.read_all()? as f64 / 1e6 / began.elapsed().as_secs_f64());
+            store.evict()?;
+            ours.add(self.consume_tiered(target, 1)?);
+        }
         let what = "tiering: sequential read relative to a plain client of the store";
         self.outcome.claim(Claim::at_least("tiering-read", what, "×", ours.over(&plain), 0.8, 1.0));
         self.outcome.row("sequential read", "MB/s", vec![(Peer::Ours.name(), ours), ("plain client", plain)]);
