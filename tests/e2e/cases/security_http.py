@@ -6,7 +6,6 @@ import ssl
 import time
 from http.client import HTTPConnection, HTTPSConnection
 
-from cases.containers import url, wait_until_ready
 from harness import sasl
 from harness.acls import DESCRIBE, Administrator, Right, User
 from harness.cluster import tolerant
@@ -15,6 +14,8 @@ from harness.installation import PODS, Installation
 from harness.node_security import Operator
 from harness.registry import case
 from harness.security import ADMIN, password_of, start_secured
+
+from cases.containers import url, wait_until_ready
 
 
 def basic(user, password=None):

@@ -2,10 +2,8 @@
 
 import secrets
 import shutil
-
 import tomllib
 
-from cases.cluster_damage import SEGMENT_BYTES, VALUES, turn_bits
 from harness import acls, checker, disk, http, released, wire
 from harness.acls import Right, User
 from harness.broker import free_port
@@ -20,6 +18,8 @@ from harness.node_security import Operator, restart, secure_bootstrap, wait_for_
 from harness.records import consume, produce_all
 from harness.registry import case
 from harness.security import ADMIN, Security, password_of
+
+from cases.cluster_damage import SEGMENT_BYTES, VALUES, turn_bits
 
 NAMES = ("node1", "node2", "node3")
 TOPIC_DENIED, GROUP_DENIED, EXISTS = {acls.DENIED[acls.TOPIC]}, {acls.DENIED[acls.GROUP]}, {36}

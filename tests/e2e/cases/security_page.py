@@ -15,7 +15,7 @@ PAGE = Path(__file__).resolve().parents[3] / "docs/operate/security.md"
 
 @case(fresh=True, only_chronik=True)
 def a_newcomer_gets_tls_a_user_and_an_acl(cx):
-    setup, allowed, refused = (block.splitlines() for block in re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.S))
+    setup, allowed, refused = (block.splitlines() for block in re.findall(r"```sh\n(.*?)```", PAGE.read_text(), re.DOTALL))
     port, directory = free_port(), cx.directory / "empty"
     directory.mkdir()
     environment = {

@@ -124,7 +124,7 @@ def aborted_records_are_skipped(cx):
 
 @tiering_case
 def a_dry_run_estimates_the_requests_of_the_store(cx):
-    node, store, topic = in_directory(cx, {"remote.storage.enable": "false", "segment.bytes": str(6 << 20)})
+    node, _, topic = in_directory(cx, {"remote.storage.enable": "false", "segment.bytes": str(6 << 20)})
     topic.write(5000)
     dry_run = ("topic", "set", topic.name, "remote.storage.enable=true", "--dry-run")
     [estimate] = commands.document(cx, *dry_run)

@@ -9,7 +9,6 @@ import warnings
 
 from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import rsa
-
 from harness import http, sasl, wire
 from harness.context import equal, eventually
 from harness.identities import Authority
