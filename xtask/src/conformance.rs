@@ -27,7 +27,7 @@ pub(crate) fn subset() -> Result<()> {
 
 /// The rules of the gate, and whether the lists, the causes and the page fit together: seconds, and no broker.
 pub(crate) fn check() -> Result<()> {
-    let mut tests = Command::new("python3");
+    let mut tests = Command::new(python()?);
     tests.args(["-m", "unittest", "discover", "--buffer", "--start-directory"]);
     tests.arg(root().join("tests/conformance/tests"));
     step("conformance: the gate, the lists and the page", &mut tests)
