@@ -9,7 +9,7 @@ from confluent_kafka import TopicPartition
 
 from harness import disk
 from harness.context import equal, eventually
-from harness.flow import IDEMPOTENT, Flow, verdict
+from harness.flow import IDEMPOTENT, Flow, end_offset, verdict
 from harness.load import bench
 from harness.probe import Probe
 from harness.registry import case
@@ -160,7 +160,7 @@ def read_sparsely(cx, topic, keep):
     """Reads a topic of one partition, each offset once: how many records there are, and those whose value is to be kept, as
     [(partition, offset, value)]."""
     consumer = cx.consumer(fetch_wait_max_ms=50)
-    _, end = consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=60)
+    end = end_offset(consumer, TopicPartition(topic, 0))
     consumer.assign([TopicPartition(topic, 0, 0)])
     count, kept = 0, []
     deadline = time.monotonic() + 120

@@ -14,7 +14,7 @@ from cases.one_leader import Node, in_sync
 from harness import disk, http, released
 from harness.commands import REFUSED
 from harness.context import equal, eventually
-from harness.flow import verdict
+from harness.flow import end_offset, verdict
 from harness.groups import coordinator
 from harness.members import ElasticCluster, addresses
 from harness.members_load import Load
@@ -294,7 +294,7 @@ def digest(cx):
     for topic, partitions in ("orders", 3), ("state", 2), ("rolls", 1):
         for number in range(partitions):
             place = TopicPartition(topic, number, 0)
-            end = consumer.get_watermark_offsets(place, timeout=60)[1]
+            end = end_offset(consumer, place)
             consumer.assign([place])
             for message in drain(consumer, [(number, end)]):
                 if topic == "state":

@@ -20,6 +20,8 @@ IMPATIENT = {
     "topic_metadata_refresh_fast_interval_ms": 100,
 }
 LEADER_HAS_CHANGED = (
+    # librdkafka's lookup of offsets gives this error while a partition has no leader.
+    KafkaError._UNKNOWN_PARTITION,
     KafkaError.NOT_LEADER_FOR_PARTITION,
     KafkaError.LEADER_NOT_AVAILABLE,
     KafkaError.FENCED_LEADER_EPOCH,
