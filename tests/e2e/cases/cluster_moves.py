@@ -8,7 +8,7 @@ from confluent_kafka.admin import NewTopic
 from kafka import KafkaAdminClient, TopicPartition
 from kafka.errors import NoReassignmentInProgressError
 
-from harness import disk, placement
+from harness import disk, placement, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, order, read_all, verdict
@@ -87,7 +87,8 @@ def a_move_is_called_off(cx):
     cluster = cx.cluster
     topic = two_copies(cx, [1, 2])
     cluster[3].kill()
-    eventually(tolerant(lambda: len(cx.admin().list_topics(timeout=10).brokers) == 2), "node 3 is given up", timeout_s=60)
+    # Not through librdkafka: it may pick the dead node, and wait for it until the timeout.
+    eventually(lambda: all(len(wire.metadata(node.port).brokers) == 2 for node in cluster.running()), "node 3 is given up", timeout_s=60)
     admin = KafkaAdminClient(bootstrap_servers=cluster[1].bootstrap)
     wanted = {TopicPartition(topic, partition): [3, 1] for partition in range(PARTITIONS)}
     equal(admin.alter_partition_reassignments(wanted), dict.fromkeys(wanted))

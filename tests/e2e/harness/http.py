@@ -2,12 +2,31 @@
 
 import http.client
 import json
+import time
 from collections import namedtuple
 
 Answer = namedtuple("Answer", "status type text")
 
 
+# A node reuses its response to these paths for so long.
+REUSED_PATHS, REUSE_S = ("/metrics", "/clusterz", "/api/v1/cluster"), 0.25
+# By port, and by whether the path was /metrics: the other two share one response.
+_answered_at = {}
+
+
 def get(node, path, timeout_s=20):
+    """Returns a response that the node has made after this call began."""
+    if path not in REUSED_PATHS:
+        return request(node, path, timeout_s)
+    key = (node.http_port, path == "/metrics")
+    if key in _answered_at:
+        time.sleep(max(0, _answered_at[key] + REUSE_S - time.monotonic()))
+    answer = request(node, path, timeout_s)
+    _answered_at[key] = time.monotonic()
+    return answer
+
+
+def request(node, path, timeout_s):
     connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=timeout_s)
     try:
         connection.request("GET", path)
