@@ -37,7 +37,9 @@ def a_single_node_is_alive_ready_and_healthy(cx):
 def what_is_counted_is_what_was_done(cx):
     topic = cx.topic(partitions=2)
     values = [b"value-%d" % number for number in range(RECORDS)]
-    produce_all(cx.producer(), topic, [(None, value) for value in values])
+    # Only a partition with a committed offset has a lag, and librdkafka may send all records without a key to one partition.
+    for partition in range(2):
+        produce_all(cx.producer(), topic, [(None, value) for value in values[partition::2]], partition=partition)
     group = cx.name("group")
     consumer = cx.consumer(group)
     consume(consumer, topic, RECORDS)
@@ -212,10 +214,24 @@ def check_metrics_of(cx, topic):
         equal(len(lags), 6, f"{name}: two followers of each of three partitions")
     assert sum(scrape("chronik_raft_commit_duration_seconds_count") for scrape in scrapes) >= 1
     assert all(scrape("chronik_raft_elections_total") >= 1 for scrape in scrapes)
-    heartbeats = [scrape("chronik_raft_rpc_latency_ms_count", rpc="heartbeat") for scrape in scrapes]
-    equal(len([count for count in heartbeats if count]), 2, "nodes that say to the leader that they live")
+    check_heartbeats(cx.cluster.nodes)
     assert sum(scrape("chronik_follower_discovery_duration_seconds_count") for scrape in scrapes) >= 6
     equal(sum(sum(scrape.all("kafka_brokers").values()) for scrape in scrapes), 3, "each thing is told by one node")
     equal(sum(sum(scrape.all("kafka_topic_partitions").values()) for scrape in scrapes), scrapes[0]("chronik_cluster_partitions"))
     leaders = {scrape("chronik_raft_leader_id") for scrape in scrapes}
     assert len(leaders) == 1 and leaders < {1, 2, 3}, leaders
+
+
+def check_heartbeats(nodes):
+    """Looks at the growth of the counts: a leader keeps those from the time when it followed."""
+
+    def heartbeats():
+        return [http.scrape(node)("chronik_raft_rpc_latency_ms_count", rpc="heartbeat") or 0 for node in nodes]
+
+    before = heartbeats()
+
+    def sent():
+        grown = sorted(now - earlier for now, earlier in zip(heartbeats(), before))
+        return grown[1] >= 2 and grown
+
+    equal(eventually(sent, "two nodes say to the leader that they live")[0], 0, "heartbeats of the leader")
