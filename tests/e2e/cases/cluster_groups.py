@@ -79,10 +79,14 @@ def the_lag_is_known_of_partitions_that_only_another_node_has(cx):
     def lag(node, metric="records"):
         return http.scrape(node)(f"chronik_group_lag_{metric}", group=group, topic=topic, partition=0)
 
-    equal(lag(coordinated), 30, "records behind")
+    def told(metric):
+        """A scrape leaves the lag out if the leader has not answered within a second."""
+        return eventually(lambda: (value := lag(coordinated, metric)) is not None and [value], f"the lag in {metric} is told")[0]
+
+    equal(told("records"), 30, "records behind")
     produce_all(cx.producer(), topic, [(None, b"later")])
     eventually(lambda: lag(coordinated) == 31, "a scrape finds the newest record", timeout_s=5)
-    assert 0 < lag(coordinated, "seconds") < 300 and lag(coordinated, "bytes") > 31, "since when, and how much"
+    assert 0 < told("seconds") < 300 and told("bytes") > 31, "since when, and how much"
     leader.kill()
     eventually(lambda: lag(coordinated) is None, "without its leader the lag is not told", timeout_s=30)
     leader.start()

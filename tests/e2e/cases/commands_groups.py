@@ -7,6 +7,7 @@ from harness import share
 from harness.applications import long_case
 from harness.commands import NOT_FOUND, REFUSED, USAGE, document, run
 from harness.context import equal, eventually
+from harness.groups import OFFSETS_TOPIC, coordinator
 from harness.records import consume, produce_all
 from harness.registry import case
 
@@ -133,6 +134,9 @@ def names_with_control_characters(cx):
 def groups_of_all_coordinators(cx):
     topic = filled(cx)
     groups = sorted(cx.name("group") for _ in range(12))
+    # A node may name a coordinator that does not know the new offsets topic yet, and librdkafka retries a commit only twice.
+    coordinator(cx, groups[0])
+    cx.cluster.wait_in_sync(OFFSETS_TOPIC)
     for group in groups:
         commit(cx, group, topic, 3, 4)
     found = document(cx, "group", "describe", *groups)
