@@ -151,9 +151,13 @@ def replicas_end_with_equal_content(cx):
     arrives(cluster, topic, [3, 2, 1])
     for node in cluster.nodes:
         eventually(lambda node=node: compact(cx, node)["dirty_bytes"] == 0, "the replica is clean")
-    compact(cx, *cluster.nodes)
-    for node in cluster.nodes:
-        equal(stored_records(cx, node, topic), 5, f"node {node.node_id}")
+
+    def counts():
+        compact(cx, *cluster.nodes)
+        return [stored_records(cx, node, topic) for node in cluster.nodes]
+
+    # A pass keeps the tombstone if another replica does not answer within 2 s.
+    eventually(lambda: counts() == [5] * 3, lambda: f"each replica has 5 records: {counts()}")
     cluster[1].stop()
     equal(values(cx, topic), ["newest"] * 5)
 

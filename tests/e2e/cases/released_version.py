@@ -267,8 +267,12 @@ def change_metadata(cx):
     alter(cx, topic, [("retention.ms", "123456789", AlterConfigOpType.SET)])
     cx.cluster.wait_in_sync(topic)
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
-    found = cx.admin().describe_configs([resource])[resource].result(30)
-    equal(found["retention.ms"].value, "123456789", "the setting")
+
+    def setting():
+        return cx.admin().describe_configs([resource])[resource].result(30)["retention.ms"].value
+
+    # The response to the change waits at most a second for a node that is behind.
+    eventually(lambda: setting() == "123456789", lambda: f"the setting changes from {setting()}")
 
 
 def features(cx, *arguments, check=True):

@@ -44,7 +44,8 @@ def more_than_the_write_ahead_log_holds(cx):
 @case(fresh=True, settings={"log.retention.check.interval.ms": "300"})
 def small_segments_and_retention(cx):
     """Old segments go, whole; what is left is read from the new start of the log."""
-    configs = {"segment.bytes": "1048576", "retention.bytes": "3145728"}
+    # The timestamp of BATCH is years old: with a limit on the age, each check would delete all segments.
+    configs = {"segment.bytes": "1048576", "retention.bytes": "3145728", "retention.ms": "-1"}
     topic = cx.topic(configs=configs)
     produce_all(cx.producer(), topic, [(None, b"%d" % n) for n in range(100)])
     with Connection(cx.port) as connection:

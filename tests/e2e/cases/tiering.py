@@ -132,13 +132,18 @@ def a_dry_run_estimates_the_requests_of_the_store(cx):
     def counted(name, kind):
         return http.scrape(node)(f"chronik_store_{name}_total", type=kind)
 
+    def gets():
+        """Leaves out the collector, which reads the owner and lists a directory after every 12 retention checks."""
+        metrics = http.scrape(node)
+        return metrics("chronik_store_requests_total", type="get") - metrics("chronik_store_requests_total", type="list")
+
     equal(counted("bytes", "put"), 0)
     topic.alter({"remote.storage.enable": "true"})
     topic.until_tiered()
     uploaded = {"upload_bytes": counted("bytes", "put"), "upload_puts": counted("requests", "put")}
-    uploaded["upload_gets"] = counted("requests", "get")
+    uploaded["upload_gets"] = gets()
     topic.check()
-    measured = {**uploaded, "read_gets": counted("requests", "get") - uploaded["upload_gets"]}
+    measured = {**uploaded, "read_gets": gets() - uploaded["upload_gets"]}
     assert all(0.7 < estimate[key] / measured[key] < 1.3 for key in measured), (estimate, measured)
     equal(commands.document(cx, *dry_run)[0]["upload_bytes"], None)
 
