@@ -60,6 +60,7 @@ def only_copy(cx, on=None):
     name = cx.name("single")
     place = {"replica_assignment": [[on.node_id]]} if on else {"replication_factor": 1}
     cx.admin().create_topics([NewTopic(name, num_partitions=1, **place)])[name].result(30)
+    cx.wait_for_topic(name, 1)
     leader = eventually(lambda: cx.cluster.leader(name), "the topic with one copy is led")
     return {"topic": name, "leader": leader}
 
@@ -106,8 +107,9 @@ def a_node_dies_while_all_disks_are_full(cx):
     dead.kill()
     others = cluster.others(dead)
     eventually(lambda: cluster.metadata_leader(of=others[0]) is not dead, "another node is the metadata leader", timeout_s=60)
+    # The reader may ask either node, and would wait for a dead leader until its timeout.
     for partition in range(partitions):
-        assert eventually(lambda: cluster.leader(topic, partition, of=others[0]) is not dead, "another node leads", timeout_s=60)
+        assert eventually(lambda: all(cluster.leader(topic, partition, of=node) is not dead for node in others), "another node leads", timeout_s=60)
     assert all(node.running() for node in others), [node.log_tail() for node in others]
     read = read_all(cx, topic, partitions)
     equal(sorted(int(value) for _, _, value in read), list(range(600)))

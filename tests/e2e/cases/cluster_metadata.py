@@ -47,8 +47,8 @@ def nothing_is_decided_without_a_majority(cx):
         # What was decided is still told.
         assert cx.cluster.partitions(before, left), f"node {left.node_id} has forgotten {before}"
         cx.cluster.come_back(others)
-        after = cx.name("after")
-        eventually(lambda: created(left, after), "with all nodes back, topics are created")
+        # Each attempt has its own name: one that fails during an election may still create its topic.
+        after = eventually(lambda: created(left, name := cx.name("after")) and name, "with all nodes back, topics are created")
         known_everywhere(cx, [before, after])
 
 

@@ -21,6 +21,8 @@ CONFIGS = "kafka.admin.ConfigCommand"
 PARTITIONS = 2
 # Per partition: enough that a node can be killed on the way.
 BULK_RECORDS, BULK_BYTES = 150_000, 400
+# Bytes per second, at which the bulk takes six seconds on any machine.
+BULK_THROTTLE = 20_000_000
 
 
 @case(nodes=3, only_chronik=True, timeout_s=600)
@@ -35,7 +37,7 @@ def partitions_move_under_load(cx):
     flow.progress(100)
 
     with ThreadPoolExecutor(1) as beside:
-        executed = beside.submit(tool, cx, topic, [3, 2], "--execute")
+        executed = beside.submit(tool, cx, topic, [3, 2], "--execute", "--throttle", BULK_THROTTLE)
         eventually(lambda: 3 in cluster.partitions(topic, cluster[1])[0].replicas, "the move has begun", timeout_s=60)
         cluster[3].kill()
         said = executed.result()
@@ -119,10 +121,20 @@ def a_move_is_throttled(cx):
     bench(cluster[1].bootstrap, "produce", *shape, timeout_s=200)
     flow = Flow(cx, topic, PARTITIONS, per_second=1000, **IDEMPOTENT).start()
     flow.progress(100)
+    started = time.monotonic()
+
+    def has_begun():
+        """The clock starts at the last request that finds no move: the next one may come late."""
+        nonlocal started
+        asked = time.monotonic()
+        if 3 in cluster.partitions(topic, cluster[1])[0].replicas:
+            return True
+        started = asked
+        return False
+
     with ThreadPoolExecutor(1) as beside:
         executed = beside.submit(tool, cx, topic, [1, 3], "--execute", "--throttle", rate)
-        eventually(lambda: 3 in cluster.partitions(topic, cluster[1])[0].replicas, "the move has begun", timeout_s=60)
-        started = time.monotonic()
+        eventually(has_begun, "the move has begun", timeout_s=60)
         flow.progress(500, "records are acknowledged while the move is held back")
         arrives(cluster, topic, [1, 3])
         took = time.monotonic() - started

@@ -62,6 +62,9 @@ def a_majority_is_gone(cx):
     topic = cx.topic(partitions=3)
     cluster.wait_in_sync(topic)
     left = cluster[1]
+    # Between the two kills a majority would fence the first node, and move its partition.
+    for node in cluster.others(left):
+        node.pause()
     for node in cluster.others(left):
         node.kill()
     exit_code, document, said = status_when(left, lambda document: document["metadata"]["leader"] is None)
@@ -135,6 +138,7 @@ def settings_of_a_cluster_are_kept_to(cx):
     cluster.start()
     made = cx.name()
     produce_all(cx.producer(), made, [(None, b"made by its first record")])
+    cluster.wait_in_sync(made)
     equal({len(partition.replicas) for partition in cluster.partitions(made).values()}, {2}, "replication_factor")
     resource = ConfigResource(ConfigResource.Type.TOPIC, made)
     configs = cx.admin().describe_configs([resource])[resource].result(30)

@@ -109,7 +109,11 @@ def a_single_node_becomes_a_cluster_with_its_records_and_offsets(cx):
     for topic in ("kept", "__consumer_offsets"):
         cluster.wait_until_even(topic)
     cluster[1].kill()
-    eventually(tolerant(lambda: {held.leader for held in cluster.partitions("kept").values()} <= {2, 3}), "others lead")
+
+    def leaders():
+        return {held.leader for node in cluster.running() for held in cluster.partitions("kept", node).values()}
+
+    eventually(tolerant(lambda: leaders() <= {2, 3}), "both other nodes know that they lead")
     equal(sorted(read_all(cx, "kept", PARTITIONS)), records, "records without the first node")
     equal(cx.consumer("readers").committed([TopicPartition("kept", 0)], timeout=60)[0].offset, 17, "the offset")
 

@@ -188,8 +188,9 @@ def bad_input_names_cause_and_fix_and_changes_nothing(cx):
     equal(cluster.assignment(topic), before, "replicas")
 
     leader = cluster.metadata_leader()
-    leader.kill()
+    # The leader dies last, or the other two could elect a new one between the kills.
     cluster.others(leader)[0].kill()
+    leader.kill()
     refused(cluster, ["rebalance", "--timeout", "2s"], "no metadata leader", code=UNHEALTHY)
 
 

@@ -16,7 +16,7 @@ from harness import checker, commands, http, wire
 from harness.broker import Chronik, free_port
 from harness.cluster import tolerant
 from harness.context import equal, eventually
-from harness.flow import IDEMPOTENT, Flow, order, read_all, verdict
+from harness.flow import IDEMPOTENT, Flow, end_offset, order, read_all, verdict
 from harness.records import produce_all
 from harness.registry import case
 
@@ -65,9 +65,15 @@ class Node(Chronik):
         """Waits until its log has these words."""
         eventually(lambda: text in self.log_path.read_text(errors="replace"), f"{text!r} in {self.log_path}", timeout_s=60)
 
-    def read(self, topic, partitions=PARTITIONS):
-        """All that clients of this node see of a topic."""
+    def read(self, topic, partitions=PARTITIONS, count=0):
+        """All that clients of this node see of a topic, once that is at least `count` records. A follower learns of a
+        commit after the producer, and with acks=1 the producer does not wait for the commit."""
         self.cx.use(self)
+        if count:
+            consumer, places = self.cx.consumer(), [TopicPartition(topic, n) for n in range(partitions)]
+            shown = f"{self.directory.name} shows {count} records"
+            eventually(lambda: sum(end_offset(consumer, place) for place in places) >= count, shown)
+            consumer.close()
         return read_all(self.cx, topic, partitions)
 
     def committed(self, group, topic):
@@ -106,7 +112,7 @@ def followers_have_everything_and_are_only_read(cx):
     wanted = sorted(value for _, _, value in leader.read(topic))
     equal(len(wanted), 100)
     for follower in (first, second):
-        equal(sorted(value for _, _, value in follower.read(topic)), wanted, "records on a follower")
+        equal(sorted(value for _, _, value in follower.read(topic, count=100)), wanted, "records on a follower")
         plain = KafkaConsumer(topic, bootstrap_servers=follower.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=5000)
         equal(sorted(message.value for message in plain), wanted, "records for a plain client")
         plain.close()
@@ -234,7 +240,7 @@ def a_follower_takes_over_with_all_that_was_acknowledged(cx):
     produce_all(cx.producer(acks="all", **IDEMPOTENT), topic, [(None, b"after-%d" % n) for n in range(1000)])
     wanted = first.read(topic)
     for follower in (leader, second):
-        equal(sorted(follower.read(topic)), sorted(wanted), "records on a follower")
+        equal(sorted(follower.read(topic, count=len(wanted))), sorted(wanted), "records on a follower")
 
 
 @case(fresh=True, only_chronik=True, timeout_s=300)
@@ -257,14 +263,14 @@ def logs_of_two_leaders_are_never_mixed(cx):
     leader.says("another node has taken over from this leader")
     wanted = sorted(first.read(topic))
     equal(len(wanted), 800)
-    equal(sorted(second.read(topic)), wanted, "records of the one who follows")
+    equal(sorted(second.read(topic, count=800)), wanted, "records of the one who follows")
     # Put right by hand: what only the old leader had goes.
     equal(leader.stop(), 0)
     equal(first.stop(), 0)
     first.leads(second, leader).start()
     leader.follows().start()
     in_sync(first, topic, 3)
-    equal(sorted(leader.read(topic)), wanted, "records of the old leader")
+    equal(sorted(leader.read(topic, count=800)), wanted, "records of the old leader")
     assert wire.metadata(leader.port, ["only-old"]).topics["only-old"][0] != 0, "a topic that only the old leader had"
     # And alone again, with nobody to look after.
     for node in (leader, first, second):
@@ -335,6 +341,7 @@ def what_was_long_on_its_way_does_not_bring_back_old_metadata(cx):
     topic = cx.topic(partitions=PARTITIONS)
     produce_all(cx.producer(acks="all"), topic, [(None, b"p-%d" % n) for n in range(100)])
     in_sync(leader, topic, 2)
+    first.read(topic, count=100)
     let_go()
     time.sleep(1)
     leader.kill()
@@ -360,7 +367,7 @@ def who_was_not_in_sync_does_not_cost_the_others_their_records(cx):
     in_sync(leader, topic, 2)
     cx.use(leader)
     produce_all(cx.producer(acks="all"), topic, [(None, b"p-%d" % n) for n in range(300)])
-    wanted = sorted(second.read(topic))
+    wanted = sorted(second.read(topic, count=300))
     equal(len(wanted), 300)
     leader.kill()
     first.leads(second).start()
@@ -383,7 +390,7 @@ def a_leader_from_a_backup_is_not_followed(cx):
     leader.start()
     in_sync(leader, topic, 2)
     produce_all(cx.producer(acks="all"), topic, [(None, b"real-%d" % n) for n in range(300)])
-    wanted = sorted(first.read(topic))
+    wanted = sorted(first.read(topic, count=300))
     leader.kill()
     shutil.rmtree(leader.data_dir)
     shutil.move(backup, leader.data_dir)
@@ -420,7 +427,7 @@ def what_a_follower_missed_is_not_mistaken_for_what_it_has(cx):
             shutil.rmtree(first.data_dir)
         first.start()
         in_sync(leader, topic, 2)
-        equal(sorted(first.read(topic)), wanted, f"records of the follower, its disk new: {is_empty}")
+        equal(sorted(first.read(topic, count=200)), wanted, f"records of the follower, its disk new: {is_empty}")
     # And it has what it says: it may take over.
     leader.kill()
     equal(first.stop(), 0)
@@ -454,5 +461,5 @@ def of_two_copies_of_a_leader_one_is_followed(cx):
     followed = [node for node in both if refused not in node.log_path.read_text(errors="replace")]
     equal(len(followed), 1, "leaders that are followed")
     in_sync(followed[0], topic, 2)
-    equal(sorted(first.read(topic)), sorted(followed[0].read(topic)), "records of the follower")
+    equal(sorted(first.read(topic, count=200)), sorted(followed[0].read(topic, count=200)), "records of the follower")
     assert "truncating committed records" not in first.log_path.read_text(errors="replace")

@@ -22,6 +22,8 @@ class Context:
         self._broker = None
         self._cluster = None
         self._own = []
+        # Every admin client with the processes that ran when it was made. A replaced one may still have requests open.
+        self._admins = []
 
     @property
     def bootstrap(self):
@@ -102,6 +104,12 @@ class Context:
                 lines.append(f"node {node.node_id} does not answer: {error!r}")
         return lines
 
+    def _running_nodes(self):
+        """Returns the nodes that run, if the case has a cluster on loopback."""
+        from harness.cluster import Cluster
+
+        return self._cluster.running() if isinstance(self._cluster, Cluster) else []
+
     # Names
 
     def name(self, what="topic"):
@@ -119,21 +127,33 @@ class Context:
         return name
 
     def wait_for_topic(self, name, partitions):
-        def ready():
-            topic = self.admin().list_topics(name, timeout=10).topics[name]
-            return topic.error is None and len(topic.partitions) == partitions and all(
-                partition.leader >= 0 for partition in topic.partitions.values()
-            )
+        """Waits until every unfenced node knows the leaders. A creation waits for a slow node for one second only."""
+        from harness.cluster import tolerant
 
-        eventually(ready, f"{name} has {partitions} partitions with leaders")
+        def is_led(found):
+            return len(found) == partitions and all(partition.leader >= 0 for partition in found.values())
+
+        def ready():
+            metadata = self.admin().list_topics(name, timeout=10)
+            topic = metadata.topics[name]
+            listed = [node for node in self._running_nodes() if node.node_id in metadata.brokers]
+            views = (self.cluster.partitions(name, node) for node in listed)
+            return topic.error is None and is_led(topic.partitions) and all(map(is_led, views))
+
+        eventually(tolerant(ready), f"{name} has {partitions} partitions with leaders")
 
     # librdkafka
 
     def admin(self):
+        """Returns the case's client, or a new one if a node has ended or started since it was made. A client takes the
+        node that answered last for the controller, and waits for it until the timeout if it is dead."""
         from confluent_kafka.admin import AdminClient
 
-        if not hasattr(self, "_admin"):
+        processes = [node.process for node in self._running_nodes()]
+        if not hasattr(self, "_admin") or self._admins[-1][1] != processes:
+            # The first use of `bootstrap` starts the cluster.
             self._admin = AdminClient({"bootstrap.servers": self.bootstrap})
+            self._admins.append((self._admin, [node.process for node in self._running_nodes()]))
         return self._admin
 
     def producer(self, **settings):

@@ -112,6 +112,8 @@ class Rounds:
         self.sent, self.acked = self.flow.count, len(self.flow.acked)
         sent, acked = sent | {value for _, _, value in others_acked}, acked + others_acked
         begins = self.own.ends()
+        # After a short round the reader may still be waiting to connect again.
+        eventually(lambda: reader.seen or reader.errors, "the reader has seen something")
         seen = reader.finish()
         read = self.own.read_more()
         findings = checker.check(acked, read, sent=sent, begins=begins) + order(read)
