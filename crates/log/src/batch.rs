@@ -240,6 +240,11 @@ impl<'a> BatchView<'a> {
     pub fn record_count(&self) -> i32 {
         i32_at(self.bytes, RECORD_COUNT_AT)
     }
+
+    /// Whether compaction has removed records from it: it covers more offsets than it has records.
+    pub fn is_compacted(&self) -> bool {
+        self.record_count() <= self.last_offset_delta()
+    }
 }
 
 /// A batch whose checksum has been computed and found right. Only such a one can be appended.

@@ -16,8 +16,7 @@ pub(super) async fn repair(
     records: Bytes,
 ) -> Result<(), MendError> {
     let is_allowed = node.metadata.image().allows_compaction();
-    let is_source_compacted =
-        batches(&records).flatten().any(|batch| batch.record_count() <= batch.last_offset_delta());
+    let is_source_compacted = batches(&records).flatten().any(|batch| batch.is_compacted());
     let may_differ = (is_allowed
         && node.partitions.partition(log.id()).is_some_and(|partition| partition.settings().compact))
         || log.compacted_end_offset()? > 0

@@ -166,7 +166,7 @@ impl PartitionLog {
                 now_ms,
             })?;
             let bytes = read.to_vec().map_err(|source| ReadError::Io { path: self.directory(), source })?;
-            if batches(&bytes).flatten().any(|batch| batch.record_count() <= batch.last_offset_delta()) {
+            if batches(&bytes).flatten().any(|batch| batch.is_compacted()) {
                 return Ok(true);
             }
             offset = if bytes.is_empty() { end_offset } else { read.next_offset };
