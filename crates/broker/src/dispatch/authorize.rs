@@ -3,6 +3,7 @@
 //! A handler checks a name before it looks the name up, so that a denied client cannot tell whether the resource exists.
 
 mod denials;
+mod grant;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use chronik_state::ids::TopicId;
 use chronik_state::metadata::{Image, Topic};
 use chronik_wire::ErrorCode;
 pub(crate) use denials::Denials;
+pub(super) use grant::LastGrant;
 
 use super::{BadRequest, Caller, Connection, Request};
 use crate::node::Node;
@@ -24,7 +26,7 @@ pub(crate) const NOT_ASKED: i32 = i32::MIN;
 /// How long a request waits for the first metadata of a node that has just started.
 const METADATA_WAIT: Duration = Duration::from_secs(3);
 
-/// The rights of a caller. Each check reads the newest ACLs; one that succeeds takes no lock and allocates nothing.
+/// The rights of a caller. Each check applies the newest ACLs; one that succeeds takes no lock.
 #[derive(Clone, Copy)]
 pub(crate) struct Access<'a> {
     node: &'a Node,
@@ -210,10 +212,12 @@ impl<'a> Access<'a> {
         if !metadata.is_current() && !live.acl.super_users.contains(client.principal) {
             return Verdict::NotAllowed;
         }
-        let evaluate = |acl: &AclSettings| acl.evaluate(metadata.borrow_image().acls(), client, operation, resource);
-        match self.connection.and_then(|connection| connection.forwarder_acl.as_deref()).map(evaluate) {
+        let image = metadata.borrow_image();
+        let evaluate = |acl: &AclSettings| acl.evaluate(image.acls(), client, operation, resource);
+        let Some(connection) = self.connection else { return evaluate(&live.acl) };
+        match connection.forwarder_acl.as_deref().map(evaluate) {
             Some(verdict) if verdict != Verdict::Allowed || !is_enforced(self.node) => verdict,
-            _ => evaluate(&live.acl),
+            _ => connection.last_grant.evaluate((&live, &image), client, operation, resource),
         }
     }
 

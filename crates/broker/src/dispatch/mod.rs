@@ -46,6 +46,7 @@ pub(crate) struct Connection {
     pub(crate) caller: Caller,
     /// The settings of a forwarding node that enforces ACLs. They apply here too, whatever the own settings are.
     pub(crate) forwarder_acl: Option<Box<AclSettings>>,
+    last_grant: authorize::LastGrant,
     /// Present on a listener with SASL.
     pub(crate) sasl: Option<Box<Sasl>>,
     /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
@@ -111,6 +112,7 @@ impl Connection {
             server_name: None,
             caller: Caller::Client(Principal::anonymous()),
             forwarder_acl: None,
+            last_grant: authorize::LastGrant::default(),
             sasl: None,
             software: Box::default(),
             gone: Rc::default(),
