@@ -1,5 +1,6 @@
 """Brokers as processes: started in a directory of their own, stopped or killed by their process id."""
 
+import contextlib
 import fcntl
 import os
 import random
@@ -142,7 +143,9 @@ class Broker(Process):
         """Processor time of all threads so far."""
         total_ns = 0
         for task in Path(f"/proc/{self.pid}/task").iterdir():
-            total_ns += int((task / "schedstat").read_text().split()[0])
+            # An idle thread may end after the listing.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                total_ns += int((task / "schedstat").read_text().split()[0])
         return total_ns / 1e9
 
     def remove(self):

@@ -151,8 +151,9 @@ class Context:
 
         processes = [node.process for node in self._running_nodes()]
         if not hasattr(self, "_admin") or self._admins[-1][1] != processes:
-            # The first use of `bootstrap` starts the cluster.
-            self._admin = AdminClient({"bootstrap.servers": self.bootstrap})
+            # The first use of `bootstrap` starts the cluster. After a reconnect, a client asks again for every topic
+            # that it has looked up, which must not create a deleted one.
+            self._admin = AdminClient({"bootstrap.servers": self.bootstrap, "allow.auto.create.topics": False})
             self._admins.append((self._admin, [node.process for node in self._running_nodes()]))
         return self._admin
 
