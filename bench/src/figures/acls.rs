@@ -20,7 +20,8 @@ use crate::topic::{Topic, batches};
 pub(crate) const FIGURE: Figure = Figure {
     name: "acls",
     about: "requests that produce one record of 1 KiB, four in flight, without a sync, on a node without ACLs and on \
-            one with 10,000: a third each for other topics, for prefixes, and for other users of the same topic",
+            one with 10,000: a third each for other topics, for prefixes, and for other users of the same topic. \
+            The connection needs the same right each time, so only its first request searches the ACLs",
     run,
 };
 

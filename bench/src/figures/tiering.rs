@@ -35,7 +35,9 @@ pub(crate) const FIGURE: Figure = Figure {
 const TOPIC: &str = "tiered";
 const SEGMENTS: usize = 40;
 const RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
-const LIMITED_RATE: i64 = 20 << 20;
+/// Limits of the upload, in bytes per second.
+const RATES: [i64; 2] = [20 << 20, i64::MAX];
+const PLAIN: &str = "plain client";
 const EARLIEST_LOCAL: i64 = -4;
 const PENDING_UPLOAD: i64 = -6;
 const MEMORY_DIVISOR: usize = 10;
@@ -58,7 +60,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     lab.stop_all();
     let megabytes = std::env::var("CHRONIK_BENCH_TIER_MB").map_or(Ok(lab.size(10_000, 100)), |text| text.parse())?;
     let outcome = with_partition(lab, megabytes, Outcome::default(), |run, trio, store, target| {
-        run.upload()?;
+        run.upload(store)?;
         run.add_replica(trio.brokers().nth(1).context("no second node")?)?;
         run.delete_local_segments()?;
         Disk::under(run.leader.directory())?.wait_until_idle()?;
@@ -96,42 +98,46 @@ fn with_partition(
 }
 
 impl Run<'_> {
-    /// Pauses and resumes the upload through its rate limit.
-    fn upload(&mut self) -> Result<()> {
+    /// Pauses and resumes the upload through its rate limit. During the pauses a plain client writes at the same rates.
+    fn upload(&mut self, store: &Store) -> Result<()> {
         self.limit(1)?;
         self.configure("remote.storage.enable", "true")?;
-        let window = self.lab.time(Duration::from_secs(2));
-        let [mut paused, mut limited, mut unlimited] = <[Samples; 3]>::default();
+        let (leader, window) = (self.leader, self.lab.time(Duration::from_secs(2)));
+        let p99_ms = || Ok(observe(leader, |elapsed| Ok(elapsed > window))?.p99_ms);
+        let (mut paused, [mut plain, mut ours]) = (Samples::default(), <[[Samples; 2]; 2]>::default());
         for _ in 0..self.lab.rounds(5) {
-            let mut p99_ms = [0.0; 3];
-            for (rate, p99_ms) in [1, LIMITED_RATE, i64::MAX].into_iter().zip(&mut p99_ms) {
+            self.limit(1)?;
+            std::thread::sleep(window / 2);
+            let (paused_ms, mut plain_ms, mut ours_ms) = (p99_ms()?, [0.0; 2], [0.0; 2]);
+            for (rate, ms) in RATES.into_iter().zip(&mut plain_ms) {
+                *ms = store.while_writing(rate, p99_ms)?;
+            }
+            for (rate, ms) in RATES.into_iter().zip(&mut ours_ms) {
                 self.limit(rate)?;
                 // A paused upload looks at its limit once a second.
                 std::thread::sleep(if rate == i64::MAX { window / 20 } else { window / 2 });
-                *p99_ms = observe(self.leader, |elapsed| Ok(elapsed > window))?.p99_ms;
+                *ms = p99_ms()?;
             }
             if self.is_uploaded()? {
                 break;
             }
-            [&mut paused, &mut limited, &mut unlimited]
-                .into_iter()
-                .zip(p99_ms)
-                .for_each(|(samples, ms)| samples.add(ms));
+            paused.add(paused_ms);
+            for (samples, ms) in plain.iter_mut().zip(plain_ms).chain(ours.iter_mut().zip(ours_ms)) {
+                samples.add(ms);
+            }
         }
-        for (name, how, samples) in
-            [("tiering-p99", "without a limit", unlimited), ("tiering-p99-limited", "at 20 MiB/s", limited)]
-        {
+        for (index, name, how) in [(1, "tiering-p99", "without a limit"), (0, "tiering-p99-limited", "at 20 MiB/s")] {
             let what = format!("tiering: p99 of a synced producer during an upload {how}");
-            self.outcome.claim(Claim::at_most(
-                name,
-                &format!("{what}, relative to no upload"),
-                "×",
-                samples.over(&paused),
-                1.1,
-                1.05,
-            ));
-            self.outcome.row(&what, "ms", vec![(Peer::Ours.name(), samples), ("upload paused", paused.clone())]);
+            let (relative, ratios) = (format!("{what}, relative to no upload"), ours[index].over(&paused));
+            self.outcome.claim(Claim::at_most(name, &relative, "×", ratios, 1.1, 1.05));
+            let columns = [(Peer::Ours.name(), &ours[index]), ("upload paused", &paused), (PLAIN, &plain[index])];
+            self.outcome.row(&what, "ms", columns.map(|(name, samples)| (name, samples.clone())).into());
         }
+        self.outcome.remark(
+            "In the rows of the p99, the upload is paused while the plain client writes and syncs files of 4 MiB on the \
+             store's disk, one after the other and with the same limit.",
+        );
+        store.delete_written()?;
         self.until(Self::is_uploaded)
     }
 
@@ -176,7 +182,7 @@ impl Run<'_> {
         }
         let what = "tiering: sequential read relative to a plain client of the store";
         self.outcome.claim(Claim::at_least("tiering-read", what, "×", ours.over(&plain), 0.8, 1.0));
-        self.outcome.row("sequential read", "MB/s", vec![(Peer::Ours.name(), ours), ("plain client", plain)]);
+        self.outcome.row("sequential read", "MB/s", vec![(Peer::Ours.name(), ours), (PLAIN, plain)]);
         Ok(())
     }
 

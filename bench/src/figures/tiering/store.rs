@@ -2,9 +2,11 @@
 //! `CHRONIK_BENCH_STORE` names a directory on another disk, so that the store's syncs do not delay those of the node.
 
 use std::fs::{self, File};
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
@@ -13,6 +15,10 @@ use crate::process::{Broker, free_port};
 
 const PLACE: &str = "CHRONIK_BENCH_STORE";
 const BUCKET: &str = "bench";
+/// The directory beside the bucket to which the plain client writes.
+const PLAIN: &str = "plain";
+/// The size of the objects of an upload.
+const PART_BYTES: usize = 4 << 20;
 const KEY_ID: &str = "test-key-id";
 const SECRET: &str = "test-secret-key";
 
@@ -63,6 +69,36 @@ impl Store {
             }
             None => format!("The store is a directory {place}. The plain client reads its files one after the other."),
         }
+    }
+
+    /// Runs `work` while a thread writes and syncs files beside the bucket, as large as the parts of an upload.
+    pub(super) fn while_writing<T>(&self, bytes_per_second: i64, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let (directory, stop) = (self.directory.join(PLAIN), AtomicBool::new(false));
+        fs::create_dir_all(&directory)?;
+        let write = || -> Result<()> {
+            let (part, interval) = (vec![1; PART_BYTES], PART_BYTES as f64 / bytes_per_second as f64);
+            let mut number = fs::read_dir(&directory)?.count();
+            while !stop.load(Relaxed) {
+                let began = Instant::now();
+                let mut file = File::create_new(directory.join(number.to_string()))?;
+                file.write_all(&part)?;
+                file.sync_all()?;
+                number += 1;
+                std::thread::sleep(Duration::from_secs_f64(interval).saturating_sub(began.elapsed()));
+            }
+            Ok(())
+        };
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(write);
+            let result = work();
+            stop.store(true, Relaxed);
+            writer.join().expect("the writer does not panic").and(result)
+        })
+    }
+
+    /// Deletes the files of [`Store::while_writing`].
+    pub(super) fn delete_written(&self) -> Result<()> {
+        Ok(fs::remove_dir_all(self.directory.join(PLAIN))?)
     }
 
     /// Drops the store's files from the page cache.

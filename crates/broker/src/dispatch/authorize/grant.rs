@@ -55,7 +55,7 @@ impl LastGrant {
             return verdict;
         }
         match current {
-            // A client that alternates between topics causes no allocation.
+            // A client that alternates between topics reuses the buffer.
             Some(grant) => {
                 grant.operation = operation;
                 topic.clone_into(&mut grant.topic);
