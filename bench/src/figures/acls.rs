@@ -26,7 +26,8 @@ pub(crate) const FIGURE: Figure = Figure {
 };
 
 const RULES: usize = 10_000;
-const ROUNDS: usize = 15;
+/// Many short rounds: the speed of a machine drifts within seconds by more than the cost in question.
+const ROUNDS: usize = 101;
 const TOPIC: &str = "orders";
 const CLIENT: &str = "User:ANONYMOUS";
 /// Kafka's codes in an ACL.
@@ -40,7 +41,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     lab.stop_all();
     let nodes = [start(lab, "")?, start(lab, "[acl]\nenabled = true\nallow_everyone_if_no_acl_found = true\n")?];
     create_rules(&nodes[1].0)?;
-    let (requests, mut samples) = (lab.size(40_000, 200), [Samples::default(), Samples::default()]);
+    let (requests, mut samples) = (lab.size(6_000, 200), [Samples::default(), Samples::default()]);
     for round in 0..=lab.rounds(ROUNDS) {
         for index in [round % 2, 1 - round % 2] {
             let (broker, topic) = &nodes[index];
