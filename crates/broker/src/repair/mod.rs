@@ -105,6 +105,8 @@ struct Attempt {
     place: Place,
     /// The nodes that had damaged records.
     sources: BTreeSet<BrokerId>,
+    /// The last warning for each node. A retry that fails for the same reason logs nothing.
+    warnings: BTreeMap<BrokerId, String>,
 }
 
 #[derive(Default)]
@@ -130,7 +132,8 @@ impl Repair {
             self.attempts.entry((segment.log, segment.base)).or_insert_with(|| {
                 warn!(partition = %name(&node.metadata.image(), segment.log), segment = segment.base, "records of a \
                     segment are damaged on the disk of this node; fetching them from another replica");
-                Attempt { found: now, next: now, place: Place::start_of(segment.base), sources: BTreeSet::new() }
+                let place = Place::start_of(segment.base);
+                Attempt { found: now, next: now, place, sources: BTreeSet::new(), warnings: BTreeMap::new() }
             });
             self.waiting.insert(segment.log);
         }
@@ -203,7 +206,7 @@ async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Ou
             Ok(Checked::Until(next)) => attempt.place = next,
             Ok(Checked::Damaged(at)) => {
                 attempt.place = at;
-                match mend_at(node, &log, at).await {
+                match mend_at(node, &log, at, &mut attempt.warnings).await {
                     Ok(source) => _ = attempt.sources.insert(source),
                     Err(outcome) => {
                         if matches!(outcome, Outcome::Continues) {
@@ -232,7 +235,12 @@ async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Ou
 }
 
 /// Mends the batch at `at` and what is damaged behind it, as far as one answer goes. Says who had the records.
-async fn mend_at(node: &Node, log: &PartitionLog, at: Place) -> Result<BrokerId, Outcome> {
+async fn mend_at(
+    node: &Node,
+    log: &PartitionLog,
+    at: Place,
+    warnings: &mut BTreeMap<BrokerId, String>,
+) -> Result<BrokerId, Outcome> {
     let image = node.metadata.image();
     let Some(partition) = image.partition(log.id().topic, log.id().partition) else { return Err(Outcome::Later) };
     let mut all_lack_them = true;
@@ -259,7 +267,13 @@ async fn mend_at(node: &Node, log: &PartitionLog, at: Place) -> Result<BrokerId,
                 Err(error) => {
                     // It has them; they could not be written here.
                     all_lack_them &= !matches!(error, MendError::Read(_) | MendError::Postponed(_));
-                    warn!(partition = %name(&image, log.id()), node = id, offset = at.offset, "damaged records could not be replaced: {error}")
+                    let reason = error.to_string();
+                    if warnings.get(&id) != Some(&reason) {
+                        warn!(partition = %name(&image, log.id()), node = id, offset = at.offset, "damaged records \
+                            could not be replaced: {reason}. The node keeps trying. Fix, if the segment stays \
+                            damaged: reassign the partition away from this node and back");
+                        warnings.insert(id, reason);
+                    }
                 }
             },
             Some((Answer::None, _)) => {}
