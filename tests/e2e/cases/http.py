@@ -156,7 +156,6 @@ def a_cluster_is_healthy_then_degraded_then_healthy(cx):
         assert all(problem["fix"] and problem["title"] for problem in document["problems"]), document["problems"]
         states = {node["id"]: node["state"] for node in document["nodes"]}
         equal(states[gone.node_id], "down")
-    # What was told a moment before is told again for a moment.
     eventually(lambda: all(http.scrape(node)("chronik_cluster_health_status") == 1 for node in cx.cluster.running()), "metrics agree", 30)
     scrapes = [http.scrape(node) for node in cx.cluster.running()]
     equal([scrape("chronik_cluster_nodes", state="down") for scrape in scrapes], [1, 1])

@@ -147,11 +147,8 @@ def describe_topics_with_ids(cx):
 
 @case(fresh=True)
 def topics_and_configs_survive_a_kill(cx):
-    names = [cx.topic(partitions=n + 1, configs={"retention.ms": str(1_000_000 + n)}) for n in range(9)]
-    # Not through `cx.topic`: after a reconnect librdkafka asks for each topic that it has looked up, which creates it again.
-    gone = cx.name()
-    created = NewTopic(gone, 10, 1, config={"retention.ms": "1000009"})
-    cx.admin().create_topics([created])[gone].result(20)
+    names = [cx.topic(partitions=n + 1, configs={"retention.ms": str(1_000_000 + n)}) for n in range(10)]
+    gone = names.pop()
     cx.admin().delete_topics([gone], operation_timeout=20)[gone].result(20)
     cx.broker.kill()
     cx.broker.start()

@@ -152,7 +152,6 @@ def topics_above_the_mutation_quota_are_refused(cx):
 @case(fresh=True, only_chronik=True, settings={**ONE_SECOND_OF_BURST, "max.connections.per.ip.overrides": "127.0.0.1:1000,127.0.0.3:0"})
 def connections_are_limited_by_address_and_rate(cx):
     def assert_refused(limit, count):
-        """A node repeats its last scrape for a moment."""
         eventually(lambda: http.scrape(cx.broker)("chronik_quota_refused_connections_total", type=limit) == count, f"{limit}: {count}")
 
     first = connect(cx.port, "127.0.0.2")
