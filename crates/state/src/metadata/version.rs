@@ -8,6 +8,7 @@
 //!   level 3            nodes join and leave
 //!   level 4            compaction, transactions, and consumer, share and streams groups
 //!   level 5            users, ACLs, quotas, named listeners, and object storage
+//!   level 6            elections by log ends, and more broker settings that change while a node runs
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -34,7 +35,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 5 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 6 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -61,6 +62,11 @@ impl Image {
     /// Do all nodes know the records and requests of level 5?
     pub fn is_level_5(&self) -> bool {
         self.chronik_version() >= 5
+    }
+
+    /// Do all nodes know the records and requests of level 6?
+    pub fn is_level_6(&self) -> bool {
+        self.chronik_version() >= 6
     }
 
     /// May logs be compacted?
