@@ -268,6 +268,10 @@ struct Certainty {
     recovering: bool,
     #[prost(sint32, tag = "4")]
     min_in_sync_replicas: i32,
+    #[prost(sint32, repeated, tag = "5")]
+    crashed: Vec<i32>,
+    #[prost(sint32, tag = "6")]
+    unclean_epoch: i32,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -345,6 +349,8 @@ impl From<&Record> for Kind {
                     eligible_leaders: record.eligible_leaders.clone(),
                     last_known_leader: Some(record.last_known_leader).filter(|id| *id != state::NO_LEADER),
                     recovering: record.recovering,
+                    crashed: record.crashed.clone(),
+                    unclean_epoch: record.unclean_epoch,
                     min_in_sync_replicas: record.min_in_sync_replicas,
                 }),
                 adding: record.adding.clone(),
@@ -361,6 +367,8 @@ impl From<&Record> for Kind {
                     eligible_leaders: record.eligible_leaders.clone(),
                     last_known_leader: Some(record.last_known_leader).filter(|id| *id != state::NO_LEADER),
                     recovering: record.recovering,
+                    crashed: record.crashed.clone(),
+                    unclean_epoch: record.unclean_epoch,
                     min_in_sync_replicas: record.min_in_sync_replicas,
                 }),
                 assignment: record.assignment.as_ref().map(|assignment| Assignment {
@@ -458,6 +466,8 @@ impl TryFrom<Kind> for Record {
                     eligible_leaders: certainty.eligible_leaders,
                     last_known_leader: certainty.last_known_leader.unwrap_or(state::NO_LEADER),
                     recovering: certainty.recovering,
+                    crashed: certainty.crashed,
+                    unclean_epoch: certainty.unclean_epoch,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
                     adding: message.adding,
                     removing: message.removing,
@@ -475,6 +485,8 @@ impl TryFrom<Kind> for Record {
                     eligible_leaders: certainty.eligible_leaders,
                     last_known_leader: certainty.last_known_leader.unwrap_or(state::NO_LEADER),
                     recovering: certainty.recovering,
+                    crashed: certainty.crashed,
+                    unclean_epoch: certainty.unclean_epoch,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
                     assignment: message.assignment.map(|Assignment { replicas, adding, removing }| state::Assignment {
                         replicas,
@@ -597,6 +609,8 @@ mod tests {
                 eligible_leaders: vec![0],
                 last_known_leader: 0,
                 recovering: true,
+                crashed: vec![0, 2],
+                unclean_epoch: 3,
                 min_in_sync_replicas: 2,
                 adding: vec![],
                 removing: vec![],
@@ -611,6 +625,8 @@ mod tests {
                 eligible_leaders: vec![],
                 last_known_leader: state::NO_LEADER,
                 recovering: false,
+                crashed: Default::default(),
+                unclean_epoch: 0,
                 min_in_sync_replicas: 1,
                 assignment: None,
             }),
@@ -625,6 +641,8 @@ mod tests {
                 eligible_leaders: vec![],
                 last_known_leader: state::NO_LEADER,
                 recovering: false,
+                crashed: Default::default(),
+                unclean_epoch: 0,
                 min_in_sync_replicas: 2,
                 adding: moves.adding.clone(),
                 removing: moves.removing.clone(),
@@ -639,6 +657,8 @@ mod tests {
                 eligible_leaders: vec![],
                 last_known_leader: state::NO_LEADER,
                 recovering: false,
+                crashed: Default::default(),
+                unclean_epoch: 0,
                 min_in_sync_replicas: 2,
                 assignment: Some(moves),
             }),

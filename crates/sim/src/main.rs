@@ -99,7 +99,7 @@ fn cluster_replay(plan: &cluster::Plan, seed: u64) -> ExitCode {
 }
 
 fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
-    for rule in Rule::ALL.into_iter().filter(|rule| MEMBER_RULES.contains(rule) == plan.changes_members) {
+    for rule in Rule::ALL.into_iter().chain(Rule::ELECTIONS).filter(|rule| MEMBER_RULES.contains(rule) == plan.changes_members) {
         match cluster::missed(rule, plan, seeds) {
             Some((seed, what)) => println!("{rule:?}: seed {seed}: {what}"),
             None => println!("{rule:?}: not missed in {seeds} seeds"),

@@ -12,7 +12,7 @@ const SEEDS: u64 = 250;
 const SEEDS_TO_MISS: u64 = 250;
 
 /// The others are missed by the model of the push stream (`model.rs`), or not yet: docs/simulation.md says which.
-const MISSED_HERE: [Rule; 9] = [
+const MISSED_HERE: [Rule; 11] = [
     Rule::StrictMinimum,
     Rule::ShrinkingCountsWhenAgreed,
     Rule::UnknownBlocks,
@@ -22,6 +22,8 @@ const MISSED_HERE: [Rule; 9] = [
     Rule::LossIsRemembered,
     Rule::RestartLeadsAnew,
     Rule::MovesWaitForAll,
+    Rule::CrashedLogsAreCompared,
+    Rule::OneReportIsNotEnough,
 ];
 
 fn nothing_is_lost_and_everything_heals(quarter: u64) {

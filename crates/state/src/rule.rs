@@ -265,9 +265,44 @@ pub enum Rule {
     OneStorePerCluster,
     /// A cluster deletes nothing after its successor has marked the store. Else it deletes the segments that they share.
     SupersededClustersStop,
+    /// A replica whose node has crashed leads only after the logs were compared. Else a disk that has lost its end
+    /// leads, and intact replicas truncate acknowledged records.
+    CrashedLogsAreCompared,
+    /// An election by log ends takes the highest last epoch, and then the highest end offset.
+    LongestLogLeads,
+    /// An election waits for the report of a second replica, since the first one may have lost its end.
+    OneReportIsNotEnough,
+    /// A report counts only for the leader epoch and the broker epoch in which it was made. Else it describes a log
+    /// that has changed since.
+    ReportsAreFenced,
+    /// A replica that is no candidate leads only if its log continues that of the best candidate. Else uncommitted
+    /// records of a later epoch replace committed ones (figure 8 of the Raft paper).
+    OnlyContinuationsWin,
+    /// A longer log wins although its replica is no candidate: it may have left the in-sync set only because its node
+    /// was the first to restart.
+    ContinuationsWin,
+    /// Where records are confirmed before a sync, an election waits for all candidates: each may have lost records.
+    UnsyncedCandidatesAllReport,
+    /// A follower keeps records that it knows as committed, unless their loss was declared.
+    CommittedRecordsStay,
+    /// An unclean election is noted in the partition's record. Else replicas with more records never follow again.
+    LossIsDeclared,
 }
 
 impl Rule {
+    /// The rules of elections by log ends, which are not in [`Rule::ALL`].
+    pub const ELECTIONS: [Rule; 9] = [
+        Rule::CrashedLogsAreCompared,
+        Rule::LongestLogLeads,
+        Rule::OneReportIsNotEnough,
+        Rule::ReportsAreFenced,
+        Rule::OnlyContinuationsWin,
+        Rule::ContinuationsWin,
+        Rule::UnsyncedCandidatesAllReport,
+        Rule::CommittedRecordsStay,
+        Rule::LossIsDeclared,
+    ];
+
     /// The rules for transactions in a partition.
     pub const OF_TRANSACTIONS: [Rule; 8] = [
         Rule::OpenTransactionsAreUnstable,

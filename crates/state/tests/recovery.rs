@@ -31,6 +31,8 @@ fn image(replicas: &[i32], adding: &[i32]) -> Image {
         eligible_leaders: Vec::new(),
         last_known_leader: NO_LEADER,
         recovering: false,
+        crashed: Default::default(),
+        unclean_epoch: 0,
         min_in_sync_replicas: 2,
         adding: adding.to_vec(),
         removing: Vec::new(),

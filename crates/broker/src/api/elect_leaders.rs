@@ -5,9 +5,12 @@
 //! UNKNOWN_TOPIC_OR_PARTITION, ELECTION_NOT_NEEDED (it has the leader already), PREFERRED_LEADER_NOT_AVAILABLE,
 //! ELIGIBLE_LEADERS_NOT_AVAILABLE; for a kind of election that does not exist all of it is INVALID_REQUEST.
 //!
+//! An unclean election waits a few seconds for the running replicas to report their logs, and takes the longest.
+//!
 //! KIP-183, KIP-460 (kinds).
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use chronik_state::ids::PartitionIndex;
 use chronik_state::metadata::{ElectionType, Image, topic_name};
@@ -15,6 +18,7 @@ use chronik_wire::messages::elect_leaders_response::{PartitionResult, ReplicaEle
 use chronik_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use crate::cluster::log_reports;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -65,9 +69,15 @@ async fn elect(
     turns: &mut Turns,
 ) -> Vec<Result<(), Failure>> {
     let mut results = Vec::with_capacity(partitions.len());
+    let deadline = Instant::now() + log_reports::REPORTS_WITHIN;
     for part in partitions.chunks(DECIDED_TOGETHER) {
         let metadata = &request.node().metadata;
-        match metadata.submit(request.reactor, |controller| controller.elect_leaders(election, part)).await {
+        let cluster = request.node().cluster.as_ref().filter(|_| election == ElectionType::Unclean);
+        let elected = match cluster {
+            Some(cluster) => log_reports::elect_unclean(cluster, metadata, request.reactor, part, deadline).await,
+            None => metadata.submit(request.reactor, |controller| controller.elect_leaders(election, part)).await,
+        };
+        match elected {
             Ok(elected) => results.extend(elected.into_iter().map(|result| result.map_err(Failure::from))),
             Err(error) => {
                 results.resize(partitions.len(), Err(Failure::from(error)));

@@ -98,6 +98,7 @@ pub(super) struct Control {
     lack_told: Cell<bool>,
     /// This node has said that it wants to stop.
     pub(super) leaves: Cell<bool>,
+    pub(super) reporter: super::log_reports::Reporter,
     /// An election is being called in the place of a metadata leader that has ended, or whose disk hangs.
     gives_up: Cell<bool>,
 }
@@ -131,7 +132,8 @@ async fn run(node: Arc<Node>, inbox: Inbox) {
     // It serves no connection of its own, but commits, and waits for commits, as others do.
     let (dealt, accepted) = mpsc::unbounded_channel();
     let running = spawn_local(Rc::clone(&reactor).run(accepted));
-    let control = Rc::new(Control { reactor, members: Members::new(&config), config, links: RefCell::default(), denied: RefCell::default(), lack_told: Cell::default(), leaves: Cell::default(), gives_up: Cell::default() });
+    let control = Rc::new(Control { reactor, members: Members::new(&config), config, links: RefCell::default(), denied: RefCell::default(), lack_told: Cell::default(), leaves: Cell::default(),
+ reporter: Default::default(), gives_up: Cell::default() });
     let Inbox { events, outbox, listener } = inbox;
     let (raft, messages) = mpsc::channel(BATCHES_MAX);
     let (cluster, cluster_id) = (control.cluster(), control.node().cluster_id.clone());

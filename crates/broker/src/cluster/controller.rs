@@ -15,7 +15,7 @@ use tracing::{debug, info, warn};
 use super::control::Control;
 use super::bootstrap::endpoints;
 use super::messages::*;
-use super::peer_request;
+use super::{log_reports, peer_request};
 use crate::metadata::{SubmitError, offset_of};
 
 /// How often the leader looks for brokers that are silent.
@@ -148,6 +148,7 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
         Ok(Err(MetadataError::BrokerIdNotRegistered(_))) => refuse(Refusal::NotCommitted),
         Ok(Err(_)) => refuse(Refusal::StaleBrokerEpoch),
         Ok(Ok(())) => {
+            log_reports::elect(control.cluster(), metadata, &control.reactor, &request).await;
             let may_stop = request.shuts_down && metadata.may_stop(id).await && is_known_to_leave(control, id);
             let fenced = control.cluster().known().broker(id).is_none_or(|broker| broker.fenced);
             let unsynced_at = broker.unsynced.as_ref().map(|unsynced| unsynced.at);
@@ -448,6 +449,8 @@ mod tests {
                 eligible_leaders: Vec::new(),
                 last_known_leader: -1,
                 recovering: false,
+                crashed: Default::default(),
+                unclean_epoch: 0,
                 min_in_sync_replicas: 1,
                 adding: Vec::new(),
                 removing: Vec::new(),

@@ -182,6 +182,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         hearing: Some(hearing(node)),
         damaged: damaged_replicas(node),
         directory_id: node.directory_id.to_vec(),
+        logs: control.reporter.next_page(&node.metadata.image(), node.config.node_id, |log| node.partitions.partition(log)?.report_log()),
         shortage: node.shortage().map(|Shortage { free_bytes, reserve_bytes }| DiskShortage {
             node_id: node.config.node_id,
             free_bytes,

@@ -281,6 +281,9 @@ pub(crate) struct HeartbeatRequest {
     /// 16 bytes. A sender of it understands [`Refusal::NoMember`].
     #[prost(bytes = "vec", tag = "31")]
     pub(crate) directory_id: Vec<u8>,
+    /// Its logs of partitions without a leader.
+    #[prost(message, repeated, tag = "40")]
+    pub(crate) logs: Vec<super::log_reports::ReportedLog>,
 }
 
 /// See `chronik_state::metadata::hearing`.

@@ -22,6 +22,7 @@ mod leaders;
 mod lifecycle;
 mod links;
 mod listeners;
+pub(crate) mod log_reports;
 pub(crate) mod members;
 pub(crate) mod messages;
 pub(crate) mod peer_request;

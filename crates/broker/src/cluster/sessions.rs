@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::{Hearing, unheard};
+use chronik_state::metadata::survey::Survey;
 
 use super::messages::DiskShortage;
 
@@ -26,6 +27,8 @@ pub(super) struct Sessions {
     hearing: BTreeMap<BrokerId, Hearing>,
     /// Brokers whose disks have too little free space to take records.
     shortages: BTreeMap<BrokerId, DiskShortage>,
+    /// The reported logs of partitions without a leader.
+    pub(super) survey: Survey,
 }
 
 #[derive(Clone, Copy)]

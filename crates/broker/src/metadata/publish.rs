@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use chronik_state::ids::{LogId, PartitionIndex, TopicId};
+use chronik_state::ids::{LeaderEpoch, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::topic_name;
 use chronik_state::metadata::{self as state, Image, Topic};
 use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
@@ -215,11 +215,14 @@ fn assign(
     // Before the role, which depends on it.
     held.set_tiered(Tiered::of(node, image, id));
     let was_replicated = held.is_replicated();
+    // A configured leader is chosen by an operator, who gives up the records that it lacks.
+    let notes_losses = image.is_level_6() && node.cluster.is_some();
     held.assign(Assignment {
         broker_id,
         broker_epoch: image.broker(broker_id).map_or(-1, |broker| broker.epoch),
         leader,
         agreed: AgreedPartition::of(partition, image),
+        unclean_epoch: if notes_losses { partition.unclean_epoch } else { LeaderEpoch::MAX },
         shared: &node.replication.shared,
     });
     // Below the minimum, producers wait for the new replica.

@@ -34,6 +34,10 @@ pub(super) struct Following {
     farewell: Option<Ack>,
     /// What the leader has been told, or will be by what waits here.
     told: Told,
+    /// See [`Follower::keep_committed`].
+    unclean_epoch: LeaderEpoch,
+    /// The log says already that this leader lacks committed records.
+    has_refused: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -72,8 +76,8 @@ pub(crate) enum FollowError {
 }
 
 impl Following {
-    pub(super) fn of(leader: BrokerId, follower: Follower) -> Self {
-        Following { leader, follower, source: Source::Leader, ask: None, confirms: false, farewell: None, told: Told::default() }
+    pub(super) fn of(leader: BrokerId, follower: Follower, unclean_epoch: LeaderEpoch) -> Self {
+        Following { leader, follower, source: Source::Leader, ask: None, confirms: false, farewell: None, told: Told::default(), unclean_epoch, has_refused: false }
     }
 
     pub(super) fn high_watermark(&self) -> Offset {
@@ -231,6 +235,9 @@ impl Partition {
             return Ok(Followed::default());
         }
         following.follower.on_log_start(self.log.log_start_offset());
+        if self.keeps_committed(following, answer) {
+            return Ok(Followed { rests: true, ..Followed::default() });
+        }
         let is_out_of_range = following.follower.asks(answer) && matches!(answer.verdict, Verdict::OutOfRange { .. });
         if is_out_of_range && self.turn_to_store(following, true) {
             return Ok(Followed::default());
@@ -275,6 +282,19 @@ impl Partition {
         drop(role);
         self.finish(Aftermath { wake: cut, ready, propose: None });
         Ok(Followed { waits, ..Followed::default() })
+    }
+
+    /// Returns whether the follower refuses the answer, because its leader lacks committed records.
+    fn keeps_committed(&self, following: &mut Following, answer: Answer) -> bool {
+        let unclean_epoch = if self.settings().unclean_elections { LeaderEpoch::MAX } else { following.unclean_epoch };
+        let Some(kept) = following.follower.keep_committed(answer, &self.log.epochs(), unclean_epoch) else { return false };
+        if !std::mem::replace(&mut following.has_refused, true) {
+            tracing::error!(partition = %self.id, leader = following.leader, first_offset = kept.start, records = kept.end - kept.start,
+                "the leader lacks committed records, and no election was unclean: its disk has lost them. This replica keeps them and \
+                 stays out of the in-sync set. Copy them from this node if you need them; then give them up: chronik-server topic set \
+                 TOPIC unclean.leader.election.enable=true");
+        }
+        true
     }
 
     /// Records, or news. `batches` are those that `frame` speaks of, each found whole.
@@ -361,6 +381,10 @@ impl Partition {
         let done = match (effects.truncate_to, effects.reset_to) {
             (Some(offset), _) => self.truncate(offset),
             (None, Some(offset)) => {
+                let records = self.log.high_watermark() - offset.max(self.log.log_start_offset());
+                if records > 0 {
+                    tracing::error!(partition = %self.id, offset, records, "dropping committed records: the leader was elected without them (unclean election)");
+                }
                 tracing::info!(partition = %self.id, offset, "the log ends before the start of the leader's log: restarting it at this offset");
                 self.log.reset_to(offset)
             }
@@ -375,7 +399,7 @@ impl Partition {
     fn truncate(&self, offset: Offset) -> Result<(), CutError> {
         let (log_end_offset, high_watermark) = (self.log.log_end_offset(), self.log.high_watermark());
         if offset < high_watermark {
-            tracing::error!(partition = %self.id, offset, high_watermark, "truncating committed records: the leader \
+            tracing::error!(partition = %self.id, offset, high_watermark, records = high_watermark - offset, "truncating committed records: the leader \
                 was elected without them (unclean election)");
         } else if offset < log_end_offset {
             tracing::info!(partition = %self.id, offset, log_end_offset, "truncating records that the leader does not have");

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::configs::SyncPolicy;
 use chronik_state::metadata::record::NO_LEADER;
+use chronik_state::metadata::survey::LogReport;
 use chronik_state::partition::follower::{Follower, Following as Begins};
 use chronik_state::partition::leader::{AgreedPartition, Election, Leader, Proposal, Standing};
 
@@ -37,6 +38,8 @@ pub(crate) struct Assignment<'a> {
     /// Who leads, or [`NO_LEADER`].
     pub(crate) leader: BrokerId,
     pub(crate) agreed: AgreedPartition,
+    /// A follower may truncate committed records of earlier leader epochs only.
+    pub(crate) unclean_epoch: LeaderEpoch,
     /// For partitions with several replicas.
     pub(crate) shared: &'a Arc<Shared>,
 }
@@ -120,6 +123,19 @@ impl Partition {
         self.finish(Aftermath { wake: true, ready: true, propose: None });
     }
 
+    /// Describes the log for an election, if the partition has no leader here. The log does not change until it has one.
+    pub(crate) fn report_log(&self) -> Option<LogReport> {
+        let role = self.role.lock();
+        let Role::Nobody { leader_epoch, durable_end_offset } = *role else { return None };
+        let (log_start_offset, log_end_offset) = (self.log.log_start_offset(), self.log.log_end_offset());
+        let end_offset = match self.settings().confirms() {
+            SyncPolicy::Commit => self.log.durable_end_offset().unwrap_or(durable_end_offset),
+            SyncPolicy::Interval => log_end_offset,
+        };
+        let offsets = log_start_offset..end_offset.clamp(log_start_offset, log_end_offset);
+        Some(LogReport::of(leader_epoch, offsets, &self.log.epochs(), self.log.is_damaged()))
+    }
+
     /// Brokers came, went, or were fenced.
     pub(crate) fn on_brokers(self: &Arc<Self>, standing: impl Fn(BrokerId) -> Option<Standing>) {
         self.change(|role| match role {
@@ -129,7 +145,7 @@ impl Partition {
     }
 
     fn take(&self, role: &mut Role, assignment: Assignment<'_>) -> Option<Proposal> {
-        let Assignment { broker_id, broker_epoch, mut leader, agreed, .. } = assignment;
+        let Assignment { broker_id, broker_epoch, mut leader, agreed, unclean_epoch, .. } = assignment;
         let restarted = if leader == broker_id { self.continue_tier() } else { Ok(None) };
         if let Err(error) = &restarted {
             tracing::error!(partition = %self.id, "the partition stays offline until this node restarts: {error}");
@@ -186,7 +202,7 @@ impl Partition {
                 durable_end_offset,
                 high_watermark,
             };
-            let mut following = Following::of(leader, Follower::follow(begins));
+            let mut following = Following::of(leader, Follower::follow(begins), unclean_epoch);
             if self.log.is_damaged() && !agreed.in_sync.contains(&broker_id) {
                 following.withdraw();
             }

@@ -39,7 +39,7 @@ fn assign(reactor: &Reactor, partition: &Arc<Partition>, leader: i32, leader_epo
         copies: 3,
         min_in_sync_replicas: 1,
     };
-    partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, shared: &reactor.node.replication.shared });
+    partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, shared: &reactor.node.replication.shared });
 }
 
 fn asked(partition: &Partition) -> Replicate {

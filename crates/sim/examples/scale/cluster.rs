@@ -39,6 +39,8 @@ pub(crate) fn even(nodes: i32, partitions: i32, per_topic: i32) -> Controller {
             eligible_leaders: Vec::new(),
             last_known_leader: NO_LEADER,
             recovering: false,
+            crashed: Default::default(),
+            unclean_epoch: 0,
             min_in_sync_replicas: 2,
             adding: Vec::new(),
             removing: Vec::new(),

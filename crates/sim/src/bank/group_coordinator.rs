@@ -269,6 +269,8 @@ fn image() -> Image {
             eligible_leaders: Vec::new(),
             last_known_leader: NO_LEADER,
             recovering: false,
+            crashed: Default::default(),
+            unclean_epoch: 0,
             min_in_sync_replicas: 1,
             adding: Vec::new(),
             removing: Vec::new(),

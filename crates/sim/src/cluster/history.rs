@@ -37,6 +37,8 @@ pub(super) struct History {
     pub(super) votes: BTreeMap<(u64, u64), u64>,
     /// How far each member's log goes, as it last said: the term of the leader that it told, and the entry.
     pub(super) stored: BTreeMap<u64, (u64, u64)>,
+    /// The node whose disk has lost its last writes, until all replicas are in sync again.
+    pub(super) short_disk: Option<BrokerId>,
     /// The first broken promise that was seen while it happened.
     pub(super) broken: Option<String>,
 }

@@ -42,6 +42,10 @@ pub struct Statistics {
     pub crashes: u64,
     /// Disks that rotted, and were found out.
     pub rotten: u64,
+    /// Disks that returned without their last writes.
+    pub short: u64,
+    /// Crashes of all nodes at once.
+    pub total_crashes: u64,
     /// Disks that hung for a while.
     pub hung: u64,
     /// Disks that were slow for a while.
@@ -69,6 +73,8 @@ impl Statistics {
         self.commits += other.commits;
         self.crashes += other.crashes;
         self.rotten += other.rotten;
+        self.short += other.short;
+        self.total_crashes += other.total_crashes;
         self.hung += other.hung;
         self.slow += other.slow;
         self.breaks += other.breaks;
@@ -82,10 +88,10 @@ impl Statistics {
 
 impl fmt::Display for Statistics {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Statistics { events, acked, shown, commits, crashes, rotten, hung, slow, breaks, elections, moves, terms, healing_ms, members } = self;
+        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, hung, slow, breaks, elections, moves, terms, healing_ms, members } = self;
         write!(
             formatter,
-            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {breaks} broken connections, \
+            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {breaks} broken connections, \
              {elections} leaderships, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most{members}"
         )
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use chronik_log::batch::{ValidBatch, batches};
 use chronik_log::{Append, AppendError, Lsn, PartitionLog, SyncClass};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
+use chronik_state::metadata::survey::LogReport;
 use chronik_state::metadata::{Image, Partition};
 use chronik_state::partition::follower::{Follower, Following};
 use chronik_state::partition::leader::{self, AgreedPartition, Confirmation, Election, Leader, NotEnoughReplicas, Outcome, Proposal, Rules, Standing};
@@ -78,6 +79,8 @@ pub struct Replica {
     /// Writes with acks=all that wait for the high watermark.
     parked: Vec<Parked>,
     fed: Vec<Fed>,
+    /// Committed records of earlier epochs may be truncated.
+    unclean_epoch: LeaderEpoch,
 }
 
 enum Role {
@@ -108,6 +111,7 @@ impl Replica {
             syncing: VecDeque::new(),
             parked: Vec::new(),
             fed: Vec::new(),
+            unclean_epoch: 0,
         }
     }
 
@@ -147,6 +151,16 @@ impl Replica {
         matches!(&self.role, Role::Follower(_, follower) if follower.is_apart())
     }
 
+    /// Describes the log for the election that has begun with `leader_epoch`.
+    pub fn report_log(&self, leader_epoch: LeaderEpoch) -> LogReport {
+        let end_offset = match self.rules.confirmation {
+            Confirmation::Durable => self.durable_end_offset,
+            Confirmation::Written => self.log.log_end_offset(),
+        };
+        let start_offset = self.log.log_start_offset();
+        LogReport::of(leader_epoch, start_offset..end_offset.max(start_offset), &self.log.epochs(), self.log.is_damaged())
+    }
+
     /// Records before `offset`, of those that readers may see, are deleted; where the log begins then. Only the leader does that.
     pub fn delete_records(&mut self, offset: Offset, now_ms: i64) -> Result<Effects, DiskFailed> {
         let Role::Leader(leader) = &mut self.role else { return Ok(Effects::default()) };
@@ -162,6 +176,7 @@ impl Replica {
     pub fn on_metadata(&mut self, partition: &Partition, image: &Image, now_ms: i64) -> Effects {
         let epoch = partition.leader_epoch;
         let agreed = AgreedPartition::of(partition, image);
+        self.unclean_epoch = partition.unclean_epoch;
         match &mut self.role {
             Role::Leader(leader) if leader.leader_epoch() == epoch => {
                 let standings = leader.on_brokers(|id| Some(Standing::of(id, image)), now_ms);
@@ -220,6 +235,9 @@ impl Replica {
             }
             (Message::Answer(answer), Role::Follower(leader, follower)) if *leader == from => {
                 follower.on_log_start(self.log.log_start_offset());
+                if follower.keep_committed(answer, &self.log.epochs(), self.unclean_epoch).is_some() {
+                    return Ok(Effects::default());
+                }
                 let effects = follower.on_answer(answer, &self.log.epochs());
                 let mut done = self.follow_up(effects, &[], now_ms)?;
                 done.messages.extend(self.came_since_asked());

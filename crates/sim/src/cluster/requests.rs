@@ -1,10 +1,11 @@
 //! What is asked of the metadata leader, and how it decides: by the real controller, upon everything decided so far.
 
 use chronik_council::offset_of;
-use chronik_state::ids::{BrokerId, PartitionIndex, TimestampMs};
+use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TimestampMs};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::members::{Applicant, Command};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, Record};
+use chronik_state::metadata::survey::{LogReport, Waits};
 use chronik_state::metadata::{
     BrokerRegistration, CHRONIK_VERSION, ClusterStart, ConfigChange, ConfigOperation, Controller, CreatableTopic, CreateTopics, ElectionType,
     IncrementalAlterConfigs, LastRun, LevelRange, MetadataError, PartitionAssignment, Reassignment, ResourceChanges, Restart, SupportedFeature,
@@ -39,6 +40,8 @@ pub(super) enum Request {
     Heartbeat { epoch: i64, applied: u64 },
     /// It lives, and its disk does not answer.
     DiskHangs { epoch: i64 },
+    /// Its logs of partitions without a leader.
+    Report { epoch: i64, logs: Vec<(LogId, LogReport)>, waits: Waits },
     Alter { epoch: i64, place: Place, proposal: Proposal },
     CreateTopic { topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &'static str },
     /// The preferred replica is to lead again.
@@ -100,6 +103,11 @@ impl Seat {
                 self.heard.insert(id, (epoch, now_ms));
                 Some((relieved.records, None))
             }
+            (Request::Report { epoch, logs, waits }, Some(id)) => {
+                let ids: Vec<LogId> = logs.iter().map(|(log, _)| *log).collect();
+                logs.into_iter().for_each(|(log, report)| self.survey.note(log, id, epoch, report, now_ms));
+                Some((controller.elect_by_log_ends(&self.survey, &ids, waits, now_ms).records, None))
+            }
             (Request::Alter { epoch, place, proposal }, Some(id)) => Some(alter(controller, id, epoch, place, proposal)),
             (Request::CreateTopic { topic, assignments, sync }, _) => Some(create_topic(controller, topic, assignments, sync)),
             (Request::Elect { place }, _) => {
@@ -116,7 +124,7 @@ impl Seat {
                 let wanted = Reassignment { topic: topic_name(place).into(), partition: log_id(place).partition, replicas, may_change_count: true };
                 Some((controller.reassign_partitions(&[wanted]).records, None))
             }
-            (Request::Register { .. } | Request::Heartbeat { .. } | Request::DiskHangs { .. } | Request::Alter { .. }, None) => None,
+            (Request::Register { .. } | Request::Heartbeat { .. } | Request::DiskHangs { .. } | Request::Report { .. } | Request::Alter { .. }, None) => None,
         }
     }
 

@@ -16,6 +16,7 @@ use chronik_log::{LogConfig, Storage};
 use chronik_state::ids::{BrokerId, LogId, TimestampMs};
 use chronik_state::metadata::ControllerSettings;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Record};
+use chronik_state::metadata::survey::Survey;
 
 use super::member_driver::MemberDriver;
 use super::requests::{Asker, Reply};
@@ -43,6 +44,8 @@ pub(super) struct Seat {
     pub(super) heard: BTreeMap<BrokerId, (i64, TimestampMs)>,
     pub(super) heard_in_term: u64,
     pub(super) looked_ms: TimestampMs,
+    /// As leader: the reported logs of partitions without a leader.
+    pub(super) survey: Survey,
     /// Only in runs with membership changes.
     pub(super) members: Option<MemberDriver>,
 }
@@ -130,6 +133,7 @@ impl Seat {
             heard: BTreeMap::new(),
             heard_in_term: 0,
             looked_ms: now_ms,
+            survey: Survey::default(),
             members: None,
         })
     }

@@ -11,6 +11,7 @@ mod network;
 mod nodes;
 mod operators;
 mod raft;
+mod short_disks;
 mod trouble;
 
 use std::collections::BTreeMap;
@@ -96,6 +97,8 @@ struct Node {
     stopped_epoch: Option<i64>,
     /// A bit of its disk has turned over.
     rots: bool,
+    /// An older state of its disk, from the present process.
+    older_disk: Option<SimDisk>,
     machine: Machine,
     running: Option<Running>,
 }
@@ -112,6 +115,7 @@ impl Node {
             skew_ms: random.below(20_000) as i64 - 10_000,
             stopped_epoch: None,
             rots: false,
+            older_disk: None,
             machine: Machine::default(),
             running: None,
         }

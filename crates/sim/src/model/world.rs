@@ -149,6 +149,8 @@ impl World {
             eligible_leaders: [].into(),
             last_known_leader: -1,
             recovering: false,
+            crashed: Default::default(),
+            unclean_epoch: 0,
             min_in_sync_replicas: bounds.min_in_sync_replicas,
             moving: None,
         };

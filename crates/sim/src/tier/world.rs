@@ -177,6 +177,8 @@ impl World {
             eligible_leaders: Vec::new(),
             last_known_leader: NO_LEADER,
             recovering: false,
+            crashed: Default::default(),
+            unclean_epoch: 0,
             min_in_sync_replicas: 1,
             adding: Vec::new(),
             removing: Vec::new(),

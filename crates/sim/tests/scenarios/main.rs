@@ -6,6 +6,7 @@ mod controller;
 mod damage;
 mod days;
 mod disks;
+mod elections;
 mod follower;
 mod hearing;
 mod leader;

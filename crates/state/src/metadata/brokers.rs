@@ -330,6 +330,10 @@ impl Controller {
             let keeps_its_end = self.keeps_its_end(topic, restart, confirmed_unsynced(topic) || registration.confirms_unsynced);
             // `cluster recover` has synced that log, and nothing was appended since.
             let is_recovered = partition.awaits_recovered_leader() && restart != Restart::Damage;
+            let has_others = partition.replicas.len() > 1 && !is_recovered && !is_replacement;
+            if restart == Restart::Crash && has_others && self.compares_logs() {
+                edit.note_crash(id);
+            }
             edit.restart(id, is_sole || is_recovered || keeps_its_end || is_replacement, may_lead);
         });
     }
@@ -355,7 +359,7 @@ impl Controller {
             for (index, partition) in topic.partitions.iter() {
                 let mut change = Edit::of(partition);
                 edit(topic, partition, &mut change);
-                if change.is_leaderless() && *allows_unclean && !partition.awaits_recovered_leader() {
+                if change.is_leaderless() && *allows_unclean && !partition.awaits_recovered_leader() && !self.awaits_reports(partition) {
                     change.elect(Policy::Unclean, &may_lead);
                 }
                 if let Some(changed) = change.finish() {

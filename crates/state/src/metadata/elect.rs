@@ -9,7 +9,8 @@
 //! ```
 //! A replica that leaves the in-sync set while that is below `min.insync.replicas` still holds everything committed, because
 //! nothing is committed below the minimum (KIP-966): it stays an *eligible leader*. That is sound only together with the
-//! strict rule for the high watermark in `partition/leader`.
+//! strict rule for the high watermark in `partition/leader`. A replica whose node has crashed since leads only after the
+//! logs were compared (`survey.rs`).
 //!
 //! A partition that moves (KIP-455) is on the brokers that it was on and on those that it goes to, until all of the latter are in sync:
 //!
@@ -41,6 +42,8 @@ pub struct Edit<'a> {
     before: &'a Partition,
     after: Partition,
     lost: Vec<BrokerId>,
+    /// Replicas whose logs are compared with the others before they lead.
+    crashed: Vec<BrokerId>,
     /// Eligible leaders because an operator has given up the records that they lack.
     heirs: Vec<BrokerId>,
     anew: bool,
@@ -51,7 +54,7 @@ pub struct Edit<'a> {
 impl<'a> Edit<'a> {
     /// Begins with what is agreed.
     pub fn of(partition: &'a Partition) -> Self {
-        Edit { before: partition, after: partition.clone(), lost: Vec::new(), heirs: Vec::new(), anew: false, is_told: false }
+        Edit { before: partition, after: partition.clone(), lost: Vec::new(), crashed: Vec::new(), heirs: Vec::new(), anew: false, is_told: false }
     }
 
     /// A new incarnation of the broker registered. `keeps_its_end`: all that it ever confirmed is still in its log. `may_lead`:
@@ -69,6 +72,37 @@ impl<'a> Edit<'a> {
         }
         self.anew |= self.before.leader == broker;
         self.replace(broker, may_lead);
+    }
+
+    /// The broker's last process did not stop in good order, so its log may be shorter than it was. Call this before
+    /// [`Edit::restart`].
+    pub(super) fn note_crash(&mut self, broker: BrokerId) {
+        if upheld(Rule::CrashedLogsAreCompared) {
+            self.crashed.push(broker);
+        }
+    }
+
+    /// Elects the replica with the longest reported log. The `shorter` ones are no eligible leaders from now on: each
+    /// may have lost its end.
+    pub(super) fn elect_reported(&mut self, leader: BrokerId, shorter: &[BrokerId]) {
+        self.after.leader = leader;
+        self.after.in_sync = Arc::from([leader]);
+        self.lost.extend(shorter);
+        self.crashed.extend(shorter);
+    }
+
+    /// The same, by an unclean election.
+    pub(super) fn elect_reported_unclean(&mut self, leader: BrokerId) {
+        self.elect_reported(leader, &[]);
+        self.after.recovering = true;
+        self.lost.extend(self.before.replicas.iter());
+    }
+
+    /// Permits replicas to truncate the committed records that the next leader lacks. Needs level 6.
+    pub(super) fn declare_loss(&mut self) {
+        if upheld(Rule::LossIsDeclared) {
+            self.after.unclean_epoch = self.before.leader_epoch + 1;
+        }
     }
 
     /// The broker was fenced or let in, or is on its way out.
@@ -109,7 +143,7 @@ impl<'a> Edit<'a> {
     pub fn reassign(&mut self, target: &[BrokerId]) {
         let before = self.before;
         let original: Vec<BrokerId> = before.original().collect();
-        let is_known = |id: &BrokerId| before.in_sync.contains(id) || before.eligible_leaders.contains(id);
+        let is_known = |id: &BrokerId| before.in_sync.contains(id) || before.is_candidate(*id);
         let is_certain = |id: &BrokerId| is_known(id) && upheld(Rule::MovesKeepWhoIsCertain);
         let is_needed = |id: &BrokerId| original.contains(id) || is_certain(id) || before.leader == NO_LEADER;
         let removing: Vec<BrokerId> =
@@ -213,6 +247,7 @@ impl<'a> Edit<'a> {
     pub fn finish(mut self) -> Option<Partition> {
         self.complete_move();
         self.after.eligible_leaders = self.eligible_leaders();
+        self.after.crashed = self.crashed();
         if self.is_another_leadership() {
             self.after.leader_epoch += 1;
         }
@@ -281,7 +316,8 @@ impl<'a> Edit<'a> {
         };
         let in_sync = first(&|id| self.after.in_sync.contains(&id));
         let certain = self.eligible_leaders();
-        let eligible = first(&|id| self.after.in_sync.is_empty() && certain.contains(&id));
+        let crashed = self.crashed();
+        let eligible = first(&|id| self.after.in_sync.is_empty() && certain.contains(&id) && !crashed.contains(&id));
         let may_be_any = policy == Policy::Unclean || !upheld(Rule::OnlyCertainLead);
         // Those that a move is adding stand first, and may have nothing yet.
         let any = first(&|id| may_be_any && !self.after.adding().contains(&id)).or_else(|| first(&|_| may_be_any));
@@ -304,6 +340,19 @@ impl<'a> Edit<'a> {
 
     fn is_below_minimum(&self) -> bool {
         self.after.in_sync.len() < self.after.required_in_sync()
+    }
+
+    /// Returns the replicas that had all committed records until they crashed. The list ends like that of the eligible
+    /// leaders, and when an operator gives up records.
+    fn crashed(&self) -> Arc<[BrokerId]> {
+        let before = self.before;
+        if !self.is_below_minimum() || !self.heirs.is_empty() || (self.crashed.is_empty() && before.crashed.is_empty()) {
+            return Arc::default();
+        }
+        let is_new = |id: &BrokerId| self.crashed.contains(id) && (before.in_sync.contains(id) || before.is_candidate(*id));
+        let stays = |id: &BrokerId| before.crashed.contains(id) && !self.lost.contains(id);
+        let is = |id: &BrokerId| !self.after.in_sync.contains(id) && (is_new(id) || stays(id));
+        self.after.replicas.iter().copied().filter(is).collect()
     }
 
     /// Who was in sync or eligible and is not in sync now, unless its log may have lost something; nobody once the set is

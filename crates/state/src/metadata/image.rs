@@ -39,6 +39,7 @@ pub struct Image {
     /// Names that hold '.' or '_', by the form in which they could collide in a metric's name.
     collisions: SharedMap<Arc<str>, Arc<BTreeSet<Arc<str>>>>,
     partition_count: usize,
+    leaderless: SharedMap<LogId, ()>,
     tier: Catalog,
     topic_set_hash: u64,
     next_producer_id: ProducerId,
@@ -85,6 +86,11 @@ pub struct Partition {
     pub last_known_leader: BrokerId,
     /// Elected from outside the in-sync set, and not yet through with it (KIP-704).
     pub recovering: bool,
+    /// Replicas that had all committed records until their node crashed. Their logs are compared before one of them
+    /// leads (see [`survey`](super::survey)). Those that had synced all records are eligible leaders as well.
+    pub crashed: Arc<[BrokerId]>,
+    /// Committed records of earlier leader epochs were given up by an unclean election or an operator; 0 for none.
+    pub unclean_epoch: LeaderEpoch,
     /// `min.insync.replicas` of the topic.
     pub min_in_sync_replicas: i32,
     /// The move that is under way, if one is.
@@ -184,6 +190,11 @@ impl Image {
     /// A partition by its topic's identity.
     pub fn partition(&self, topic_id: TopicId, partition: PartitionIndex) -> Option<&Partition> {
         self.topics.get(&topic_id)?.partitions.get(&partition)
+    }
+
+    /// Returns the partitions without a leader, in ascending order.
+    pub fn leaderless(&self) -> impl Iterator<Item = (LogId, &Partition)> {
+        self.leaderless.iter().filter_map(|(log, ())| Some((*log, self.partition(log.topic, log.partition)?)))
     }
 
     /// Dynamic configs of one broker, or of all brokers if `name` is empty.
@@ -389,6 +400,9 @@ impl Image {
     }
 
     fn apply_feature(&mut self, record: &FeatureLevelRecord) {
+        if self.is_level_6() && record.name == super::CHRONIK_VERSION && record.level < 6 {
+            self.drop_fields_of_level_6();
+        }
         let features = Arc::make_mut(&mut self.features);
         match record.level {
             level if level == implied_level(&record.name) => features.remove(&record.name),
@@ -435,11 +449,34 @@ impl Image {
             eligible_leaders: shared(&record.eligible_leaders),
             last_known_leader: record.last_known_leader,
             recovering: record.recovering,
+            crashed: shared(&record.crashed),
+            unclean_epoch: record.unclean_epoch,
             min_in_sync_replicas: record.min_in_sync_replicas,
             moving: Move::of(&record.adding, &record.removing),
         };
         if Arc::make_mut(topic).partitions.insert(record.partition, partition).is_none() {
             self.partition_count += 1;
+        }
+        self.note_leader(LogId { topic: record.topic_id, partition: record.partition }, record.leader);
+    }
+
+    fn note_leader(&mut self, log: LogId, leader: BrokerId) {
+        match (leader == NO_LEADER, self.leaderless.contains_key(&log)) {
+            (true, false) => _ = self.leaderless.insert(log, ()),
+            (false, true) => _ = self.leaderless.remove(&log),
+            _ => {}
+        }
+    }
+
+    /// A program of level 5 drops these fields, and all nodes must have the same image.
+    fn drop_fields_of_level_6(&mut self) {
+        let has_them = |partition: &Partition| !partition.crashed.is_empty() || partition.unclean_epoch > 0;
+        let logs: Vec<LogId> = self.partitions().filter(|(_, held)| has_them(held)).map(|(log, _)| log).collect();
+        for log in logs {
+            let topic = self.topics.get_mut(&log.topic).map(Arc::make_mut);
+            if let Some(partition) = topic.and_then(|topic| topic.partitions.get_mut(&log.partition)) {
+                (partition.crashed, partition.unclean_epoch) = (Arc::default(), 0);
+            }
         }
     }
 
@@ -457,11 +494,14 @@ impl Image {
         partition.eligible_leaders = shared(&record.eligible_leaders);
         partition.last_known_leader = record.last_known_leader;
         partition.recovering = record.recovering;
+        partition.crashed = shared(&record.crashed);
+        partition.unclean_epoch = record.unclean_epoch;
         partition.min_in_sync_replicas = record.min_in_sync_replicas;
         if let Some(assignment) = &record.assignment {
             partition.replicas = assignment.replicas.as_slice().into();
             partition.moving = Move::of(&assignment.adding, &assignment.removing);
         }
+        self.note_leader(LogId { topic: record.topic_id, partition: record.partition }, record.leader);
     }
 
     fn apply_remove_topic(&mut self, record: &RemoveTopicRecord) {
@@ -469,6 +509,9 @@ impl Image {
         self.topic_set_hash ^= id_hash(record.topic_id);
         self.topic_ids.remove(&topic.name);
         self.partition_count -= topic.partitions.len();
+        for (index, _) in topic.partitions.iter().filter(|(_, partition)| partition.leader == NO_LEADER) {
+            self.leaderless.remove(&LogId { topic: topic.id, partition: *index });
+        }
         if may_collide(&topic.name) {
             self.remove_collision(&topic.name);
         }
@@ -601,6 +644,8 @@ impl Partition {
             eligible_leaders: self.eligible_leaders.to_vec(),
             last_known_leader: self.last_known_leader,
             recovering: self.recovering,
+            crashed: self.crashed.to_vec(),
+            unclean_epoch: self.unclean_epoch,
             min_in_sync_replicas: self.min_in_sync_replicas,
             adding: self.adding().to_vec(),
             removing: self.removing().to_vec(),
@@ -620,6 +665,8 @@ impl Partition {
             eligible_leaders: after.eligible_leaders.to_vec(),
             last_known_leader: after.last_known_leader,
             recovering: after.recovering,
+            crashed: after.crashed.to_vec(),
+            unclean_epoch: after.unclean_epoch,
             min_in_sync_replicas: after.min_in_sync_replicas,
             assignment: (!stays).then(|| Assignment {
                 replicas: after.replicas.to_vec(),

@@ -23,6 +23,7 @@ pub mod record;
 mod replicas;
 mod shared_map;
 pub mod succession;
+pub mod survey;
 pub mod topic_name;
 mod topics;
 mod version;

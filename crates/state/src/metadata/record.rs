@@ -253,6 +253,10 @@ pub struct PartitionRecord {
     /// See [`PartitionChangeRecord`].
     pub recovering: bool,
     /// See [`PartitionChangeRecord`].
+    pub crashed: Vec<BrokerId>,
+    /// See [`PartitionChangeRecord`].
+    pub unclean_epoch: LeaderEpoch,
+    /// See [`PartitionChangeRecord`].
     pub min_in_sync_replicas: i32,
     /// See [`Assignment`].
     pub adding: Vec<BrokerId>,
@@ -292,6 +296,10 @@ pub struct PartitionChangeRecord {
     pub last_known_leader: BrokerId,
     /// The leader was elected from outside the in-sync set and has not said yet that it is through with it (KIP-704).
     pub recovering: bool,
+    /// Replicas that had all committed records until their node crashed. Empty below level 6.
+    pub crashed: Vec<BrokerId>,
+    /// Committed records of earlier leader epochs were given up by an unclean election or an operator. 0 below level 6.
+    pub unclean_epoch: LeaderEpoch,
     /// `min.insync.replicas` of the topic, here so that leader and controller never disagree upon it.
     pub min_in_sync_replicas: i32,
     /// Where it is from now on; none where it stays.

@@ -4,9 +4,10 @@ use alloc::format;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::ids::{BrokerId, PartitionIndex};
+use crate::ids::{BrokerId, LogId, PartitionIndex};
 use crate::metadata::elect::{Edit, Policy};
 use crate::metadata::record::{NO_LEADER, Record};
+use crate::metadata::survey::Survey;
 use crate::metadata::{Controller, Decision, MetadataError, Partition};
 use crate::rule::{Rule, upheld};
 
@@ -15,7 +16,7 @@ use crate::rule::{Rule, upheld};
 pub enum ElectionType {
     /// The first replica of the assignment, if it is in sync.
     Preferred,
-    /// Where there is no leader: a replica in sync, or else any that lives, whatever it misses.
+    /// Where there is no leader: a replica in sync, or else the running one with the longest log, whatever it misses.
     Unclean,
 }
 
@@ -38,7 +39,7 @@ impl Controller {
             if leaderless.is_empty() || !decided.allows_unclean_elections(topic) {
                 continue;
             }
-            for (index, partition) in leaderless.into_iter().filter(|(_, held)| !held.awaits_recovered_leader()) {
+            for (index, partition) in leaderless.into_iter().filter(|(_, held)| !held.awaits_recovered_leader() && !decided.awaits_reports(held)) {
                 let mut edit = Edit::of(partition);
                 edit.elect(Policy::Unclean, |id| decided.image.is_active(id));
                 let elected = edit.finish().map(|after| Record::PartitionChange(partition.change_to(&after, topic.id, *index)));
@@ -53,16 +54,26 @@ impl Controller {
         election: ElectionType,
         partitions: &[(Arc<str>, PartitionIndex)],
     ) -> Decision<Vec<Result<(), MetadataError>>> {
+        self.elect_leaders_by_logs(election, partitions, &Survey::default())
+    }
+
+    /// The same, with the reported logs from which an unclean election takes the longest.
+    pub fn elect_leaders_by_logs(
+        &self,
+        election: ElectionType,
+        partitions: &[(Arc<str>, PartitionIndex)],
+        survey: &Survey,
+    ) -> Decision<Vec<Result<(), MetadataError>>> {
         let mut records = Vec::new();
         let elect = |(topic, index): &(Arc<str>, PartitionIndex)| {
-            records.push(self.elect(election, topic, *index)?);
+            records.push(self.elect(election, topic, *index, survey)?);
             Ok(())
         };
         let reply = partitions.iter().map(elect).collect();
         Decision { records, reply }
     }
 
-    fn elect(&self, election: ElectionType, name: &str, index: PartitionIndex) -> Result<Record, MetadataError> {
+    fn elect(&self, election: ElectionType, name: &str, index: PartitionIndex, survey: &Survey) -> Result<Record, MetadataError> {
         let unknown = MetadataError::UnknownTopicOrPartition;
         let topic = self.image.topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
         let partition =
@@ -82,7 +93,7 @@ impl Controller {
                 MetadataError::PreferredLeaderNotAvailable
             }
             ElectionType::Unclean => {
-                edit.elect(Policy::Unclean, may_lead);
+                self.elect_on_request(&mut edit, LogId { topic: topic.id, partition: index }, partition, survey);
                 MetadataError::EligibleLeadersNotAvailable
             }
         };

@@ -184,6 +184,7 @@ impl Controller {
             partition.eligible_leaders = Default::default();
             partition.last_known_leader = NO_LEADER;
             partition.recovering = false;
+            partition.crashed = Default::default();
         });
         Decision { records, reply: TakenOver { is_promotion, not_in_sync } }
     }

@@ -399,6 +399,8 @@ fn led_by(in_sync: &[BrokerId], leader: BrokerId, alive: &[BrokerId]) -> Control
         eligible_leaders: Vec::new(),
         last_known_leader: NO_LEADER,
         recovering: false,
+        crashed: Default::default(),
+        unclean_epoch: 0,
         min_in_sync_replicas: 1,
         assignment: None,
     }));
@@ -459,6 +461,8 @@ fn a_record_that_does_not_fit_changes_nothing() {
             eligible_leaders: vec![],
             last_known_leader: NO_LEADER,
             recovering: false,
+            crashed: Default::default(),
+            unclean_epoch: 0,
             min_in_sync_replicas: 1,
             assignment: None,
         })

@@ -248,6 +248,8 @@ impl Controller {
             eligible_leaders,
             last_known_leader: NO_LEADER,
             recovering: false,
+            crashed: Default::default(),
+            unclean_epoch: 0,
             min_in_sync_replicas,
             adding: Vec::new(),
             removing: Vec::new(),

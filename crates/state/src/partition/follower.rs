@@ -10,6 +10,8 @@
 //! Before it is fed it touches neither high watermark nor log start (KAFKA-14704): what the leader says of them is about
 //! another history. It never guesses: a frame has to name where it goes on, and in which epoch.
 
+use core::ops::Range;
+
 use crate::ids::{BrokerId, LeaderEpoch, Offset};
 use crate::partition::compaction::SPAN_MAX;
 use crate::partition::epochs::LeaderEpochs;
@@ -200,6 +202,24 @@ impl Follower {
         Effects::default()
     }
 
+    /// Refuses an answer that would remove committed records, and returns their offsets. The follower then keeps its
+    /// log and asks again later. Call this before [`Follower::on_answer`]. `unclean_epoch`: the loss of records of
+    /// earlier epochs was declared.
+    pub fn keep_committed(&mut self, answer: Answer, epochs: &LeaderEpochs, unclean_epoch: LeaderEpoch) -> Option<Range<Offset>> {
+        let first_removed = match answer.verdict {
+            _ if !self.asks(answer) => return None,
+            Verdict::Diverged { epoch, end_offset } => self.common_end_offset(epoch, end_offset, epochs),
+            Verdict::OutOfRange { log_start_offset } => log_start_offset.max(self.log_start_offset),
+            _ => return None,
+        };
+        let is_declared = epochs.epoch_at(self.high_watermark - 1).is_none_or(|epoch| epoch < unclean_epoch);
+        if first_removed >= self.high_watermark || is_declared || !upheld(Rule::CommittedRecordsStay) {
+            return None;
+        }
+        self.phase = Phase::Waits;
+        Some(first_removed..self.high_watermark)
+    }
+
     /// A frame came, each batch of which is whole. Frames of other sessions are dropped without a word.
     pub fn on_frame(&mut self, frame: &Frame, epochs: &LeaderEpochs) -> (Effects, Result<(), Misfit>) {
         let Some(session) = self.session() else { return (Effects::default(), Ok(())) };
@@ -323,6 +343,17 @@ impl Follower {
     /// Cuts to the last point at which both histories can be one: where the leader's epoch ends in either log. Several
     /// rounds may be needed, each of which shortens the log or its epochs.
     fn cut(&mut self, epoch: LeaderEpoch, end_offset: Offset, epochs: &LeaderEpochs) -> Effects {
+        let cut = self.common_end_offset(epoch, end_offset, epochs);
+        self.log_end_offset = cut;
+        self.durable_end_offset = self.durable_end_offset.min(cut);
+        self.high_watermark = self.high_watermark.min(cut);
+        let mut left = epochs.clone();
+        left.truncate_from_end(cut);
+        let last_epoch = left.latest().map(|latest| latest.epoch);
+        Effects { truncate_to: Some(cut), ..self.ask_with(last_epoch) }
+    }
+
+    fn common_end_offset(&self, epoch: LeaderEpoch, end_offset: Offset, epochs: &LeaderEpochs) -> Offset {
         let own = epochs.end_offset_for(epoch, self.log_end_offset);
         let cut = match own {
             // Nothing at or below that epoch here: not even the first record is shared.
@@ -331,14 +362,7 @@ impl Follower {
             Some(own) if own.epoch != epoch => own.end_offset,
             Some(own) => own.end_offset.min(end_offset),
         };
-        let cut = cut.min(self.log_end_offset).max(self.log_start_offset);
-        self.log_end_offset = cut;
-        self.durable_end_offset = self.durable_end_offset.min(cut);
-        self.high_watermark = self.high_watermark.min(cut);
-        let mut left = epochs.clone();
-        left.truncate_from_end(cut);
-        let last_epoch = left.latest().map(|latest| latest.epoch);
-        Effects { truncate_to: Some(cut), ..self.ask_with(last_epoch) }
+        cut.min(self.log_end_offset).max(self.log_start_offset)
     }
 
     /// `last`: the epoch of the log's last record.

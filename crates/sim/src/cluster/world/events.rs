@@ -18,6 +18,7 @@ pub(super) enum Event {
     Commit { node: BrokerId, life: u32 },
     Reconcile { node: BrokerId, life: u32 },
     PowerCut { node: BrokerId, life: u32 },
+    ReturnShort { node: BrokerId, life: u32 },
     // Replicas of a partition speak on a connection, in order.
     Arrive { from: BrokerId, to: BrokerId, connection: u32, place: Place, message: Message },
     Break { one: BrokerId, other: BrokerId, connection: u32 },
@@ -98,6 +99,7 @@ impl World {
             Event::Commit { node, life } if self.lives(node, life) => self.commit(node),
             Event::Reconcile { node, life } if self.lives(node, life) => self.reconcile(node, life)?,
             Event::PowerCut { node, life } if self.lives(node, life) => self.crash(node, Stop::PowerCut),
+            Event::ReturnShort { node, life } if self.lives(node, life) => self.return_short(node),
             Event::Arrive { from, to, connection, place, message } => self.arrive(from, to, connection, place, message),
             Event::Break { one, other, connection } => {
                 if self.link(one, other).number == connection {
@@ -127,6 +129,7 @@ impl World {
             Event::Check => {
                 self.check(false)?;
                 self.replace_rotten_disks();
+                self.forget_short_disk();
                 self.after(500, Event::Check);
             }
             // Meant for a process that is gone.
@@ -135,6 +138,7 @@ impl World {
             | Event::Commit { .. }
             | Event::Reconcile { .. }
             | Event::PowerCut { .. }
+            | Event::ReturnShort { .. }
             | Event::RaftTick { .. }
             | Event::SnapshotSent { .. } => {}
         }

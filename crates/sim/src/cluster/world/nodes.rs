@@ -8,13 +8,13 @@ use chronik_council::offset_of;
 use chronik_log::disk::Disk;
 use chronik_log::{Commit, Storage, StorageOptions};
 use chronik_state::disk::DiskWatch;
-use chronik_state::ids::BrokerId;
-use chronik_state::metadata::{Image, LastRun};
+use chronik_state::ids::{BrokerId, LogId};
+use chronik_state::metadata::{Image, LastRun, Partition};
 
 use super::{Event, Members, PROPOSAL_PATIENCE_MS, Running, TICK_MS, World, running_mut};
 use crate::cluster::checkers::{check_stored, note_watermark};
 use crate::cluster::coordinator::offsets_place;
-use crate::cluster::places::Place;
+use crate::cluster::places::{Place, place_of};
 use crate::cluster::replica::{DiskFailed, Effects, Replica};
 use crate::cluster::requests::{Asker, Request, SESSION_MS};
 use crate::cluster::seat::{DATA, RAFT_TICK_MS, Seat, directory_id, raft_id};
@@ -89,7 +89,7 @@ impl World {
     }
 
     /// Everything is small, so that a few seconds of records have files that end, and checkpoints.
-    fn storage_options(&mut self) -> StorageOptions {
+    pub(super) fn storage_options(&mut self) -> StorageOptions {
         let mut options = StorageOptions::new(PathBuf::from(DATA));
         (options.wal_file_bytes, options.wal_reserve_bytes) = (4096 * 32, 16 << 10);
         (options.checkpoint_distance_bytes, options.materialise_bytes) = (40_000, 8_000);
@@ -109,6 +109,7 @@ impl World {
         // Before connections are seen to break: a process that is gone does nothing about it.
         let node = self.nodes.get_mut(&id).expect("there is such a node");
         node.running = None;
+        node.older_disk = None;
         node.life += 1;
         node.paused_until_ms = 0;
         node.hangs_until_ms = 0;
@@ -165,6 +166,7 @@ impl World {
         }
         if self.lives(id, life) {
             self.say_that_it_lives(id);
+            self.report_logs(id);
             self.keep_house(id);
         }
     }
@@ -186,6 +188,19 @@ impl World {
         };
         let asker = Asker::Node(id, node.life);
         self.ask(asker, id, request);
+    }
+
+    /// Reports the logs of partitions without a leader.
+    fn report_logs(&mut self, id: BrokerId) {
+        let Some(running) = self.nodes[&id].running.as_ref().filter(|_| !self.disk_hangs(id)) else { return };
+        let report = |(log, partition): (LogId, &Partition)| {
+            Some((log, running.replicas.get(&place_of(log.topic, log.partition))?.report_log(partition.leader_epoch)))
+        };
+        let logs: Vec<_> = running.image.leaderless().filter_map(report).collect();
+        if let Some(epoch) = running.broker_epoch.filter(|_| !logs.is_empty()) {
+            let request = Request::Report { epoch, logs, waits: self.election_waits() };
+            self.ask(Asker::Node(id, self.nodes[&id].life), id, request);
+        }
     }
 
     /// What is done beside the work: what waited is synced, logs go into segments, checkpoints and snapshots are taken.

@@ -34,6 +34,9 @@ impl World {
         }
         let ids = self.ids();
         let id = *self.random.pick(&ids);
+        if self.random.chance(14) {
+            return self.crash_all_or_shorten(id);
+        }
         match self.random.below(25) {
             0..4 if self.may_lose(id) => {
                 let stop = if self.random.chance(60) { Stop::PowerCut } else { Stop::Kill };

@@ -49,6 +49,8 @@ impl Shard {
                 eligible_leaders: vec![],
                 last_known_leader: -1,
                 recovering: false,
+                crashed: Default::default(),
+                unclean_epoch: 0,
                 min_in_sync_replicas: 1,
                 adding: vec![],
                 removing: vec![],

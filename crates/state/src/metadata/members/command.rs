@@ -288,6 +288,9 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
             edit.recovered();
         }
         if depends(partition) {
+            if image.is_level_6() {
+                edit.declare_loss();
+            }
             edit.accept_loss(
                 id,
                 heirs.next().unwrap_or(id),

@@ -128,7 +128,10 @@ pub fn recover(survivors: &[Survivor], cluster_id: &str) -> Result<Recovery, Ref
             let log = LogId { topic: topic.id, partition: *number };
             let copies = ranked_copies(survivors, log, partition);
             let leader = copies.first().map_or(survivors[partitions.len() % survivors.len()].id, |best| best.node);
-            let after = recover_partition(partition, &copies, leader, survivors);
+            let mut after = recover_partition(partition, &copies, leader, survivors);
+            if before.is_level_6() {
+                after.unclean_epoch = after.leader_epoch;
+            }
             image.apply(&Record::Partition(after.to_record(topic.id, *number)));
             partitions.push(RecoveredPartition { log, topic: Arc::clone(&topic.name), copies, leader });
         }
@@ -252,6 +255,8 @@ fn recover_partition(
         eligible_leaders: Arc::from([leader]),
         last_known_leader: NO_LEADER,
         recovering: false,
+        crashed: Default::default(),
+        unclean_epoch: 0,
         min_in_sync_replicas: before.min_in_sync_replicas,
         moving: None,
     }

@@ -107,8 +107,9 @@ impl World {
         self.ask(Asker::Client, by, Request::Command(command));
     }
 
-    fn disks_are_intact(&self) -> bool {
-        self.nodes.iter().all(|(id, node)| !node.rots && !self.has_lost_its_directory(*id))
+    pub(in crate::cluster::world) fn disks_are_intact(&self) -> bool {
+        self.history.short_disk.is_none()
+            && self.nodes.iter().all(|(id, node)| !node.rots && !self.has_lost_its_directory(*id))
     }
 
     /// Returns whether a majority of the voters survives the loss of this disk, also after the changes under way.

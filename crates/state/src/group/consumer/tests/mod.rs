@@ -68,6 +68,8 @@ impl Coordinator {
                 eligible_leaders: vec![],
                 last_known_leader: -1,
                 recovering: false,
+                crashed: Default::default(),
+                unclean_epoch: 0,
                 min_in_sync_replicas: 1,
                 adding: vec![],
                 removing: vec![],
