@@ -36,6 +36,35 @@ security:
   adminUser: admin
   acls: false
 
+# Access from outside the Kubernetes cluster: a load balancer for each node, and one for bootstrap.servers.
+external:
+  # Clients reach pod prod-0 as prod-0.DOMAIN. Empty: no access from outside.
+  domain: ""
+  port: 9094
+  # Default: security.protocol. PLAINTEXT has to be named here, since it lets in every client that reaches the port.
+  protocol: ""
+  # Annotations of each of these Services, for example for an internal load balancer.
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# Spreads the pods over zones, and gives each node its zone as its rack. Needs the label topology.kubernetes.io/zone on the pods.
+racksFromZones: false
+
+# See docs/operate/backup.md.
+backup:
+  # In the syntax of cron, for example "0 3 * * *". Empty: no backups.
+  schedule: ""
+  # The URL of an object store, or a directory below /backups.
+  store: ""
+  # Name of an existing PersistentVolumeClaim, which is mounted at /backups.
+  volumeClaim: ""
+  # Name of a Secret whose keys become variables, for example AWS_ACCESS_KEY_ID.
+  credentialsSecret: ""
+  # For credentials by workload identity.
+  serviceAccountName: ""
+  # Older backups are deleted after a backup has succeeded.
+  keep: 7
+
 persistence:
   # Each node has a volume of this size. Volumes are kept when the release is uninstalled.
   size: 20Gi

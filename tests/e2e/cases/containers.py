@@ -5,6 +5,7 @@ import urllib.error
 import urllib.request
 
 from confluent_kafka import KafkaException
+from confluent_kafka.admin import AdminClient
 from harness.containers import ROOT, Container, Containers, Image, PublishedPort, documents
 from harness.context import equal, eventually
 from harness.flow import read_all
@@ -128,6 +129,34 @@ def chart_grows_from_one_node_and_returns(cx):
     installation.replace("prod-0")
     wait_for_copies(cx, installation, topic, 1)
     equal(sorted(read_all(cx, topic, 4)), records, "records")
+
+
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def chart_serves_outside_clients_knows_zones_and_backs_up(cx):
+    backup = ["backup.schedule=@daily", "backup.store=/backups/prod", "backup.volumeClaim=backups", "backup.keep=1"]
+    outside = ["external.domain=kafka.example", "external.protocol=PLAINTEXT"]
+    installation = Installation(cx, "racksFromZones=true", *outside, *backup)
+    release, machines = installation.release, installation.machines
+    topic, _ = fill(cx, installation)
+
+    # A load balancer passes its port on to the pod.
+    machines.know({f"{pod}.kafka.example": machines.addresses[pod] for pod in release.pods()})
+    admin = AdminClient({"bootstrap.servers": f"prod-0.kafka.example:{release.port('external')}"})
+    nodes = sorted((node.host, node.port, node.rack) for node in admin.describe_cluster().result(30).nodes)
+    equal(nodes, [(f"{pod}.kafka.example", 9094, f"zone-of-{pod}") for pod in release.pods()])
+    for pod in release.pods():
+        equal(release.named("Service", f"{pod}-external")["spec"]["selector"]["statefulset.kubernetes.io/pod-name"], pod)
+
+    job = release.scheduled_job()
+    installation.run(job)
+    installation.run(job)
+    job.command = ["/bin/sh", "-ec", f'chronik-server backup list --store "$STORE" -o json > {job.volume}/list.json']
+    installation.run(job)
+    (listed,) = json.loads((machines.directory / "job" / "volume" / "list.json").read_text())
+    equal(listed["topics"], 1, f"the backup that is kept has {topic}")
+
+    assert "external.protocol=PLAINTEXT" in refusal(lambda: Release("prod", "data", outside[0]))
+    assert "needs backup.volumeClaim" in refusal(lambda: Release("prod", "data", *backup[:2]))
 
 
 @case(only_chronik=True)

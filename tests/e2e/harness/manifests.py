@@ -83,6 +83,15 @@ class Release:
                 containers.append(Container(command, image.environment, image.volume, files, read_only=True))
         return containers
 
+    def scheduled_job(self):
+        """Returns the container of the CronJob, which has one volume."""
+        (job,) = self.of_kind("CronJob")
+        spec = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+        (container,) = spec["containers"]
+        (volume,) = [mount["mountPath"] for mount in container["volumeMounts"] if not mount.get("readOnly")]
+        environment = {**Image().environment, **{variable["name"]: variable["value"] for variable in container["env"]}}
+        return Container(command_of(container), environment, volume, self._files(spec), read_only=True)
+
     def port(self, name):
         """The number of a port of the container."""
         (container,) = self.set["spec"]["template"]["spec"]["containers"]
@@ -120,5 +129,5 @@ def command_of(container):
 def value_of(variable, pod):
     if "value" in variable:
         return variable["value"]
-    assert variable["valueFrom"] == {"fieldRef": {"fieldPath": "metadata.name"}}, variable
-    return pod
+    fields = {"metadata.name": pod, "metadata.labels['topology.kubernetes.io/zone']": f"zone-of-{pod}"}
+    return fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]

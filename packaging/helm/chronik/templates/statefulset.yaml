@@ -1,5 +1,7 @@
 {{- include "chronik.check-replicas" . }}
 {{- $secrets := include "chronik.secrets" (.Values.security | default dict) }}
+{{- $listener := include "chronik.external-listener" (list . "") }}
+{{- $file := ternary "/etc/chronik/chronik.toml" "/etc/chronik/$POD.toml" (not $listener) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -27,7 +29,7 @@ spec:
       annotations:
         # A change of the configuration restarts the nodes one by one. Peers after the third do not count: the cluster stores its
         # members itself, and the default number of copies follows the list only up to three.
-        chronik/configuration: {{ include "chronik.configuration" (list . (min .Values.replicas 3)) | sha256sum }}
+        chronik/configuration: {{ print (include "chronik.configuration" (list . (min .Values.replicas 3))) $listener | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -47,6 +49,15 @@ spec:
                   matchLabels:
                     {{- include "chronik.selector" . | nindent 20 }}
         {{- end }}
+      {{- if .Values.racksFromZones }}
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: DoNotSchedule
+          labelSelector:
+            matchLabels:
+              {{- include "chronik.selector" . | nindent 14 }}
+      {{- end }}
       containers:
         - name: chronik
           {{- include "chronik.container" . | nindent 10 }}
@@ -61,7 +72,7 @@ spec:
               if ! has_peers; then
                 (until has_peers; do sleep 2; done; kill $$$$) &
               fi
-              exec chronik-server start --config /etc/chronik/chronik.toml
+              exec chronik-server start --config {{ $file }}
           {{- else }}
           # Pod numbers start at 0, node IDs at 1.
           command:
@@ -69,11 +80,18 @@ spec:
             - -ec
             - |
               export CHRONIK_NODE_ID=$((${POD##*-} + 1))
-              exec chronik-server start --config /etc/chronik/chronik.toml
+              {{- if .Values.racksFromZones }}
+              export CHRONIK_RACK="${ZONE:?the pod has no label topology.kubernetes.io/zone. Kubernetes copies it from the machine from version 1.35 on. Label the machines, or set racksFromZones=false}"
+              {{- end }}
+              exec chronik-server start --config {{ $file }}
           {{- end }}
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            {{- if .Values.racksFromZones }}
+            - name: ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- end }}
             {{- range $name, $value := .Values.env }}
             - name: {{ $name }}
               value: {{ $value | quote }}
@@ -83,6 +101,9 @@ spec:
             - {name: http, containerPort: 6092}
             - {name: wal, containerPort: 9291}
             - {name: raft, containerPort: 5001}
+            {{- if $listener }}
+            - {name: external, containerPort: {{ include "chronik.external-port" . }}}
+            {{- end }}
           # The HTTP port is open from the start, also while the node replays its log or waits for other nodes.
           livenessProbe:
             httpGet: {path: /livez, port: http}
