@@ -20,7 +20,7 @@ FROM debian:bookworm-slim
 # For HTTPS to an object store or a token issuer.
 RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 9092 --home-dir /var/lib/chronik chronik \
-    && install --directory --owner chronik --group chronik --mode 0750 /var/lib/chronik
+    && install --directory --owner chronik --group chronik --mode 0700 /var/lib/chronik
 COPY --from=build /src/target/dist/chronik-server /usr/bin/chronik-server
 COPY LICENSE /usr/share/doc/chronik/LICENSE
 ENV CHRONIK_DATA_DIR=/var/lib/chronik

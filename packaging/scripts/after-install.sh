@@ -16,7 +16,7 @@ esac
 getent group chronik >/dev/null || groupadd --system chronik
 getent passwd chronik >/dev/null || useradd --system --gid chronik --comment Chronik \
     --home-dir /var/lib/chronik --no-create-home --shell /usr/sbin/nologin chronik
-[ -d /var/lib/chronik ] || install -d -o chronik -g chronik -m 0750 /var/lib/chronik
+[ -d /var/lib/chronik ] || install -d -o chronik -g chronik -m 0700 /var/lib/chronik
 
 if [ -d /run/systemd/system ]; then
     systemctl daemon-reload

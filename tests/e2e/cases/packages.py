@@ -78,7 +78,7 @@ def scripts_of_the_rpm(cx):
     machine.run("sh", after_install, "2")
     machine.run("sh", before_remove, "1")
     machine.run("sh", after_remove, "1")
-    equal(machine.run("stat", "-c", "%U:%G %a", DATA), "chronik:chronik 750\n")
+    equal(machine.run("stat", "-c", "%U:%G %a", DATA), "chronik:chronik 700\n")
     machine.run("touch", f"{DATA}/a-record")
     machine.run("sh", before_remove, "0")
     assert "are kept" in machine.run("sh", after_remove, "0")
@@ -97,7 +97,7 @@ def deb_is_installed_upgraded_and_removed(cx):
     listed = set(machine.run("dpkg", "--listfiles", "chronik").splitlines())
     wanted = FILES | {"/usr/share/zsh/vendor-completions/_chronik-server", "/usr/share/doc/chronik/copyright"}
     assert wanted <= listed, wanted - listed
-    equal(machine.run("stat", "-c", "%U:%G %a", DATA), "chronik:chronik 750\n")
+    equal(machine.run("stat", "-c", "%U:%G %a", DATA), "chronik:chronik 700\n")
     equal(machine.run("getent", "passwd", "chronik").split(":")[5:], [DATA, "/usr/sbin/nologin\n"])
     machine.run("bash", "-c", "source /usr/share/bash-completion/completions/chronik-server && complete -p chronik-server")
 
