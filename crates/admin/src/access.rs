@@ -85,6 +85,7 @@ impl Access {
         observer.admit(&client).await.map_err(|refusal| match refusal {
             HttpRefusal::Starting => Problem::starting(&[]),
             HttpRefusal::Unauthenticated => Problem::unauthenticated(),
+            HttpRefusal::TooManyFailures => Problem::too_many_failures(),
             HttpRefusal::Forbidden(principal) => Problem::forbidden(&principal),
         })
     }

@@ -63,6 +63,16 @@ impl Problem {
         }
     }
 
+    pub(crate) fn too_many_failures() -> Problem {
+        Problem {
+            status: StatusCode::TOO_MANY_REQUESTS,
+            code: "TOO_MANY_FAILURES",
+            title: "too many failed logins",
+            detail: "this address has sent too many wrong credentials, so those of this request do not count".to_owned(),
+            fix: "correct the client at this address that sends wrong credentials, and retry after a second".to_owned(),
+        }
+    }
+
     pub(crate) fn forbidden(principal: &str) -> Problem {
         let detail = format!("{principal} may not describe the cluster");
         let fix = "add an ACL that allows this principal the operation Describe on the cluster".to_owned();

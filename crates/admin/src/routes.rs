@@ -141,6 +141,9 @@ fn refused(problem: &Problem) -> Answer {
     if problem.status == StatusCode::METHOD_NOT_ALLOWED {
         answer.headers_mut().insert(hyper::header::ALLOW, HeaderValue::from_static("GET, HEAD"));
     }
+    if problem.status == StatusCode::TOO_MANY_REQUESTS {
+        answer.headers_mut().insert(hyper::header::RETRY_AFTER, HeaderValue::from_static("1"));
+    }
     if problem.status == StatusCode::UNAUTHORIZED {
         for challenge in [r#"Basic realm="chronik", charset="UTF-8""#, r#"Bearer realm="chronik""#] {
             answer.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));

@@ -7,6 +7,7 @@
 //! (what it counts), `observe` (whether it lives, is ready, is well).
 
 mod api;
+mod audit;
 mod cleaner;
 mod cluster;
 mod compact;
@@ -38,11 +39,13 @@ mod start;
 mod task;
 #[cfg(test)]
 mod testing;
+mod text;
 mod tier;
 mod transaction;
 mod upkeep;
 mod versions;
 
+pub use audit::AUDIT_TARGET;
 pub use compact::{CompactError, Compaction, TopicsCompacted, WalUse, compact_running, compact_stopped};
 pub use config::{Advertise, ClusterConfig, Config, Dns, HostPort, MetricsConfig, OneLeader, Part, Peer, SnapshotCompression, SyncPolicy};
 pub use chronik_state::health;
@@ -55,3 +58,4 @@ pub use recover::{PreparedRecovery, RecoverError};
 pub use security::config::{DEFAULT_LISTENER, ListenerConfig, OpenPort, SecurityConfig};
 pub use security::http::{HttpClient, HttpLogin, HttpRefusal, HttpSecurity};
 pub use start::{ListenerKind, Ready, RunError, StartError, run};
+pub use text::is_unprintable;

@@ -1,6 +1,7 @@
 //! Settings of a running node that a changed configuration file can replace.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::{ArcSwap, Guard};
 use chronik_state::access::acl::AclSettings;
@@ -24,7 +25,14 @@ pub fn is_live(kafka_name: &str) -> bool {
 }
 
 /// The settings that hold now. [`Node::config`](crate::node::Node) has what the node was started with.
-pub(crate) struct Live(ArcSwap<LiveSettings>);
+pub(crate) struct Live(ArcSwap<LiveSettings>, AclSwitch);
+
+/// Whether requests are checked against ACLs.
+struct AclSwitch {
+    is_configured: bool,
+    /// A copy of `acl.enabled` that costs a request one load.
+    is_on: AtomicBool,
+}
 
 /// One version of them.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,9 +67,25 @@ impl LiveSettings {
 impl Live {
     pub(crate) fn new(config: &Config) -> Self {
         let (metrics, connections_max, kafka) = (config.metrics, config.connections_max, config.kafka.clone());
-        Live(ArcSwap::from_pointee(
-            LiveSettings { acl: config.acl.clone(), metrics, connections_max, kafka }.describing_acls(),
-        ))
+        let settings = LiveSettings { acl: config.acl.clone(), metrics, connections_max, kafka }.describing_acls();
+        let switch = AclSwitch { is_configured: config.acl.enabled, is_on: config.acl.enabled.into() };
+        Live(ArcSwap::from_pointee(settings), switch)
+    }
+
+    /// Tells whether requests are checked against ACLs.
+    pub(crate) fn checks_acls(&self) -> bool {
+        self.1.is_on.load(Ordering::Acquire)
+    }
+
+    /// Changes `acl.enabled`, for a node whose configuration leaves it to the stored ACLs.
+    pub(crate) fn switch_acls(&self, enabled: bool) {
+        self.0.rcu(|before| {
+            let mut after = LiveSettings::clone(before);
+            after.acl.enabled = enabled;
+            after.kafka.remove("authorizer.class.name");
+            after.describing_acls()
+        });
+        self.1.is_on.store(enabled, Ordering::Release);
     }
 
     pub(crate) fn load(&self) -> Guard<Arc<LiveSettings>> {
@@ -82,7 +106,7 @@ impl Live {
         if let Some(told) = kafka.get_mut("max.connections") {
             *told = config.connections_max.to_string();
         }
-        if config.acl.enabled != before.acl.enabled {
+        if config.acl.enabled != self.1.is_configured && config.acl.enabled != before.acl.enabled {
             tracing::warn!(
                 "ACLs stay {} until the node restarts",
                 if before.acl.enabled { "enabled" } else { "disabled" }

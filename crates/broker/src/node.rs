@@ -67,6 +67,7 @@ pub(crate) struct Node {
     pub(crate) shares: Shares,
     pub(crate) request_memory: RequestMemory,
     pub(crate) denials: crate::dispatch::authorize::Denials,
+    pub(crate) audit: Arc<crate::audit::Audit>,
     pub(crate) quotas: QuotaManager,
     pub(crate) tallies: Tallies,
     pub(crate) signals: Vec<Signal>,

@@ -172,6 +172,8 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
     runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
+    let audit = Arc::clone(&node.audit);
+    runtime.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
     observer.enter(Phase::Joining);
     runtime.block_on(async {
         let mut stopping = node.stopping();
@@ -188,7 +190,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
         .collect();
     drop(dealt);
     observer.enter(Phase::Serving);
-    crate::dispatch::authorize::warn_if_unenforced(&node);
+    crate::security::protections::review(&node);
     crate::coordinator::begin(&node);
     // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
     runtime.block_on(async {
@@ -227,6 +229,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
             _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
         }
     })?;
+    node.audit.report_left_out();
     match node.failure.get() {
         Some(why) => Err(RunError::Failed(why.clone())),
         None if threads_failed => Err(RunError::Failed("a thread of the node panicked; see the log above".to_owned())),
@@ -479,6 +482,7 @@ impl Prepared {
             shares: Default::default(),
             request_memory: RequestMemory::new(config.request_memory_bytes),
             denials: Default::default(),
+            audit: Arc::default(),
             tallies: Tallies::default(),
             signals: (0..threads).map(|_| ReactorSignal::default()).collect(),
             committer: Committer::default(),
@@ -507,6 +511,7 @@ impl Prepared {
             cluster_id,
             cluster,
         });
+        crate::dispatch::authorize::follow_stored_acls(&node, &node.metadata.image());
         let weak = Arc::downgrade(&node);
         node.storage.wake_committers_with(move || {
             if let Some(node) = weak.upgrade() {

@@ -22,6 +22,7 @@ mod outcome;
 mod patterns;
 mod position;
 mod print;
+mod private;
 mod produce;
 mod refuse;
 mod start;
@@ -106,6 +107,7 @@ fn check(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
     match load(node, old) {
         Ok(loaded) => {
             let notes = [loaded.detected_id().map(|text| format!("note: {text}")), config::members_note(&loaded)];
+            print::problems(private::exposed(&loaded.broker.data_dir).as_slice());
             notes.iter().flatten().for_each(|note| print::remark(note));
             print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
             if online { store::check_online(loaded.broker.tier.store.as_ref()) } else { Exit::Done }

@@ -15,6 +15,7 @@ use crate::config::settings::{Origin, Settings};
 use crate::config::value::{Address, Value};
 use crate::config::{Loaded, variable_names};
 use crate::exit::Exit;
+use crate::text::{escaped_json, escaped_lines};
 
 /// Tells `problems` on standard error, warnings first as they came, and how many errors there are.
 pub(crate) fn problems(problems: &[Problem]) {
@@ -35,7 +36,7 @@ pub(crate) fn is_colourful() -> bool {
 
 /// The problem with its first word, up to the colon, in red or yellow.
 fn coloured(problem: &Problem) -> String {
-    let text = problem.to_string();
+    let text = escaped_lines(&problem.to_string());
     let colour = match problem.severity {
         Severity::Error => "31",
         Severity::Warning => "33",
@@ -206,15 +207,15 @@ pub(crate) fn source(loaded: &Loaded) -> String {
 /// Prints one document as JSON or YAML.
 pub(crate) fn document(document: &Json, output: Output) {
     match output {
-        Output::Yaml => out(&yaml(document)),
-        _ => out(&format!("{document:#}\n")),
+        Output::Yaml => out(&escaped_json(&yaml(document))),
+        _ => out(&escaped_json(&format!("{document:#}\n"))),
     }
 }
 
 /// Writes to standard output. Whoever read it may have seen enough and be gone: no reason to complain.
 pub(crate) fn out(text: &str) {
     let mut stdout = std::io::stdout().lock();
-    let _ = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
+    let _ = stdout.write_all(escaped_lines(text).as_bytes()).and_then(|()| stdout.flush());
 }
 
 /// Writes bytes to standard output. A reader that has seen enough is no error.
@@ -228,7 +229,7 @@ pub(crate) fn bytes_out(bytes: &[u8]) -> std::io::Result<()> {
 
 /// A line on standard error that is no problem of the configuration.
 pub(crate) fn remark(text: &str) {
-    let _ = writeln!(std::io::stderr().lock(), "{text}");
+    let _ = writeln!(std::io::stderr().lock(), "{}", escaped_lines(text));
 }
 
 /// A column of a table.
@@ -293,7 +294,7 @@ pub(crate) fn bytes(bytes: u64) -> String {
 
 /// Without what moves the cursor of a terminal: some of it was said by others.
 pub(crate) fn harmless(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect()
+    text.chars().map(|c| if chronik_broker::is_unprintable(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
 }
 
 /// Scalars, and lists of scalars, are written as JSON writes them, which YAML reads alike.

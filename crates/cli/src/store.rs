@@ -13,6 +13,7 @@ pub(crate) fn check_online(config: Option<&StoreConfig>) -> Exit {
         print::remark("note: `tier.url` is not set, so there is no object store to check");
         return Exit::Done;
     };
+    crate::private::restrict_new_files();
     block_on(Box::pin(async {
         let mut exit = Exit::Done;
         for (request, permission, result) in Store::open(config)?.check().await {

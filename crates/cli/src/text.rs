@@ -1,17 +1,36 @@
 //! Text that users gave to topics and groups, made fit for a terminal.
 
+use chronik_broker::is_unprintable;
+
 /// Escapes what moves a terminal's cursor or turns the direction of writing: `\n`, `\u{1b}`, `\u{202e}`.
 pub(crate) fn escaped(text: &str) -> String {
-    let is_harmful = |letter: char| {
-        letter.is_control()
-            || matches!(letter, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
     let mut safe = String::with_capacity(text.len());
     for letter in text.chars() {
         match letter {
             '\n' | '\r' | '\t' => safe.extend(letter.escape_default()),
-            letter if is_harmful(letter) => safe.extend(letter.escape_unicode()),
+            letter if is_unprintable(letter) => safe.extend(letter.escape_unicode()),
             letter => safe.push(letter),
+        }
+    }
+    safe
+}
+
+/// Like [`escaped`] for finished output, which keeps its line feeds and tabs.
+pub(crate) fn escaped_lines(text: &str) -> String {
+    replace_unprintable(text, |letter| letter.escape_unicode().to_string())
+}
+
+/// Escapes the unprintable characters that JSON and YAML allow in their strings. The document keeps its values.
+pub(crate) fn escaped_json(document: &str) -> String {
+    replace_unprintable(document, |letter| format!("\\u{:04x}", u32::from(letter)))
+}
+
+fn replace_unprintable(text: &str, replacement: fn(char) -> String) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match is_unprintable(letter) && !matches!(letter, '\n' | '\t') {
+            true => safe.push_str(&replacement(letter)),
+            false => safe.push(letter),
         }
     }
     safe

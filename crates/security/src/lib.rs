@@ -7,6 +7,7 @@ pub mod authority;
 mod file;
 pub mod nodes;
 pub mod oauth;
+mod password_file;
 pub mod principal_rules;
 mod protocol;
 pub mod sasl;
@@ -15,6 +16,7 @@ mod secret;
 pub mod tls;
 
 pub use file::{FileError, is_readable_by_others};
+pub use password_file::PasswordFile;
 pub use protocol::Protocol;
 pub use secret::{Secret, is_equal_in_constant_time, random_bytes};
 pub use {rustls, tokio_rustls};

@@ -194,7 +194,7 @@ def a_running_cluster_gets_acls_without_refusing_a_client(cx):
     assert "access denied" in node.log_path.read_text()
 
     node.stop()
-    node.tables["acl"] = {}
+    node.tables["acl"] = {"enabled": False}
     node.start()
     eventually(lambda: "the cluster has ACLs, but this node" in node.log_path.read_text(), "the node warns")
 

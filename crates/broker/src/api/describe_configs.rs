@@ -51,7 +51,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
             results.push(match allowed.and_then(|()| configs(request.node(), &image, resource)) {
                 Ok(mut configs) => {
                     configs.extend(disk_reserve(request.node(), resource));
-                    configs.extend(super::describe_open_ports::configs(&request.node().config, resource));
+                    configs.extend(super::describe_open_ports::configs(request.node(), resource));
                     described(&body, request.version(), resource, configs)
                 }
                 Err(failure) => refused(resource, failure),

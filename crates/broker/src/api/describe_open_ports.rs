@@ -1,14 +1,16 @@
-//! The open ports of a node, for `cluster status`: two broker configs that DescribeConfigs returns only by name.
+//! The open ports and security warnings of a node, for `cluster status`: broker configs that DescribeConfigs returns only by name.
 
 use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigType};
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::configs::resource;
-use crate::config::Config;
+use crate::node::Node;
+use crate::security::protections;
 
-pub(super) fn configs(config: &Config, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
+pub(super) fn configs(node: &Node, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
     let Some(names) = asked.configuration_keys.as_deref().filter(|_| is_own) else { return Vec::new() };
+    let config = &node.config;
     let ports: Vec<_> = config.open_ports().iter().map(|port| format!("{}={}", port.name, port.address)).collect();
     let all = [
         ("chronik.open.ports", ports.join(","), ConfigType::List, "Ports beyond loopback without authentication."),
@@ -17,6 +19,12 @@ pub(super) fn configs(config: &Config, asked: &DescribeConfigsResource) -> Vec<C
             config.security.is_insecure.to_string(),
             ConfigType::Boolean,
             "The open ports are acknowledged.",
+        ),
+        (
+            "chronik.security.warnings",
+            protections::warnings(node).join("\n"),
+            ConfigType::String,
+            "Protections that have ended or have no effect, one a line.",
         ),
     ];
     let named = all.into_iter().filter(|(name, ..)| names.iter().any(|asked| asked.as_str() == *name));

@@ -194,7 +194,9 @@ async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes,
         return BTreeMap::new();
     }
     let command = CreateTopics { topics: missing.iter().map(with_defaults).collect(), validate_only: false };
-    match create_topics(request.reactor, &command).await {
+    let results = create_topics(request.reactor, &command).await;
+    request.audit_automatic_creation(&command, &results);
+    match results {
         Ok(results) => {
             let refused = missing.into_iter().zip(results);
             refused.filter_map(|(name, result)| Some((name, result.err()?.code))).collect()

@@ -33,11 +33,15 @@ pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
     if credentials.peek().is_some()
         && let Err(Failure { code, message }) = check_super_user(request, "export")
     {
+        request.audit("ExportCredentials", ("Cluster", ""), code, "");
         let error_message = message.map(Into::into);
         return request
             .reply(&message!(DescribeUserScramCredentialsResponse { error_code: code.code(), error_message }));
     }
     let mut credentials: Vec<_> = credentials.collect();
+    if !credentials.is_empty() {
+        request.audit("ExportCredentials", ("Cluster", ""), ErrorCode::None, "");
+    }
     credentials.sort_by(|a, b| a.user.cmp(&b.user));
     request.reply(&message!(DescribeUserScramCredentialsResponse {
         unknown_tagged_fields: StoredUsers { credentials }.to_fields()

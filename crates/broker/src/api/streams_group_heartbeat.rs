@@ -97,8 +97,10 @@ async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), 
         assignments: Vec::new(),
         configs: topic.configs.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
     });
-    let results =
-        create_topics(request.reactor, &CreateTopics { topics: topics.collect(), validate_only: false }).await?;
+    let command = CreateTopics { topics: topics.collect(), validate_only: false };
+    let results = create_topics(request.reactor, &command).await;
+    request.audit_automatic_creation(&command, &results);
+    let results = results?;
     // The heartbeat of another member may have been faster.
     let mut failures = missing
         .iter()

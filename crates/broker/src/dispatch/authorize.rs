@@ -48,13 +48,18 @@ pub(crate) fn principal_may(
     operation: Operation,
     resource: Resource<'_>,
 ) -> bool {
-    let client = node.config.acl.enabled.then_some(Client { principal: principal.as_str(), address });
+    let client = is_enabled(node).then_some(Client { principal: principal.as_str(), address });
     Access { node, client, connection: None }.check(operation, resource).is_ok()
+}
+
+/// Tells whether this node checks requests, by its configuration or because of [`follow_stored_acls`].
+pub(crate) fn is_enabled(node: &Node) -> bool {
+    node.live.checks_acls()
 }
 
 /// Tells whether this node refuses the requests that the ACLs do not allow.
 pub(crate) fn is_enforced(node: &Node) -> bool {
-    node.config.acl.enabled && !node.live.load().acl.log_only
+    is_enabled(node) && !node.live.load().acl.log_only
 }
 
 pub(crate) fn is_super_user(node: &Node, principal: &Principal) -> bool {
@@ -75,17 +80,18 @@ pub(super) async fn until_current(node: &Node, connection: &Connection) -> Resul
     }
 }
 
-/// Warns once the node serves clients if its settings leave ACLs without effect.
-pub(crate) fn warn_if_unenforced(node: &Node) {
-    let acls = node.metadata.image().acls().len();
-    if node.config.acl.enabled && node.config.acl.log_only {
+/// Enables ACLs on a node whose configuration says nothing about them, if the cluster has some. Call it before `image` is
+/// published. Deleting the last ACL does not open a running node.
+pub(crate) fn follow_stored_acls(node: &Node, image: &Image) {
+    let (has_acls, is_current) = (!image.acls().is_empty(), node.metadata.is_current());
+    let is_decided = node.config.acl.enabled || node.config.security.ignores_stored_acls;
+    if is_decided || has_acls == is_enabled(node) || (is_current && !has_acls) {
+        return;
+    }
+    node.live.switch_acls(has_acls);
+    if has_acls {
         tracing::warn!(
-            "ACLs are not enforced: denied requests are logged and served. Fix: remove `log_only` from [acl]"
-        );
-    } else if !node.config.acl.enabled && acls > 0 {
-        tracing::warn!(
-            acls,
-            "the cluster has ACLs, but this node allows all requests. Fix: set `enabled = true` in [acl]"
+            "the cluster has ACLs, so this node enforces them, although its configuration does not enable them"
         );
     }
 }
@@ -104,7 +110,7 @@ impl Request<'_> {
 impl<'a> Access<'a> {
     pub(crate) fn of(node: &'a Node, connection: &'a Connection) -> Self {
         let client = match &connection.caller {
-            Caller::Client(principal) if node.config.acl.enabled || connection.forwarder_acl.is_some() => {
+            Caller::Client(principal) if is_enabled(node) || connection.forwarder_acl.is_some() => {
                 Some(Client { principal: principal.as_str(), address: connection.peer.ip() })
             }
             _ => None,
@@ -235,6 +241,7 @@ impl<'a> Access<'a> {
         verdict: Verdict,
     ) -> Result<(), ErrorCode> {
         let is_served = self.only_logs();
+        self.node.audit.denial(client, (operation, resource), verdict, is_served);
         denials::Denial { client, operation, resource, verdict, is_served }.report(self.node);
         if is_served {
             return Ok(());

@@ -1,5 +1,6 @@
 //! The request: which API, which version, who asks, and how the answer is put together.
 
+mod audited;
 pub(crate) mod authorize;
 pub(crate) mod errors;
 pub(crate) mod of_groups;
@@ -19,6 +20,7 @@ use chronik_wire::{ApiKey, DecodeError, EncodeError, FrameError, RequestHeader};
 use thiserror::Error;
 use tokio::sync::Notify;
 
+use crate::audit::changes::PendingChange;
 use crate::cluster::{controller, forward};
 use crate::metrics::Outcome;
 use crate::net::examiner::on_another_thread;
@@ -79,6 +81,8 @@ pub(crate) struct Request<'a> {
     pub(crate) reactor: &'a Rc<Reactor>,
     pub(crate) connection: &'a mut Connection,
     inner: chronik_wire::Request,
+    /// Present until the response, if a client asks for a change.
+    change: Cell<Option<Box<PendingChange>>>,
 }
 
 /// An answer, encoded.
@@ -199,8 +203,9 @@ impl Request<'_> {
         if items < LARGE_ITEMS {
             return self.reply(&response);
         }
-        let header = self.header().clone();
+        let (header, change) = (self.header().clone(), self.change.take());
         let encode = move || {
+            change.into_iter().for_each(|mut change| change.answered(&response));
             let mut buffer = BytesMut::new();
             chronik_wire::encode_response(&mut buffer, &header, &response).map(|()| buffer.freeze())
         };
@@ -208,7 +213,8 @@ impl Request<'_> {
     }
 
     /// `response` as the answer to this request.
-    pub(crate) fn reply<M: KafkaResponse + KafkaEncode>(&self, response: &M) -> Result<Reply, BadRequest> {
+    pub(crate) fn reply<M: KafkaResponse + KafkaEncode + 'static>(&self, response: &M) -> Result<Reply, BadRequest> {
+        self.change.take().into_iter().for_each(|mut change| change.answered(response));
         let mut buffer = BytesMut::new();
         chronik_wire::encode_response(&mut buffer, self.header(), response)?;
         Ok(Reply::Bytes(buffer.freeze()))
@@ -260,11 +266,12 @@ pub(crate) async fn serve_here(
     let level = table::level_of(api_key);
     let is_allowed = level == 0 || level <= reactor.node.metadata.image().chronik_version();
     let api = table::api(api_key).filter(|_| is_allowed).ok_or(FrameError::UnsupportedVersion { api_key, api_version })?;
-    let request = Request { reactor, connection, inner };
+    let request = Request { reactor, connection, inner, change: Cell::new(None) };
     tracing::trace!(api = ?api_key, version = api_version, client = request.client_id(), "request");
     if !matches!(api.rule, table::Rule::Open) {
         authorize::until_current(request.node(), request.connection).await?;
     }
+    request.change.set(PendingChange::of(&request.inner, || audited::sender(&reactor.node.audit, request.connection)));
     if let table::Rule::Cluster { operation, denied } = api.rule
         && !authorize::may(request.node(), request.connection, operation, authorize::Resource::Cluster)
     {

@@ -56,6 +56,7 @@ impl Metadata {
 
     /// A snapshot took the place of all that was known.
     pub(super) fn publish_whole(&self, node: &Node, image: Image) {
+        crate::dispatch::authorize::follow_stored_acls(node, &image);
         let image = Arc::new(image);
         let before = self.image.swap(Arc::clone(&image));
         self.published.send_replace(());
@@ -86,6 +87,7 @@ impl Metadata {
             turns.step().await;
         }
         crate::quota::on_records(node, &image, records);
+        crate::dispatch::authorize::follow_stored_acls(node, &image);
         let image = Arc::new(image);
         let before = self.image.swap(Arc::clone(&image));
         self.published.send_replace(());

@@ -141,12 +141,19 @@ impl Family<'_> {
     }
 }
 
+/// The format has no escape for other unprintable characters than the line feed, so they become the text `\u{1b}`. A
+/// backslash that starts such a text becomes `\u{5c}`, so that two names never share a series.
 fn push_escaped(out: &mut String, value: &str) {
-    for character in value.chars() {
+    for (index, character) in value.char_indices() {
         match character {
+            '\\' if value[index..].starts_with("\\u{") => out.push_str("\\\\u{5c}"),
             '\\' => out.push_str("\\\\"),
             '"' => out.push_str("\\\""),
             '\n' => out.push_str("\\n"),
+            other if crate::is_unprintable(other) => {
+                out.push('\\');
+                out.extend(other.escape_unicode());
+            }
             other => out.push(other),
         }
     }
@@ -174,6 +181,13 @@ mod tests {
             assert_eq!(out.contains("kafka_brokers"), of_exporters, "{out}");
             assert!(out.ends_with("\nchronik_disk_full_eta_seconds +Inf\n"), "{out}");
         }
+    }
+
+    #[test]
+    fn a_label_has_no_unprintable_character_and_stays_distinct() {
+        let mut out = String::new();
+        push_escaped(&mut out, "\u{1b}\r\u{2028} \\u{1b}");
+        assert_eq!(out, r"\\u{1b}\\u{d}\\u{2028} \\u{5c}u{1b}");
     }
 
     #[test]

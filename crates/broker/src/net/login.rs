@@ -73,7 +73,7 @@ impl Login<'_> {
         if let Some([certificate, ..]) = self.tls.as_ref().and_then(|tls| tls.connection().peer_certificates()) {
             let principal = security::principal_of_certificate(&self.reactor.node, certificate);
             self.context.caller = Caller::Client(principal.map_err(Closed::Unauthenticated)?);
-            listener.logins.add(1);
+            security::report_login(&self.reactor.node, self.context, "certificate");
         }
         Ok(())
     }

@@ -148,6 +148,10 @@ impl Observer {
     pub async fn reconfigure(&self, config: &Config) -> bool {
         let Some(node) = self.node() else { return false };
         node.metadata.reconfigure(&node, config).await;
+        // Before that, the node may not have its ACLs, and its start is about to review the protections.
+        if *self.shared.phase.lock() == Phase::Serving {
+            crate::security::protections::review(&node);
+        }
         true
     }
 

@@ -1,6 +1,7 @@
 //! The settings of listeners, TLS and SASL.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use chronik_security::nodes::{Mode, NodeSecurity};
 use chronik_security::oauth::OauthConfig;
@@ -36,6 +37,10 @@ pub struct SecurityConfig {
     pub session_max_ms: Option<u64>,
     /// The name and the password of the first administrator.
     pub admin: Option<(String, Secret)>,
+    /// The file of that password, whose changes a running node takes over.
+    pub admin_password_file: Option<PathBuf>,
+    /// The configuration disables ACLs explicitly. Otherwise stored ACLs enable them.
+    pub ignores_stored_acls: bool,
     /// The conditions for OAUTHBEARER tokens.
     pub oauth: Option<OauthConfig>,
     /// None if the connections between nodes are plain.

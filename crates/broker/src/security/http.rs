@@ -14,10 +14,11 @@ use tracing::warn;
 use super::config::ListenerConfig;
 use super::sasl::REFUSAL_DELAY;
 use super::{check_password, has_users, principal_of_certificate};
+use crate::audit::Login;
 use crate::config::Config;
 use crate::dispatch::authorize::{self, Operation, Resource};
 use crate::net::tally::{self, Event};
-use crate::node::Node;
+use crate::node::{Node, steady_ms};
 
 /// The keys of `[http]`. Unset ones follow the listeners.
 #[derive(Clone, Debug, Default)]
@@ -59,6 +60,8 @@ pub enum HttpRefusal {
     Starting,
     /// The credentials are missing or wrong.
     Unauthenticated,
+    /// The address has sent too many wrong credentials. This says nothing about those of the request.
+    TooManyFailures,
     /// This principal may not describe the cluster.
     Forbidden(String),
 }
@@ -110,23 +113,48 @@ pub(crate) async fn admit(node: &Arc<Node>, client: &HttpClient) -> Result<(), H
     if matches!(client.login, Some(HttpLogin::Basic(..))) && !has_users(node) {
         return Err(HttpRefusal::Starting);
     }
-    let (peer, deadline) = (client.peer, Instant::now() + REFUSAL_DELAY);
-    match authenticate(node, client).await {
-        Ok(Some(principal))
-            if authorize::principal_may(node, &principal, peer.ip(), Operation::Describe, Resource::Cluster) =>
-        {
-            Ok(())
-        }
-        Ok(Some(_)) if !node.metadata.is_current() => Err(HttpRefusal::Starting),
-        Ok(Some(principal)) => Err(HttpRefusal::Forbidden(principal.as_str().to_owned())),
-        Ok(None) => Err(HttpRefusal::Unauthenticated),
-        Err(why) => {
-            node.security.failed_http_logins.add(1);
-            tally::count(node, Event::FailedLogin, || warn!(%peer, protocol = "HTTP", "authentication failed: {why}"));
-            sleep_until(deadline).await;
-            Err(HttpRefusal::Unauthenticated)
-        }
+    let Some(principal) = log_in(node, client).await? else { return Err(HttpRefusal::Unauthenticated) };
+    if authorize::principal_may(node, &principal, client.peer.ip(), Operation::Describe, Resource::Cluster) {
+        return Ok(());
     }
+    Err(match node.metadata.is_current() {
+        true => HttpRefusal::Forbidden(principal.as_str().to_owned()),
+        false => HttpRefusal::Starting,
+    })
+}
+
+/// Authenticates within the limit on guessing, and reports the result. Returns none for a request without credentials.
+async fn log_in(node: &Arc<Node>, client: &HttpClient) -> Result<Option<Principal>, HttpRefusal> {
+    let (peer, deadline, guesses) = (client.peer, Instant::now() + REFUSAL_DELAY, &node.security.http_guesses);
+    let (mechanism, user) = match &client.login {
+        Some(HttpLogin::Basic(user, _)) => ("Basic", Some(&user[..user.floor_char_boundary(128)])),
+        Some(HttpLogin::Bearer(_)) => ("Bearer", None),
+        None => ("certificate", None),
+    };
+    let login = Login { peer, listener: "HTTP", mechanism: Some(mechanism) };
+    let is_allowed = || client.login.is_none() || guesses.lock().allows(peer.ip(), steady_ms());
+    let checked = if is_allowed() { Some(authenticate(node, client).await) } else { None };
+    // Requests that were checked meanwhile may have reached the limit. One thread serves HTTP, so no other one comes
+    // between this check and the count.
+    let refusal = match checked.filter(|_| is_allowed()) {
+        Some(Ok(principal)) => {
+            return Ok(principal.inspect(|principal| node.audit.login(&login, principal.as_str())));
+        }
+        Some(Err(why)) => {
+            client.login.iter().for_each(|_| guesses.lock().count_failure(peer.ip(), steady_ms()));
+            node.security.failed_http_logins.add(1);
+            node.audit.failed_login(&login, user, &why);
+            let log = || warn!(%peer, protocol = "HTTP", user, "authentication failed: {why}");
+            tally::count(node, Event::FailedLogin, log);
+            HttpRefusal::Unauthenticated
+        }
+        None => {
+            node.audit.failed_login(&login, user, &"the address has sent too many wrong credentials");
+            HttpRefusal::TooManyFailures
+        }
+    };
+    sleep_until(deadline).await;
+    Err(refusal)
 }
 
 /// Returns none for a request without credentials.

@@ -1,9 +1,11 @@
 //! The authentication of clients: listeners with their certificates, passwords and tokens (ADR 0034).
 
 pub(crate) mod config;
+mod guesses;
 pub(crate) mod http;
 mod passwords;
 pub(crate) mod pending;
+pub(crate) mod protections;
 pub(crate) mod sasl;
 
 use std::fmt::Display;
@@ -19,8 +21,9 @@ use chronik_state::access::Principal;
 pub(crate) use passwords::{check_password, has_users};
 use tracing::{debug, warn};
 
+use crate::audit::Login;
 use crate::config::Config;
-use crate::dispatch::Connection;
+use crate::dispatch::{Caller, Connection};
 use crate::metrics::Counter;
 use crate::net::tally::{self, Event};
 use crate::node::Node;
@@ -30,6 +33,8 @@ pub(crate) struct Security {
     /// In the order of [`Config::listeners`].
     pub(crate) listeners: Vec<Listener>,
     pub(crate) failed_http_logins: Counter,
+    http_guesses: parking_lot::Mutex<guesses::Guesses>,
+    protections: protections::Protections,
     passwords: passwords::Passwords,
     tokens: Option<TokenVerifier>,
 }
@@ -73,7 +78,9 @@ impl Security {
         Ok(Security {
             listeners: config.listeners().into_iter().map(listener).collect::<Result<_, FileError>>()?,
             failed_http_logins: Counter::default(),
-            passwords: passwords::Passwords::default(),
+            http_guesses: Default::default(),
+            protections: Default::default(),
+            passwords: passwords::Passwords::new(&config.security)?,
             tokens: oauth.map(TokenVerifier::start).transpose()?,
         })
     }
@@ -109,12 +116,24 @@ pub(crate) fn principal_of_certificate(node: &Node, certificate: &CertificateDer
         .ok_or_else(|| format!("no rule in `tls.principal_mapping_rules` gives a name for the subject {subject:?}"))
 }
 
+/// Counts and audits the login that has given the connection its principal.
+pub(crate) fn report_login(node: &Node, connection: &Connection, mechanism: &str) {
+    let listener = node.security.listener_of(connection);
+    listener.logins.add(1);
+    if let Caller::Client(principal) = &connection.caller {
+        let login = Login { peer: connection.peer, listener: &listener.config.name, mechanism: Some(mechanism) };
+        node.audit.login(&login, principal.as_str());
+    }
+}
+
 /// Counts and logs a failed TLS handshake or login. `user` is the name that the client has claimed.
 pub(crate) fn report_failure(node: &Arc<Node>, connection: &Connection, user: Option<&str>, why: &dyn Display) {
     let (listener, peer) = (node.security.listener_of(connection), connection.peer);
     listener.failed_logins.add(1);
     let (listener, protocol) = (&listener.config.name, listener.config.protocol.name());
     let user = user.map(|user| &user[..user.floor_char_boundary(128)]);
+    let mechanism = connection.sasl.as_ref().and_then(|sasl| sasl.mechanism).map(Mechanism::name);
+    node.audit.failed_login(&Login { peer, listener, mechanism }, user, why);
     debug!(%peer, listener, user, reason = %why, "login refused");
     tally::count(node, Event::FailedLogin, || warn!(%peer, listener, protocol, user, "authentication failed: {why}"));
 }

@@ -1,22 +1,43 @@
 //! Finds the verifier of a user's password. An unknown user gets a decoy, so that responses and work are the same.
 
-use chronik_security::Secret;
+use std::sync::Arc;
+
 use chronik_security::sasl::LoginError;
 use chronik_security::scram::{Hash, Verifier};
+use chronik_security::{FileError, PasswordFile, Secret};
 use chronik_state::access::Principal;
 use chronik_state::access::users::{Credential, MECHANISMS, Users};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::config::SecurityConfig;
 use crate::net::examiner::on_another_thread;
 use crate::node::Node;
 
 /// Passwords that are hashed at one time. Guessing takes no more cores than this from the other clients.
 static HASHING: Semaphore = Semaphore::const_new(2);
 
-/// The verifiers of `sasl.admin_user`, for each hash.
-#[derive(Default)]
-pub(super) struct Passwords([Mutex<Verifier>; 2]);
+/// The password of `sasl.admin_user`.
+pub(super) struct Passwords {
+    admin: Option<(String, Arc<PasswordFile>)>,
+    /// For each hash, the last verifier and the password of which it was made.
+    cached: [Mutex<(Arc<Secret>, Verifier)>; 2],
+}
+
+impl Passwords {
+    pub(super) fn new(config: &SecurityConfig) -> Result<Passwords, FileError> {
+        let watch = |(name, first)| Ok((name, PasswordFile::watch(config.admin_password_file.as_deref(), first)?));
+        let admin: Option<Result<_, FileError>> = config.admin.clone().map(watch);
+        Ok(Passwords { admin: admin.transpose()?, cached: Default::default() })
+    }
+
+    /// Returns the password of the file if it applies to `user`. A stored password replaces it, also for the other mechanism.
+    fn of_file(&self, users: &Users, user: &str) -> Option<Arc<Secret>> {
+        let (name, file) = self.admin.as_ref()?;
+        let is_stored = MECHANISMS.into_iter().any(|mechanism| users.credential(name, mechanism).is_some());
+        Some(file.current()).filter(|_| name == user && !is_stored)
+    }
+}
 
 /// Tells whether the node has its users. Until then it would refuse all of them, and accept a password from
 /// `sasl.admin_password_file` that a stored one has replaced.
@@ -44,16 +65,40 @@ pub(super) fn verifier(node: &Node, users: &Users, user: &str, hash: Hash) -> Ve
     let model = users.of_mechanism(hash as i8).next().map(|(_, credential)| of_credential(credential));
     let key = users.decoy_key().map_or(&node.directory_id[..], |key| &key.0);
     let decoy = |name| Verifier::decoy(hash, key, name, model.as_ref());
-    let admin = node.config.security.admin.as_ref().and_then(|(name, password)| {
-        let (form, mut cached) = (decoy(name), node.security.passwords.0[usize::from(hash == Hash::Sha512)].lock());
-        if (&cached.salt, cached.iterations) != (&form.salt, form.iterations) {
-            *cached = Verifier::of_password(hash, password, &form.salt, form.iterations);
+    let passwords = &node.security.passwords;
+    let admin = passwords.admin.as_ref().and_then(|(name, file)| {
+        let (form, password) = (decoy(name), file.current());
+        let mut cached = passwords.cached[usize::from(hash == Hash::Sha512)].lock();
+        if !Arc::ptr_eq(&cached.0, &password) || !has_same_salt(&cached.1, &form) {
+            cached.1 = Verifier::of_password(hash, &password, &form.salt, form.iterations);
+            cached.0 = password;
         }
-        // A stored password replaces that of the file, also for the other mechanism.
-        let is_stored = MECHANISMS.into_iter().any(|mechanism| users.credential(name, mechanism).is_some());
-        Some(cached.clone()).filter(|_| name == user && !is_stored)
+        let verifier = cached.1.clone();
+        passwords.of_file(users, user).map(|_| verifier)
     });
     users.credential(user, hash as i8).map(of_credential).or(admin).unwrap_or(decoy(user))
+}
+
+/// Returns the current verifier for the second message of SCRAM. The salt of the configured administrator follows the stored
+/// users, and may have changed since the client got that of `challenged`.
+pub(super) fn verifier_for_proof(
+    node: &Node,
+    users: &Users,
+    user: &str,
+    hash: Hash,
+    challenged: &Verifier,
+) -> Verifier {
+    let current = verifier(node, users, user, hash);
+    match node.security.passwords.of_file(users, user) {
+        Some(password) if !has_same_salt(&current, challenged) => {
+            Verifier::of_password(hash, &password, &challenged.salt, challenged.iterations)
+        }
+        _ => current,
+    }
+}
+
+fn has_same_salt(one: &Verifier, other: &Verifier) -> bool {
+    (&one.salt, one.iterations) == (&other.salt, other.iterations)
 }
 
 fn of_credential(credential: &Credential) -> Verifier {

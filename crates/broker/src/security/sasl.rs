@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_security::sasl::{self, LoginError, Mechanism};
-use chronik_security::scram::{self, ClientFirst, ScramServer};
+use chronik_security::scram::{self, ClientFirst, ScramServer, Verifier};
 use chronik_state::access::Principal;
 use chronik_state::access::session::{RequestKind, Session, SessionError};
 use chronik_wire::{ApiKey, ErrorCode};
 use tokio::time::{Instant, sleep_until};
 
-use super::{check_password, passwords, report_failure};
+use super::{check_password, passwords, report_failure, report_login};
 use crate::dispatch::errors::Failure;
 use crate::dispatch::{Caller, Connection};
 use crate::node::{Node, now_ms, steady_ms};
@@ -29,6 +29,8 @@ pub(crate) struct Sasl {
     pub(crate) session: Session,
     /// After SaslHandshake version 0, messages have a length but no Kafka header.
     pub(crate) has_bare_messages: bool,
+    /// Of the last handshake.
+    pub(super) mechanism: Option<Mechanism>,
     exchange: Option<(Mechanism, Awaited)>,
     claimed_user: Option<String>,
 }
@@ -36,7 +38,8 @@ pub(crate) struct Sasl {
 /// The client's next message.
 enum Awaited {
     First,
-    Proof(ScramServer, Principal),
+    /// With the verifier whose salt the client has got.
+    Proof(ScramServer, Principal, Box<Verifier>),
     /// The client has been told that its token is invalid, and confirms that.
     Confirmation(LoginError),
 }
@@ -74,9 +77,11 @@ impl Sasl {
         match exchange {
             _ if message.len() > MESSAGE_BYTES_MAX => Err(LoginError::Malformed),
             (_, Awaited::Confirmation(error)) => Err(error),
-            (_, Awaited::Proof(server, principal)) => {
+            (_, Awaited::Proof(server, principal, challenged)) => {
                 // The user may have been deleted or changed since the first message.
-                let verifier = passwords::verifier(node, node.metadata.image().users(), principal.name(), server.hash);
+                let image = node.metadata.image();
+                let verifier =
+                    passwords::verifier_for_proof(node, image.users(), principal.name(), server.hash, &challenged);
                 Ok((server.check(message, &verifier)?, proven(principal)))
             }
             (Mechanism::Scram(hash), Awaited::First) => {
@@ -84,7 +89,7 @@ impl Sasl {
                 self.claimed_user = Some(first.user.clone());
                 let verifier = passwords::verifier(node, node.metadata.image().users(), &first.user, hash);
                 let (challenge, server) = first.challenge(hash, &verifier, &scram::new_nonce());
-                Ok((challenge, Step::Continue(Awaited::Proof(server, Principal::user(&first.user)))))
+                Ok((challenge, Step::Continue(Awaited::Proof(server, Principal::user(&first.user), verifier.into()))))
             }
             (Mechanism::Plain, Awaited::First) => {
                 let (user, password) = sasl::parse_plain(message)?;
@@ -120,6 +125,7 @@ pub(crate) fn handshake(
         }
         Some(mechanism) if offered.contains(&mechanism) => match sasl.session.begin(mechanism.name()) {
             Ok(()) => {
+                sasl.mechanism = Some(mechanism);
                 (sasl.exchange, sasl.has_bare_messages) = (Some((mechanism, Awaited::First)), version == 0);
                 return Ok(());
             }
@@ -162,7 +168,7 @@ pub(crate) async fn authenticate(
             match sasl.session.complete(&principal, limits_ms, steady_ms()) {
                 Ok(session_lifetime_ms) => {
                     connection.caller = Caller::Client(principal);
-                    node.security.listener_of(connection).logins.add(1);
+                    report_login(node, connection, mechanism.name());
                     return Ok(Challenge { message, session_lifetime_ms });
                 }
                 Err(error) => (Some(error.to_string()), failed(&error)),

@@ -37,6 +37,7 @@ use arguments::{BackupCommand, CommonArguments, OfflineArguments, Part, Transfer
 const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) fn run(command: &BackupCommand, old: &OldFlags) -> Exit {
+    crate::private::restrict_new_files();
     let offline = |arguments: &OfflineArguments| open(&arguments.common, &arguments.config, PATIENCE, old);
     let online = |TransferArguments { common, connection, .. }: &TransferArguments| {
         open(common, &connection.config, connection.brokers.timeout.unwrap_or(PATIENCE), old)
@@ -45,6 +46,9 @@ pub(crate) fn run(command: &BackupCommand, old: &OldFlags) -> Exit {
         BackupCommand::Create(arguments) => online(&arguments.transfer).map(|repository| {
             let TransferArguments { common, connection, dry_run, .. } = &arguments.transfer;
             let created = create_directory(common.store.as_ref());
+            if let Some(Location::Directory(path)) = common.store.as_ref().filter(|_| !*dry_run) {
+                crate::private::close_if_empty(path);
+            }
             let exit = connection.run(old, async |session| create::run(arguments, &session.cluster, &repository).await);
             if let Some(path) = created.filter(|_| *dry_run) {
                 let _ = std::fs::remove_dir(path);
@@ -80,6 +84,9 @@ fn open(
         print::problems(&problems);
         Exit::Configuration
     })?;
+    if let Location::Directory(path) = &config.location {
+        print::problems(crate::private::exposed_store(path).as_slice());
+    }
     Ok(Repository { store: Store::open(&config).map_err(|error| Failure::from(error).print())?, patience })
 }
 

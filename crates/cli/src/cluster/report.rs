@@ -65,6 +65,7 @@ fn node_json(found: &Found, health: &Health, node: &NodeHealth) -> Json {
         "kafka": kafka(found, node.id),
         "version": own.and_then(|own| own.version.as_ref()).map(|version| version.program.as_str()),
         "open_ports": own.and_then(|own| own.open_ports.as_ref()).map(OpenPorts::json),
+        "security_warnings": own.and_then(|own| own.open_ports.as_ref()).map(|open| &open.warnings),
         "rack": broker.and_then(|broker| broker.rack.as_ref()).map(|rack| rack.as_str()),
         "leads_metadata": health.metadata_leader == Some(node.id),
         "metadata_lag_entries": member.map(|member| member.lag_entries),

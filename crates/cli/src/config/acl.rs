@@ -8,7 +8,8 @@ use super::settings::Settings;
 use super::value::{Kind, Mismatch, Reason, Value};
 
 pub(super) const ENABLED: Key = Key {
-    unset: "`true` if `sasl.admin_user` is set, or another key of this table differs from its default",
+    unset: "`true` if `sasl.admin_user` is set, another key of this table differs from its default, or the cluster has \
+            ACLs",
     about: "Whether requests are checked against [ACLs](acls.md). If not, every client may do everything, and ACLs \
             cannot be managed.",
     ..key("acl", "enabled")
@@ -72,6 +73,11 @@ pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> AclSet
         );
     }
     acl
+}
+
+/// Tells whether the configuration says `enabled = false`, which alone leaves stored ACLs without effect.
+pub(super) fn is_disabled_explicitly(settings: &Settings) -> bool {
+    given(settings, &ENABLED) == Some(&Value::Boolean(false))
 }
 
 /// Reads principals with `;` between them. The name from a certificate can contain commas.

@@ -3,6 +3,7 @@
 
 pub(crate) mod acl;
 mod addresses;
+pub(crate) mod audit;
 mod cluster;
 mod environment;
 pub(crate) mod file;

@@ -148,7 +148,7 @@ impl Code {
             Code::AdvertisedAddress => "clients cannot connect to the advertised address",
             Code::ListenAddress => "the address to listen on cannot be resolved on this machine",
             Code::Contradiction => "two settings contradict each other",
-            Code::ExposedSecret => "every user of the machine can read a file with a secret",
+            Code::ExposedSecret => "every user of the machine can read a file with a secret, or enter a directory with data",
             Code::Cluster => "a setting applies only to the nodes of a cluster, and no peers are listed",
             Code::NodeNotListed => "`node_id` is not in the peers list, or is not set and cannot be detected",
             Code::DuplicateNode => "two peers have the same ID",

@@ -20,6 +20,7 @@ const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
 const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
 const NODES: (&str, &str) = ("tests/e2e/cases/security_nodes.py", "a_node_joins_only_with_its_credentials");
 const HTTPS: (&str, &str) = ("tests/e2e/cases/security_http.py", "http_demands_the_credentials_of_a_client");
+const AUDIT: (&str, &str) = ("tests/e2e/cases/audit.py", "the_audit_file_follows_its_name");
 const SASL: &str = "tests/e2e/cases/sasl_logins.py";
 const TLS: &str = "tests/e2e/cases/tls_listeners.py";
 const NEWCOMER: (&str, &str) = ("tests/e2e/cases/security_page.py", "a_newcomer_gets_tls_a_user_and_an_acl");
@@ -108,6 +109,8 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("acl.super_users", ("tests/e2e/cases/acls.py", "the_settings_work_under_both_names")),
     ("acl.allow_everyone_if_no_acl_found", ("tests/e2e/cases/acls.py", "the_settings_work_under_both_names")),
     ("acl.log_only", ("tests/e2e/cases/acls.py", "a_running_cluster_gets_acls_without_refusing_a_client")),
+    ("audit.enabled", AUDIT),
+    ("audit.file", AUDIT),
     ("metrics.detail", (HTTP, "detail_and_lines_of_metrics_are_as_they_were_set")),
     ("metrics.exporter_names", (HTTP, "names_of_other_exporters_are_told_if_they_are_asked_for")),
     ("metrics.max_series", (HTTP, "detail_and_lines_of_metrics_are_as_they_were_set")),

@@ -483,6 +483,8 @@ pub(crate) static KEYS: &[&Key] = &[
     &acl::SUPER_USERS,
     &acl::ALLOW_EVERYONE,
     &acl::LOG_ONLY,
+    &super::audit::ENABLED,
+    &super::audit::FILE,
     &METRICS_DETAIL,
     &METRICS_EXPORTERS,
     &METRICS_SERIES,

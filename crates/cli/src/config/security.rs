@@ -84,6 +84,8 @@ pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         allows_plain_without_tls: is_true(&keys::PLAIN_WITHOUT_TLS),
         session_max_ms: settings.delay_ms(&keys::SESSION_MAX),
         admin: None,
+        admin_password_file: None,
+        ignores_stored_acls: super::acl::is_disabled_explicitly(settings),
         oauth: oauth(settings, problems),
         nodes: node_security::nodes(settings, tls.files(), problems),
         http: node_security::http(settings),
@@ -132,6 +134,8 @@ pub(super) fn read_files(broker: &mut Config, settings: &Settings, problems: &mu
             Ok(password) => broker.security.admin = Some((user, password)),
             Err(error) => errors.push(error),
         }
+        // A pipe can be read only once.
+        broker.security.admin_password_file = Some(PathBuf::from(&path)).filter(|path| path.is_file());
         secrets.insert(PathBuf::from(path));
     }
     for listener in broker.listeners() {

@@ -8,7 +8,7 @@ use super::settings::{Origin, Settings};
 use super::value::{Address, Value};
 
 /// Tables whose keys should be the same on all nodes.
-const TABLES: [&str; 6] = ["raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
+const TABLES: [&str; 7] = ["audit", "raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
 /// Their secrets are in files, so only paths are shared.
 const SECURITY_TABLES: [&str; 6] = ["security", "tls", "sasl", "oauth", "acl", "http"];
 /// Stands for the host of the new node's `kafka` address.

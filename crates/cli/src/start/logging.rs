@@ -1,31 +1,71 @@
-//! Log lines on standard error: for people, or one JSON object per line.
+//! Log lines on standard error: for people, or one JSON object per line. The audit trail is always JSON.
 
 use std::io;
+use std::path::Path;
 
+use chronik_broker::AUDIT_TARGET;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 use tracing_subscriber::registry::Registry;
 use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use super::audit_file::AuditFile;
+use super::escape::{EscapedFields, EscapedJson};
+use crate::config::audit;
+use crate::config::problem::{Code, Problem};
 use crate::config::schema::{LOG_FORMAT, LOG_LEVEL};
 use crate::config::settings::Settings;
+use crate::config::value::Value;
 use crate::print;
 
 /// The level of a log that has begun.
 pub(crate) struct LogLevel(reload::Handle<Targets, Registry>);
 
+type Lines = Box<dyn Layer<Registry> + Send + Sync>;
+
 /// Log lines from here on. Called once.
-pub(crate) fn begin(settings: &Settings) -> LogLevel {
-    let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_target(false);
-    let lines: Box<dyn Layer<Registry> + Send + Sync> = match settings.text(&LOG_FORMAT) {
-        "json" => Box::new(lines.json().flatten_event(true)),
-        _ => Box::new(lines.with_ansi(print::is_colourful())),
+///
+/// # Errors
+/// The file of the audit trail cannot be opened.
+pub(crate) fn begin(settings: &Settings) -> Result<LogLevel, Problem> {
+    let lines = match is_json(settings) {
+        true => json_lines(to_stderr(), false),
+        false => {
+            let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr).with_target(false);
+            lines.with_ansi(print::is_colourful()).fmt_fields(EscapedFields).boxed()
+        }
     };
     let (filter, handle) = reload::Layer::new(filter(settings));
-    tracing_subscriber::registry().with(lines.with_filter(filter)).init();
-    LogLevel(handle)
+    let mut layers = vec![lines.with_filter(filter).boxed()];
+    if settings.entry(&audit::ENABLED).value == Some(Value::Boolean(true)) {
+        let only_audit = Targets::new().with_target(AUDIT_TARGET, LevelFilter::INFO);
+        layers.push(json_lines(audit_writer(settings)?, true).with_filter(only_audit).boxed());
+    }
+    tracing_subscriber::registry().with(layers).init();
+    Ok(LogLevel(handle))
+}
+
+fn json_lines(writer: BoxMakeWriter, has_target: bool) -> Lines {
+    tracing_subscriber::fmt::layer().with_writer(writer).with_target(has_target).json().flatten_event(true).boxed()
+}
+
+fn to_stderr() -> BoxMakeWriter {
+    BoxMakeWriter::new(|| EscapedJson(io::stderr()))
+}
+
+fn audit_writer(settings: &Settings) -> Result<BoxMakeWriter, Problem> {
+    let Some(path) = settings.entry(&audit::FILE).value.as_ref().map(Value::to_string) else { return Ok(to_stderr()) };
+    let file = AuditFile::open(Path::new(&path)).map_err(|error| {
+        Problem::error(Code::Start, format!("cannot open the audit file {path}: {error}"))
+            .why("the node would run without its audit trail")
+            .fix("create its directory for the user who runs the node, or change `file` in [audit]")
+    })?;
+    // The log lives as long as the process.
+    let file: &'static AuditFile = Box::leak(Box::new(file));
+    Ok(BoxMakeWriter::new(move || EscapedJson(file)))
 }
 
 impl LogLevel {
@@ -38,7 +78,7 @@ impl LogLevel {
 
 fn filter(settings: &Settings) -> Targets {
     let level = settings.text(&LOG_LEVEL);
-    match level.parse::<LevelFilter>() {
+    let targets = match level.parse::<LevelFilter>() {
         // The library logs each retry, and the node logs the failure itself.
         Ok(LevelFilter::INFO) => {
             Targets::new().with_default(LevelFilter::INFO).with_target("object_store", LevelFilter::WARN)
@@ -46,7 +86,8 @@ fn filter(settings: &Settings) -> Targets {
         Ok(level) => Targets::new().with_default(level),
         // Of `RUST_LOG`: levels by module.
         Err(_) => level.parse().unwrap_or_else(|_| Targets::new().with_default(LevelFilter::INFO)),
-    }
+    };
+    targets.with_target(AUDIT_TARGET, LevelFilter::OFF)
 }
 
 /// Whether log lines are for machines.

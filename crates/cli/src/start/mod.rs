@@ -1,15 +1,18 @@
 //! `start`: load, begin the log, run the node, and say how it went.
 
 mod access;
+mod audit_file;
 mod card;
 pub(crate) mod child;
 mod descriptors;
 pub(crate) mod dev;
+mod escape;
 pub(crate) mod failure;
 pub(crate) mod hangup;
 mod http;
 mod logging;
 mod notify;
+mod open_directories;
 mod process;
 mod reload;
 
@@ -51,7 +54,15 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         refuse::warn_old_cluster(command);
     }
     let mut config = loaded.broker.clone();
-    let log_level = logging::begin(&loaded.settings);
+    crate::private::restrict_new_files();
+    let log_level = match logging::begin(&loaded.settings) {
+        Ok(log_level) => log_level,
+        Err(problem) => {
+            print::problems(&[problem]);
+            return Exit::Failed;
+        }
+    };
+    open_directories::check(&config);
     if let Some(text) = loaded.detected_id() {
         info!("{text}");
     }

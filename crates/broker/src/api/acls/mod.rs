@@ -9,12 +9,12 @@ use chronik_state::access::acl::{AclFilter, NameMatch, Operation, Permission, Re
 use chronik_wire::ErrorCode;
 use chronik_wire::messages::delete_acls_request::DeleteAclsFilter;
 
-use crate::dispatch::Request;
 use crate::dispatch::errors::Failure;
+use crate::dispatch::{Request, authorize};
 
 fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
     let config = &request.node().config;
-    if config.acl.enabled {
+    if authorize::is_enabled(request.node()) {
         return Ok(());
     }
     // Tools recognize Kafka's first words.

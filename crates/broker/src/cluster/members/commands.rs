@@ -86,7 +86,7 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
     let throttle = request.throttle_bytes_per_second.or(image.rebalance().throttle_bytes_per_second);
     // They name super users and secret files, which a principal that may only list the nodes must not learn.
     let shares_settings =
-        matches!(request.action(), Action::AddNode | Action::ReplaceNode) || !control.node().config.acl.enabled;
+        matches!(request.action(), Action::AddNode | Action::ReplaceNode) || !control.node().live.checks_acls();
     let mut report = MemberReport {
         metadata_leader: control.node().config.node_id,
         has_changed,

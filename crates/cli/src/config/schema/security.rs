@@ -84,7 +84,8 @@ pub(crate) const ADMIN_USER: Key = Key {
 pub(crate) const ADMIN_PASSWORD_FILE: Key = Key {
     kind: Kind::Path,
     unset: "required with `admin_user`",
-    about: "File with the password of `admin_user`. It applies while the cluster stores no password for that name.",
+    about: "File with the password of `admin_user`. It applies while the cluster stores no password for that name. \
+            A running node takes over a change within two seconds.",
     ..key("sasl", "admin_password_file")
 };
 pub(crate) const JWKS: Key = Key {

@@ -1,0 +1,25 @@
+//! Names the data directory and a directory store of a starting node if they are open to all users.
+
+use std::path::Path;
+use std::thread;
+
+use chronik_broker::Config;
+use chronik_tier::Location;
+use tracing::warn;
+
+use crate::private;
+
+pub(super) fn check(config: &Config) {
+    check_one(&config.data_dir);
+    if let Some(Location::Directory(store)) = config.tier.store.as_ref().map(|store| store.location.clone()) {
+        // A network file system that hangs must not hold up the start.
+        let _ = thread::Builder::new().name("permissions".to_owned()).spawn(move || check_one(&store));
+    }
+}
+
+fn check_one(directory: &Path) {
+    private::close_if_empty(directory);
+    if let Some(problem) = private::exposed(directory) {
+        warn!("CHK{:04}: {}: {}. Fix: {}", problem.code as u16, problem.what, problem.why, problem.fix);
+    }
+}
