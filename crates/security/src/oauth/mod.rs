@@ -1,7 +1,10 @@
 //! Checks JSON Web Tokens against the public keys of an identity provider (KIP-768).
 
+mod key;
 mod keys;
 mod source;
+#[cfg(test)]
+mod tests;
 mod token_source;
 
 use std::sync::Arc;

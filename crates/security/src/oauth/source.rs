@@ -57,8 +57,7 @@ impl KeySource {
     /// The file is unreadable or has no usable key.
     pub fn read_local(&self) -> Result<KeySet, FileError> {
         let KeySource::File(path) = self else { return Ok(KeySet::default()) };
-        let keys = Some(read_file(path)?).filter(|keys| !keys.is_empty());
-        keys.ok_or_else(|| FileError::new(path, "it has no public RSA, EC or Ed25519 key for signatures", FIX))
+        read_file(path)
     }
 
     /// The receiver sees a change after each attempt to read the keys, also after a failed one.
@@ -74,7 +73,7 @@ impl KeySource {
     }
 
     async fn follow(&self, keys: &watch::Sender<KeySet>, refresh: &Notify) {
-        let mut last_error = None;
+        let (mut last_error, mut last_skipped) = (None, Vec::new());
         while !keys.is_closed() {
             let (read, mut interval) = match self {
                 KeySource::File(path) => (read_file(path).map_err(|error| error.to_string()), Duration::ZERO),
@@ -82,6 +81,10 @@ impl KeySource {
             };
             match read {
                 Ok(read) => {
+                    if read.skipped() != last_skipped {
+                        last_skipped = read.skipped().to_vec();
+                        last_skipped.iter().for_each(|why| warn!("the node cannot use a key in `oauth.jwks`: {why}"));
+                    }
                     keys.send_replace(read);
                     if last_error.take().is_some() {
                         info!("the keys for OAUTHBEARER are readable again");
@@ -102,7 +105,9 @@ impl KeySource {
 }
 
 fn read_file(path: &Path) -> Result<KeySet, FileError> {
-    KeySet::parse(file::read_text(path, FIX)?.as_bytes()).map_err(|why| FileError::new(path, why, FIX))
+    KeySet::parse(file::read_text(path, FIX)?.as_bytes())
+        .and_then(KeySet::usable)
+        .map_err(|why| FileError::new(path, why, FIX))
 }
 
 async fn fetch(url: &Url) -> Result<KeySet, Box<dyn Error>> {
@@ -120,7 +125,7 @@ async fn fetch(url: &Url) -> Result<KeySet, Box<dyn Error>> {
             return Err("the response is larger than 1 MiB".into());
         }
     }
-    Ok(KeySet::parse(&body)?)
+    Ok(KeySet::parse(&body)?.usable()?)
 }
 
 fn describe(url: &Url, mut error: &dyn Error) -> String {
