@@ -9,8 +9,7 @@ use anyhow::{Context, Result};
 use chronik_client::{Sasl, Settings};
 use chronik_security::authority::{Authority, Subject, Validity};
 use chronik_security::scram::{Hash, ITERATIONS, new_salt};
-use chronik_security::tls::ClientTls;
-use chronik_security::tls::pem::Pem;
+use chronik_security::tls::{ClientTls, Passwords, Store, Trust};
 use chronik_security::{Protocol, Secret};
 use chronik_wire::message;
 use chronik_wire::messages::AlterUserScramCredentialsRequest;
@@ -70,8 +69,9 @@ impl Secured {
     /// Returns the settings of a client. It resumes no TLS session, so each connection costs a full handshake.
     pub(crate) fn client(&self, protocol: Protocol) -> Result<Settings> {
         let mut settings = Settings::new([format!("127.0.0.1:{}", self.ports[protocol as usize])]);
-        let roots = Some(Pem::new(Path::new("authority"), self.authority.certificate_pem()).roots()?);
-        let mut tls = ClientTls { roots, cipher_suites: vec![CIPHER.to_owned()], ..ClientTls::default() }.build()?;
+        let trust =
+            Some(Trust::of(&Store::of_text("authority", self.authority.certificate_pem()), &Passwords::default())?);
+        let mut tls = ClientTls { trust, cipher_suites: vec![CIPHER.to_owned()], ..ClientTls::default() }.build()?;
         Arc::make_mut(&mut tls).resumption = chronik_security::rustls::client::Resumption::disabled();
         settings.security.tls = protocol.has_tls().then_some(tls);
         settings.security.sasl = protocol.has_sasl().then(|| Sasl::scram(HASH, USER, self.password.clone()).into());

@@ -171,6 +171,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let control = control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
+    runtime.spawn_local(boxed(crate::security::admitted::end_withdrawn(Arc::clone(&node))));
     runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
     let audit = Arc::clone(&node.audit);
     runtime.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));

@@ -243,8 +243,7 @@ fn parameters(subject: &Subject, validity: Validity) -> Result<CertificateParams
 fn description(certificate: &X509Certificate<'_>) -> Description {
     let common_name = certificate.subject().iter_common_name().find_map(|name| name.as_str().ok());
     let name = common_name.map_or_else(|| certificate.subject().to_string(), str::to_owned);
-    let names = certificate.subject_alternative_name().ok().flatten();
-    let hosts = names.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect();
+    let hosts = hosts(certificate);
     let role = match certificate.extended_key_usage().ok().flatten() {
         _ if certificate.is_ca() => Role::Authority,
         Some(usage) if !usage.value.server_auth => Role::Client,
@@ -256,6 +255,11 @@ fn description(certificate: &X509Certificate<'_>) -> Description {
         serial: certificate.raw_serial().to_vec(),
         validity: Validity { not_before: validity.not_before.timestamp(), not_after: validity.not_after.timestamp() },
     }
+}
+
+pub(crate) fn hosts(certificate: &X509Certificate<'_>) -> Vec<String> {
+    let names = certificate.subject_alternative_name().ok().flatten();
+    names.iter().flat_map(|names| &names.value.general_names).filter_map(host).collect()
 }
 
 fn host(name: &GeneralName<'_>) -> Option<String> {

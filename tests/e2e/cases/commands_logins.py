@@ -7,6 +7,7 @@ import subprocess
 import termios
 from dataclasses import replace
 
+from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.serialization import pkcs12
 from harness.applications import long_case
@@ -107,8 +108,8 @@ def client_properties_in_all_forms(cx):
 
     key, locked = serialization.load_pem_private_key(texts[2].encode(), None), serialization.BestAvailableEncryption(b"secret")
     for content, advice in (
-        (bytes.fromhex("feedfeed00000002"), "keytool -importkeystore"),
-        (pkcs12.serialize_key_and_certificates(b"alice", key, None, None, locked), "it is a PKCS12"),
+        (bytes.fromhex("cececece00000002"), "keytool -importkeystore"),
+        (pkcs12.serialize_key_and_certificates(b"alice", key, x509.load_pem_x509_certificate(texts[1].encode()), None, locked), "it is a PKCS12"),
         (key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, locked), "the key is encrypted"),
         ((site.certs / "node.key").read_bytes(), "does not belong to the client certificate"),
     ):

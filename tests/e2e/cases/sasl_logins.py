@@ -27,7 +27,7 @@ def refusal(action, *arguments, **named):
 
 @case(**OWN)
 def every_mechanism_logs_in_and_no_secret_is_shown(cx):
-    security = start_secured(cx, sasl={"allow_plain_without_tls": True})
+    security = start_secured(cx, sasl={"allow_plain_without_tls": True}, acl={"super_users": f"User:{ADMIN}"})
     cx.broker.stop()
     os.environ["CHRONIK_LOG_LEVEL"] = "trace"
     cx.broker.start()

@@ -12,6 +12,12 @@ from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa
 
 PEM = serialization.Encoding.PEM
 ISSUER, AUDIENCE = "https://issuer.example.com", "chronik"
+VERSION_3, ECDSA_WITH_SHA256 = bytes.fromhex("a003020102"), bytes.fromhex("300a06082a8648ce3d040302")
+
+
+def der(tag, contents):
+    digits = len(contents).to_bytes((len(contents).bit_length() + 7) // 8, "big")
+    return bytes([tag]) + (digits if len(contents) < 128 else bytes([128 + len(digits)]) + digits) + contents
 
 
 def day(offset):
@@ -42,6 +48,16 @@ class Authority:
         certificate = self._sign(x509.Name.from_rfc4514_string(subject or f"CN={name}"), key, days, *extensions)
         private = key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
         return write_private(self.directory / f"{name}.pem", private + certificate)
+
+    def issue_version_1(self, name):
+        """Like `issue`, for a certificate without extensions as OpenSSL before 3.2 makes it. The library writes none."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        model = x509.load_pem_x509_certificate(self._sign(x509.Name.from_rfc4514_string(f"CN={name}"), key, (-1, 2)))
+        signed = der(0x30, model.tbs_certificate_bytes.split(VERSION_3, 1)[1])
+        signature = der(3, b"\0" + self.key.sign(signed, ec.ECDSA(hashes.SHA256())))
+        certificate = x509.load_der_x509_certificate(der(0x30, signed + ECDSA_WITH_SHA256 + signature))
+        private = key.private_bytes(PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+        return write_private(self.directory / f"{name}.pem", private + certificate.public_bytes(PEM))
 
     def revoke(self, *files):
         """Writes the revocation list with exactly these certificates."""

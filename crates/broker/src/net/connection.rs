@@ -297,9 +297,11 @@ impl<'a> Connection<'a> {
     }
 
     async fn run_until_closed(&mut self) -> Result<std::convert::Infallible, Closed> {
+        let (node, _admission);
         if self.protocol() != Protocol::Plaintext {
+            node = Arc::clone(&self.reactor.node);
             let login = Login { reactor: &self.reactor, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
-            Box::pin(login.run()).await?;
+            _admission = Box::pin(login.run(&node)).await?;
         }
         loop {
             let frame_bytes = match self.serve_buffered().await? {

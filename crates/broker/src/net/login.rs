@@ -2,13 +2,16 @@
 //! requests, only after this has succeeded.
 
 use std::io::ErrorKind;
+use std::os::fd::AsRawFd;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_security::rustls::{Connection, ServerConnection};
-use chronik_security::tls::{Certificates, TlsSession};
+use chronik_security::rustls::pki_types::UnixTime;
+use chronik_security::rustls::{self, Connection, ServerConnection};
+use chronik_security::tls::{Certificates, TlsSession, explain};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 
@@ -17,6 +20,8 @@ use super::output::{Output, Run};
 use super::reactor::Reactor;
 use super::tls::{self, unless_blocked};
 use crate::dispatch::{self, Caller, Reply};
+use crate::node::Node;
+use crate::security::admitted::{self, Admission, Certified, Grounds};
 use crate::security::{self, sasl};
 
 /// For the TLS handshake and the SASL exchange together.
@@ -36,9 +41,9 @@ pub(super) struct Login<'a> {
 }
 
 impl Login<'_> {
-    /// Returns when the client has done all that its listener demands.
-    pub(super) async fn run(mut self) -> Result<(), Closed> {
-        let node = &self.reactor.node;
+    /// Returns when the client has done all that its listener demands. While the result lives, the node ends the
+    /// connection if its credentials are withdrawn.
+    pub(super) async fn run(mut self, node: &Node) -> Result<Option<Admission<'_>>, Closed> {
         let listener = node.security.listener_of(self.context);
         let of_node = node.live.load().connections_max.saturating_sub(node.connections.load(Relaxed));
         let of_listener =
@@ -53,34 +58,38 @@ impl Login<'_> {
             }
             _ = stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
         };
-        result.map_err(|closed| match closed {
+        let certified = result.map_err(|closed| match closed {
             Closed::BadRequest(_) => Closed::Unauthenticated("the client sent a malformed request".into()),
             closed => closed,
-        })
+        })?;
+        let admit = |grounds| admitted::admit(node, self.stream.as_raw_fd(), grounds).map_err(Closed::Unauthenticated);
+        Grounds::of(self.context, certified).map(admit).transpose()
     }
 
-    async fn authenticate(&mut self, listener: &security::Listener) -> Result<(), Closed> {
-        if let Some(certificates) = &listener.certificates {
-            self.shake_hands(certificates).await?;
-        }
+    async fn authenticate(&mut self, listener: &security::Listener) -> Result<Option<Certified>, Closed> {
+        let certified = match &listener.certificates {
+            Some(certificates) => self.shake_hands(certificates).await?,
+            None => None,
+        };
         if listener.config.protocol.has_sasl() {
             // A new follower accepts connections before its first copy of the metadata.
             if !security::has_users(&self.reactor.node) {
                 self.reactor.node.metadata.until_current().await;
             }
-            return self.exchange().await;
+            return self.exchange().await.map(|()| certified);
         }
         if let Some([certificate, ..]) = self.tls.as_ref().and_then(|tls| tls.connection().peer_certificates()) {
             let principal = security::principal_of_certificate(&self.reactor.node, certificate);
             self.context.caller = Caller::Client(principal.map_err(Closed::Unauthenticated)?);
             security::report_login(&self.reactor.node, self.context, "certificate");
         }
-        Ok(())
+        Ok(certified)
     }
 
-    async fn shake_hands(&mut self, certificates: &Certificates) -> Result<(), Closed> {
+    async fn shake_hands(&mut self, certificates: &Certificates) -> Result<Option<Certified>, Closed> {
         // A silent connection costs no TLS state.
         self.stream.readable().await?;
+        let trust = certificates.trust().as_ref().map(Arc::downgrade).unwrap_or_default();
         let connection = ServerConnection::new(certificates.server_config()).map_err(std::io::Error::other)?;
         *self.tls = Some(Box::new(TlsSession::new(connection)));
         let mut received_bytes = 0;
@@ -95,7 +104,8 @@ impl Login<'_> {
         if let Some(Connection::Server(connection)) = self.tls.as_ref().map(|tls| tls.connection()) {
             self.context.server_name = connection.server_name().map(Box::from);
         }
-        Ok(())
+        let chain = self.tls.as_ref().and_then(|tls| tls.connection().peer_certificates());
+        Ok(chain.map(|chain| Certified { chain: chain.to_vec(), at: UnixTime::now(), trust }))
     }
 
     async fn exchange(&mut self) -> Result<(), Closed> {
@@ -179,6 +189,9 @@ fn read_handshake(stream: &TcpStream, tls: &mut TlsSession, is_first: bool) -> R
         ErrorKind::InvalidData if is_first && bytes[0] == 0 => Closed::Unauthenticated(
             "the client does not use TLS. Fix: set its `security.protocol` to that of the listener".into(),
         ),
-        _ => Closed::Unauthenticated(format!("the TLS handshake failed: {error}")),
+        _ => {
+            let why = error.downcast::<rustls::Error>().map_or_else(|error| error.to_string(), |error| explain(&error));
+            Closed::Unauthenticated(format!("the TLS handshake failed: {why}"))
+        }
     })
 }

@@ -2,7 +2,7 @@
 
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rustc_hash::FxHashSet;
 use rustix::net::Shutdown;
 use tokio::net::TcpStream;
@@ -30,13 +30,22 @@ impl Sockets {
     /// Ends all connections in both directions; how many there were. Their threads find out when they look.
     pub(crate) fn shut_down(&self) -> usize {
         let open = self.open.lock();
-        for descriptor in open.iter() {
-            // SAFETY: a descriptor that is listed is open, and is closed only after it has left the list, which waits for this lock.
-            let socket = unsafe { BorrowedFd::borrow_raw(*descriptor) };
-            // One whose peer has gone needs no end.
-            let _ = rustix::net::shutdown(socket, Shutdown::Both);
-        }
+        open.iter().for_each(|descriptor| shut_down_listed(&open, *descriptor, Shutdown::Both));
         open.len()
+    }
+
+    /// Ends one connection in this direction, if it is listed.
+    pub(crate) fn shut_down_one(&self, descriptor: RawFd, direction: Shutdown) {
+        shut_down_listed(&self.open.lock(), descriptor, direction);
+    }
+}
+
+fn shut_down_listed(open: &MutexGuard<'_, FxHashSet<RawFd>>, descriptor: RawFd, direction: Shutdown) {
+    if open.contains(&descriptor) {
+        // SAFETY: a descriptor that is listed is open, and is closed only after it has left the list, which waits for this lock.
+        let socket = unsafe { BorrowedFd::borrow_raw(descriptor) };
+        // One whose peer has gone needs no end.
+        let _ = rustix::net::shutdown(socket, direction);
     }
 }
 

@@ -29,6 +29,8 @@ pub struct SecurityConfig {
     pub listeners: Vec<ListenerConfig>,
     /// Maps the subjects of client certificates to users.
     pub principal_rules: PrincipalRules,
+    /// No certificate and no token may have this name: that of the administrator, unless `acl.super_users` lists it too.
+    pub reserved_user: Option<String>,
     /// The enabled mechanisms.
     pub mechanisms: Vec<Mechanism>,
     /// PLAIN is also offered by SASL_PLAINTEXT listeners.

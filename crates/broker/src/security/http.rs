@@ -198,8 +198,12 @@ mod tests {
     use crate::SecurityConfig;
 
     fn config(protocol: Protocol, client_certificates: ClientCertificates) -> Config {
-        let files =
-            TlsFiles { cert_file: "crt".into(), key_file: "key".into(), ca_file: Some("ca".into()), crl_file: None };
+        let files = TlsFiles {
+            cert_file: "crt".into(),
+            key_file: "key".into(),
+            ca_file: Some("ca".into()),
+            ..Default::default()
+        };
         let (tls, mechanisms) = (protocol.has_tls().then_some(files), Mechanism::ALL.to_vec());
         let security = SecurityConfig { protocol, tls, client_certificates, mechanisms, ..SecurityConfig::default() };
         Config { security, ..Config::default() }

@@ -1,5 +1,6 @@
 //! The authentication of clients: listeners with their certificates, passwords and tokens (ADR 0034).
 
+pub(crate) mod admitted;
 pub(crate) mod config;
 mod guesses;
 pub(crate) mod http;
@@ -12,6 +13,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use arc_swap::ArcSwapOption;
 use chronik_security::oauth::{TokenVerifier, ValidToken};
 use chronik_security::rustls::pki_types::CertificateDer;
 use chronik_security::sasl::{LoginError, Mechanism};
@@ -28,6 +30,10 @@ use crate::metrics::Counter;
 use crate::net::tally::{self, Event};
 use crate::node::Node;
 
+/// The identity provider and the authority choose names too, and must not get the administrator's rights by that.
+const RESERVED_USER: &str = "it has the name of `sasl.admin_user`, which only a password proves. Fix: use another name, \
+                             or add this one to `super_users` in [acl]";
+
 /// The state of authentication that the threads of a node share.
 pub(crate) struct Security {
     /// In the order of [`Config::listeners`].
@@ -37,6 +43,9 @@ pub(crate) struct Security {
     protections: protections::Protections,
     passwords: passwords::Passwords,
     tokens: Option<TokenVerifier>,
+    admitted: admitted::Admitted,
+    /// The current [`config::SecurityConfig::reserved_user`].
+    reserved_user: ArcSwapOption<String>,
 }
 
 /// A listener of a running node.
@@ -82,6 +91,8 @@ impl Security {
             protections: Default::default(),
             passwords: passwords::Passwords::new(&config.security)?,
             tokens: oauth.map(TokenVerifier::start).transpose()?,
+            admitted: admitted::Admitted::default(),
+            reserved_user: ArcSwapOption::from_pointee(config.security.reserved_user.clone()),
         })
     }
 
@@ -90,7 +101,17 @@ impl Security {
     }
 
     pub(crate) async fn check_token(&self, token: &Secret) -> Result<ValidToken, LoginError> {
-        self.tokens.as_ref().ok_or(LoginError::Token("this node accepts no tokens"))?.check(token).await
+        let valid = self.tokens.as_ref().ok_or(LoginError::Token("this node accepts no tokens"))?.check(token).await?;
+        if self.is_reserved(&valid.user) { Err(LoginError::Token(RESERVED_USER)) } else { Ok(valid) }
+    }
+
+    /// Takes over the part of a reloaded configuration that applies at once.
+    pub(crate) fn reconfigure(&self, config: &Config) {
+        self.reserved_user.store(config.security.reserved_user.clone().map(Arc::new));
+    }
+
+    fn is_reserved(&self, user: &str) -> bool {
+        self.reserved_user.load().as_deref().is_some_and(|reserved| reserved == user)
     }
 }
 
@@ -112,6 +133,9 @@ impl Drop for Counted<'_> {
 pub(crate) fn principal_of_certificate(node: &Node, certificate: &CertificateDer<'_>) -> Result<Principal, String> {
     let subject = tls::subject(certificate).ok_or("the subject of the client's certificate is unreadable")?;
     let user = node.config.security.principal_rules.user(&subject);
+    if user.as_ref().is_some_and(|name| node.security.is_reserved(name)) {
+        return Err(format!("the certificate of {subject:?} is refused: {RESERVED_USER}"));
+    }
     user.map(|name| Principal::user(&name))
         .ok_or_else(|| format!("no rule in `tls.principal_mapping_rules` gives a name for the subject {subject:?}"))
 }

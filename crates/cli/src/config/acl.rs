@@ -97,6 +97,14 @@ pub(super) fn principals(text: &str) -> Result<Value, Mismatch> {
     }
 }
 
+/// Returns the name of `sasl.admin_user`, unless the list of super users has it too.
+pub(crate) fn reserved_user(settings: &Settings) -> Option<String> {
+    let admin = given(settings, &schema::security::ADMIN_USER)?.to_string();
+    let listed = given(settings, &SUPER_USERS).or(given(settings, &KAFKA_SUPER_USERS)).map(Value::to_string);
+    let is_listed = listed.is_some_and(|names| names.split(';').any(|name| name.strip_prefix("User:") == Some(&admin)));
+    (!is_listed).then_some(admin)
+}
+
 fn under_one_name<'a>(
     settings: &'a Settings,
     own: &Key,

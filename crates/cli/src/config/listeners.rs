@@ -14,7 +14,7 @@ use super::{node, security};
 
 pub(crate) const TABLE: &str = "listeners";
 pub(super) const REQUIRED: [&str; 3] = ["name", "address", "protocol"];
-pub(super) const FIELDS: [(&str, Kind); 11] = [
+pub(super) const FIELDS: [(&str, Kind); 14] = [
     ("name", Kind::Text),
     ("address", Kind::Address),
     ("advertise", Kind::Address),
@@ -24,6 +24,9 @@ pub(super) const FIELDS: [(&str, Kind); 11] = [
     ("key_file", Kind::Path),
     ("ca_file", Kind::Path),
     ("crl_file", Kind::Path),
+    ("key_password_file", Kind::Path),
+    ("keystore_password_file", Kind::Path),
+    ("truststore_password_file", Kind::Path),
     ("connections_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
     ("connection_rate_max", Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" }),
 ];

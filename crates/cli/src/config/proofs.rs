@@ -25,6 +25,7 @@ const SASL: &str = "tests/e2e/cases/sasl_logins.py";
 const TLS: &str = "tests/e2e/cases/tls_listeners.py";
 const NEWCOMER: (&str, &str) = ("tests/e2e/cases/security_page.py", "a_newcomer_gets_tls_a_user_and_an_acl");
 const CERTIFICATES: (&str, &str) = (TLS, "wrong_expired_foreign_and_revoked_certificates_are_refused");
+const STORES: (&str, &str) = ("tests/e2e/cases/credentials.py", "nodes_and_commands_read_the_stores_of_kafka");
 const TOKENS: (&str, &str) = (SASL, "invalid_tokens_are_refused_with_their_cause_in_the_log");
 const HTTP: &str = "crates/cli/tests/http.rs";
 
@@ -92,6 +93,9 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("tls.key_file", NEWCOMER),
     ("tls.ca_file", CERTIFICATES),
     ("tls.crl_file", CERTIFICATES),
+    ("tls.key_password_file", STORES),
+    ("tls.keystore_password_file", STORES),
+    ("tls.truststore_password_file", STORES),
     ("tls.principal_mapping_rules", CERTIFICATES),
     ("tls.client_certificates", (TLS, "a_requested_certificate_is_optional_but_checked")),
     ("sasl.mechanisms", (SASL, "only_the_configured_mechanisms_are_offered")),

@@ -35,6 +35,9 @@ impl TlsKeys<'_> {
             key_file: path(&keys::KEY_FILE).or(path(&keys::CERT_FILE))?,
             ca_file: path(&keys::CA_FILE),
             crl_file: path(&keys::CRL_FILE),
+            key_password_file: path(&keys::KEY_PASSWORD_FILE),
+            keystore_password_file: path(&keys::KEYSTORE_PASSWORD_FILE),
+            truststore_password_file: path(&keys::TRUSTSTORE_PASSWORD_FILE),
         })
     }
 
@@ -80,6 +83,7 @@ pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         client_certificates: tls.client_certificates(),
         listeners: Vec::new(),
         principal_rules,
+        reserved_user: super::acl::reserved_user(settings),
         mechanisms: mechanisms.unwrap_or_else(|| Mechanism::ALL.to_vec()),
         allows_plain_without_tls: is_true(&keys::PLAIN_WITHOUT_TLS),
         session_max_ms: settings.delay_ms(&keys::SESSION_MAX),
@@ -142,7 +146,7 @@ pub(super) fn read_files(broker: &mut Config, settings: &Settings, problems: &mu
         let Some(files) = listener.tls else { continue };
         let clients = if listener.protocol.has_tls() { listener.client_certificates } else { ClientCertificates::None };
         errors.extend(Certificates::read(&files, clients).err());
-        secrets.insert(files.key_file);
+        secrets.extend(files.secrets().cloned());
     }
     errors.extend(broker.security.oauth.as_ref().and_then(|oauth| oauth.jwks.read_local().err()));
     secrets.extend(broker.tier.store.as_ref().and_then(|store| store.credentials_file.clone()));

@@ -26,6 +26,18 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
         set("ssl.certificate.location", &keys::CERT_FILE, text(&keys::CERT_FILE));
         set("ssl.key.location", &keys::KEY_FILE, text(&keys::KEY_FILE).or(text(&keys::CERT_FILE)));
     }
+    // The key of the node, and so its password, may be closed to a user who needs neither.
+    let shows_certificate = node.text(&keys::CLIENT_CERTIFICATES) != "none";
+    for (name, key, is_needed) in [
+        ("ssl.truststore.password", &keys::TRUSTSTORE_PASSWORD_FILE, true),
+        ("ssl.keystore.password", &keys::KEYSTORE_PASSWORD_FILE, shows_certificate),
+        ("ssl.key.password", &keys::KEY_PASSWORD_FILE, shows_certificate),
+    ] {
+        if let Some(file) = text(key).filter(|_| is_needed) {
+            let password = Secret::read(Path::new(&file)).map_err(|error| unusable(&error))?;
+            set(name, key, Some(password.expose().to_owned()));
+        }
+    }
     if !Protocol::from_name(node.text(&keys::PROTOCOL)).is_some_and(Protocol::has_sasl) {
         return Ok(());
     }

@@ -9,7 +9,6 @@ use chronik_client::{Sasl, Security};
 use chronik_lines::suggest::closest;
 use chronik_security::oauth::{ClientCredentials, TokenSource};
 use chronik_security::sasl::Mechanism;
-use chronik_security::tls::pem::Pem;
 use chronik_security::{Protocol, Secret};
 
 use super::{Properties, jaas, tls};
@@ -97,7 +96,7 @@ fn oauth(given: &Given<'_>) -> Result<Sasl, Problem> {
         id: given.value(CLIENT_ID, "clientId").unwrap_or_default().to_owned(),
         secret: Secret::new(given.value(CLIENT_SECRET, "clientSecret").unwrap_or_default()),
         scope: given.value(&["sasl.oauthbearer.scope"], "scope").map(str::to_owned),
-        roots: tls::read(properties, &["https.ca.pem", "https.ca.location"], Pem::roots)?,
+        trust: tls::trust(properties, &["https.ca.pem", "https.ca.location"])?,
     };
     let source = properties.value(TOKEN_URL).ok_or("it is not set").and_then(|url| TokenSource::new(url, credentials));
     let source = source.map_err(|why| {

@@ -146,6 +146,7 @@ impl Reload {
         let mut config = loaded.broker.clone();
         // `sasl.admin_user` stays a super user until the restart that replaces it.
         config.acl = config::acl::config(&self.running, &mut Vec::new());
+        config.security.reserved_user = config::acl::reserved_user(&self.running);
         config.connections_max = descriptors::raise_limit(&loaded.settings).connections;
         while !self.observer.reconfigure(&config).await {
             tokio::time::sleep(LOOK_EVERY).await;

@@ -25,7 +25,7 @@ use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 use crate::FileError;
-use crate::tls::{Certificates, ClientCertificates, TlsFiles};
+use crate::tls::{Certificates, TlsFiles};
 pub use incoming::Incoming;
 use proof::Proof;
 pub use refusals::{Direction, Reason};
@@ -92,7 +92,7 @@ impl Transport {
     /// # Errors
     /// The first file that cannot be used.
     pub fn open(security: &NodeSecurity) -> Result<Transport, FileError> {
-        let certificates = Certificates::watch(&security.tls, ClientCertificates::Required)?;
+        let certificates = Certificates::watch_for_nodes(&security.tls)?;
         let credentials = Some(Credentials { certificates, secrets: secrets::watch(&security.secret_file)? });
         Ok(Transport { mode: security.mode, credentials, ..Transport::default() })
     }

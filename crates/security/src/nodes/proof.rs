@@ -10,14 +10,14 @@
 use std::sync::Arc;
 
 use aws_lc_rs::hmac;
-use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, ProtocolVersion};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::refusals::HandshakeError;
-use super::secrets::{ClusterSecrets, SECRETS_MAX};
+use super::secrets::{self, ClusterSecrets, SECRETS_MAX};
 use super::{Credentials, Tls};
+use crate::tls::{Purpose, Trust};
 use crate::{Secret, is_equal_in_constant_time};
 
 const LABEL: &[u8] = b"EXPORTER-chronik-node-v1";
@@ -34,21 +34,22 @@ pub(super) struct Proof {
     proven: Vec<Secret>,
     made_at: UnixTime,
     /// The states of the files at the last check.
-    checked: Option<(Arc<ClusterSecrets>, Arc<dyn ServerCertVerifier>)>,
+    checked: Option<(Arc<ClusterSecrets>, Arc<Trust>)>,
 }
 
 impl Proof {
     /// Runs the exchange on the connecting node.
     pub(super) async fn offer(tls: &mut Tls, credentials: &Credentials) -> Result<Proof, HandshakeError> {
-        let own = credentials.secrets.load_full();
-        send(tls, CONNECTS, &own.0).await?;
-        let proven = receive(tls, ACCEPTS, &own.0).await?;
+        let own = credentials.secrets.load().valid();
+        send(tls, CONNECTS, &own).await?;
+        let proven = receive(tls, ACCEPTS, &own).await?;
         Proof::new(tls, credentials, proven)
     }
 
     /// Runs the exchange on the accepting node.
     pub(super) async fn answer(tls: &mut Tls, credentials: &Credentials) -> Result<Proof, HandshakeError> {
-        let proven = receive(tls, CONNECTS, &credentials.secrets.load_full().0).await?;
+        let own = credentials.secrets.load().valid();
+        let proven = receive(tls, CONNECTS, &own).await?;
         let proof = Proof::new(tls, credentials, proven);
         match &proof {
             Ok(proof) => send(tls, ACCEPTS, &proof.proven).await?,
@@ -60,26 +61,29 @@ impl Proof {
 
     fn new(tls: &Tls, credentials: &Credentials, proven: Vec<Secret>) -> Result<Proof, HandshakeError> {
         let mut proof = Proof { credentials: credentials.clone(), proven, made_at: UnixTime::now(), checked: None };
-        proof.check(tls).map(|()| proof)
+        proof.check(tls)?;
+        secrets::confirm(&credentials.secrets, &proof.proven);
+        Ok(proof)
     }
 
     /// Fails once the proven secrets are removed from the file, or the peer's certificate is revoked or no longer
     /// trusted. While no file changes, it only compares two pointers.
     pub(super) fn check(&mut self, tls: &Tls) -> Result<(), HandshakeError> {
         let secrets = self.credentials.secrets.load_full();
-        let verifier = self.credentials.certificates.node_verifier().expect("client certificates need an authority");
-        if self.checked.as_ref().is_some_and(|last| Arc::ptr_eq(&last.0, &secrets) && Arc::ptr_eq(&last.1, &verifier)) {
+        let trust = self.credentials.certificates.trust().expect("client certificates need an authority");
+        if self.checked.as_ref().is_some_and(|last| Arc::ptr_eq(&last.0, &secrets) && Arc::ptr_eq(&last.1, &trust)) {
             return Ok(());
         }
-        if !self.proven.iter().any(|secret| secrets.0.contains(secret)) {
+        // Only a new connection shows whether the peer has a wholly new secret too.
+        let has_changed = self.checked.as_ref().is_some_and(|last| !Arc::ptr_eq(&last.0, &secrets));
+        if (has_changed && !secrets.previous.is_empty())
+            || !secrets.valid().iter().any(|secret| self.proven.contains(secret))
+        {
             return Err(HandshakeError::Secret);
         }
-        let chain = tls.get_ref().1.peer_certificates().unwrap_or_default();
-        let (leaf, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
-        let any_name = ServerName::from(std::net::Ipv4Addr::UNSPECIFIED);
         // As a server's certificate in both directions, which that of a Kafka client is not.
-        verifier.verify_server_cert(leaf, intermediates, &any_name, &[], self.made_at)?;
-        self.checked = Some((secrets, verifier));
+        trust.verify(tls.get_ref().1.peer_certificates().unwrap_or_default(), Purpose::Server, self.made_at)?;
+        self.checked = Some((secrets, trust));
         Ok(())
     }
 }

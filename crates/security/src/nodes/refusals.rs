@@ -65,8 +65,9 @@ pub(super) enum HandshakeError {
     #[error("TLS is off on the other node. Fix: set `between_nodes` in [security] of the other node")]
     PeerTlsIsOff,
     #[error(
-        "this node does not accept the certificate of the other node ({0}). Fix: give the other node a valid \
-         certificate for server and client use, from an authority in `ca_file` of this node"
+        "this node does not accept the certificate of the other node ({}). Fix: give the other node a valid \
+         certificate for server and client use, from an authority in `ca_file` of this node",
+        crate::tls::explain(.0)
     )]
     PeerCertificate(rustls::Error),
     #[error(

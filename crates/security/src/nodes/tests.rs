@@ -33,6 +33,7 @@ impl Node {
             key_file: file("key", &issued.key_pem),
             ca_file: Some(file("ca", authority.certificate_pem())),
             crl_file: Some(file("crl", &authority.revocation_list(&[]).unwrap())),
+            ..TlsFiles::default()
         };
         let transport = Arc::new(match mode {
             Mode::Plain => Transport::default(),
@@ -186,6 +187,23 @@ async fn a_removed_secret_and_a_revoked_certificate_end_open_connections() {
 }
 
 #[tokio::test]
+async fn a_wholly_new_secret_replaces_the_old_one_only_once_another_node_has_it() {
+    let authority = new_authority();
+    let [first, second, last] = [OLD; 3].map(|secret| Node::start(&authority, Mode::Require, secret));
+    let mut open = first.reach(&second).await.unwrap();
+    first.write("secret", NEW);
+    eventually(async || echo(&mut open).await.is_err(), "the node connects again, to offer the new secret").await;
+    first.reach(&second).await.unwrap();
+    let mut of_last = last.reach(&first).await.unwrap();
+
+    second.write("secret", NEW);
+    let is_ended = async || second.reach(&first).await.is_ok() && echo(&mut of_last).await.is_err();
+    eventually(is_ended, "the old secret no longer counts").await;
+    last.is_refused(&first, Reason::Secret).await;
+    last.is_refused(&second, Reason::Secret).await;
+}
+
+#[tokio::test]
 async fn unfinished_handshakes_are_bounded_and_keep_no_node_out() {
     let node = Node::start(&new_authority(), Mode::Require, OLD);
     let mut idle = Vec::new();
@@ -209,7 +227,7 @@ fn a_secret_file_gives_its_lines_or_the_cause() {
         ClusterSecrets::read(file.path()).map_err(|error| error.why)
     };
     let both = read(&format!("\u{feff}# rotated in May, after the audit of the data centre\r\n{OLD} \r\n\r\n{NEW}"));
-    assert_eq!(both.unwrap().0, [OLD, NEW].map(crate::Secret::new));
+    assert_eq!(both.unwrap().of_file, [OLD, NEW].map(crate::Secret::new));
     assert_eq!(read("\n").unwrap_err(), "the file contains no secret");
     assert_eq!(read(&format!("{OLD}\npencil")).unwrap_err(), "a secret has fewer than 32 characters");
     assert_eq!(read(&format!("{OLD}\n").repeat(5)).unwrap_err(), "the file contains more than 4 secrets");

@@ -1,15 +1,16 @@
 //! The tokens of a client: from a file, or from an identity provider by client credentials (RFC 6749, section 4.4).
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use reqwest::redirect::Policy;
 use reqwest::{Client, Url};
-use rustls::RootCertStore;
 use serde_json::Value;
 
-use crate::{Secret, tls};
+use crate::Secret;
+use crate::tls::{self, Trust, Verifier};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -30,7 +31,7 @@ pub struct ClientCredentials {
     pub secret: Secret,
     pub scope: Option<String>,
     /// The authorities of the provider; none for those of the system.
-    pub roots: Option<RootCertStore>,
+    pub trust: Option<Trust>,
 }
 
 impl TokenSource {
@@ -70,9 +71,11 @@ impl TokenSource {
     }
 
     async fn request(&self) -> Result<(Secret, Duration), Box<dyn Error>> {
-        let ClientCredentials { id, secret, scope, roots } = &self.credentials;
-        let roots = roots.clone().unwrap_or_else(tls::system_roots);
-        let config = tls::client_builder().with_root_certificates(roots).with_no_client_auth();
+        let ClientCredentials { id, secret, scope, trust } = &self.credentials;
+        let trust = Arc::new(trust.clone().unwrap_or_else(Trust::of_system));
+        let builder =
+            tls::client_builder().dangerous().with_custom_certificate_verifier(Verifier::of_servers(&trust, true));
+        let config = builder.with_no_client_auth();
         let builder = Client::builder().tls_backend_preconfigured(config).redirect(Policy::none());
         // Without TLS a proxy would see the secret.
         let client = if self.url.scheme() == "http" { builder.no_proxy() } else { builder }.build()?;

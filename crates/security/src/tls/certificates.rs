@@ -1,33 +1,19 @@
 //! The certificate, key and authorities of a node, which are read again when their files change.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use rustls::client::danger::ServerCertVerifier;
-use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::server::{NoServerSessionStorage, VerifierBuilderError, WebPkiClientVerifier};
-use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::client::Resumption;
+use rustls::server::{NoClientAuth, NoServerSessionStorage};
 use rustls::{ClientConfig, ServerConfig};
 use tracing::{info, warn};
 
-use super::client::AnyHost;
-use super::pem::Pem;
+use super::files::{Contents, TlsFiles};
+use super::reload::{InUse, Peers};
+use super::trust::{Trust, Verifier};
 use super::{client_builder, provider};
+use crate::authority::now;
 use crate::{FileError, file};
-
-/// PEM files.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
-    /// The node's certificate, followed by intermediate ones.
-    pub cert_file: PathBuf,
-    /// Its private key.
-    pub key_file: PathBuf,
-    /// The authorities that sign the certificates of the other side.
-    pub ca_file: Option<PathBuf>,
-    /// Their revocation lists.
-    pub crl_file: Option<PathBuf>,
-}
 
 /// Kafka's `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,21 +27,14 @@ pub enum ClientCertificates {
     Required,
 }
 
-/// The configurations from the last valid state of the files.
+/// The configurations from the last working state of the files.
 pub struct Certificates(ArcSwap<Configs>);
 
 struct Configs {
+    in_use: InUse,
     server: Arc<ServerConfig>,
-    client: Option<(Arc<ClientConfig>, Arc<dyn ServerCertVerifier>)>,
+    client: Option<Arc<ClientConfig>>,
     expiry_unix_seconds: i64,
-}
-
-#[derive(Clone, PartialEq)]
-struct Contents {
-    chain: Pem,
-    key: Pem,
-    authorities: Option<Pem>,
-    revocations: Option<Pem>,
 }
 
 impl Certificates {
@@ -64,28 +43,20 @@ impl Certificates {
     /// # Errors
     /// The first file that cannot be used.
     pub fn read(files: &TlsFiles, clients: ClientCertificates) -> Result<Certificates, FileError> {
-        Ok(Certificates(ArcSwap::from_pointee(Contents::read(files)?.configs(clients)?)))
+        Certificates::of(files, &files.read(), clients)
     }
 
-    /// Reads the files, and starts a thread that follows their changes while the result lives.
+    /// Reads the files of a port for clients, and starts a thread that follows their changes while the result lives.
     ///
     /// # Errors
     /// The first file that cannot be used.
     pub fn watch(files: &TlsFiles, clients: ClientCertificates) -> Result<Arc<Certificates>, FileError> {
-        let contents = Contents::read(files)?;
-        let certificates = Arc::new(Certificates(ArcSwap::from_pointee(contents.configs(clients)?)));
-        let (watched, name) = (files.clone(), files.cert_file.clone());
-        let apply = move |certificates: &Certificates, read: Result<Contents, FileError>| match read
-            .and_then(|contents| contents.configs(clients))
-        {
-            Ok(configs) => {
-                certificates.0.store(Arc::new(configs));
-                info!(certificate = %name.display(), "TLS files reloaded");
-            }
-            Err(error) => warn!("the node keeps its previous TLS files: {error}"),
-        };
-        file::follow(&files.cert_file, &certificates, contents, move || Contents::read(&watched), apply)?;
-        Ok(certificates)
+        Certificates::follow(files, clients, Peers::Clients)
+    }
+
+    /// The same for the connections between nodes.
+    pub(crate) fn watch_for_nodes(files: &TlsFiles) -> Result<Arc<Certificates>, FileError> {
+        Certificates::follow(files, ClientCertificates::Required, Peers::Nodes)
     }
 
     /// Returns the configuration for the next accepted connection.
@@ -96,86 +67,78 @@ impl Certificates {
     /// Returns the configuration for the next connection to another node; none without `ca_file`.
     /// It accepts any host name, so the caller has to check the cluster secret.
     pub(crate) fn client_config(&self) -> Option<Arc<ClientConfig>> {
-        self.0.load().client.as_ref().map(|(config, _)| Arc::clone(config))
+        self.0.load().client.clone()
     }
 
-    /// Returns the verifier of that configuration.
-    pub(crate) fn node_verifier(&self) -> Option<Arc<dyn ServerCertVerifier>> {
-        self.0.load().client.as_ref().map(|(_, verifier)| Arc::clone(verifier))
+    /// Returns the trust of both configurations; none without `ca_file`. Each reload gives another pointer.
+    pub fn trust(&self) -> Option<Arc<Trust>> {
+        self.0.load().in_use.trust.clone()
     }
 
     /// Returns the end of the validity of the node's certificate.
     pub fn expiry_unix_seconds(&self) -> i64 {
         self.0.load().expiry_unix_seconds
     }
-}
 
-impl Contents {
-    fn read(files: &TlsFiles) -> Result<Contents, FileError> {
-        Ok(Contents {
-            chain: Pem::read(&files.cert_file)?,
-            key: Pem::read(&files.key_file)?,
-            authorities: files.ca_file.as_deref().map(Pem::read).transpose()?,
-            revocations: files.crl_file.as_deref().map(Pem::read).transpose()?,
-        })
+    fn of(files: &TlsFiles, contents: &Contents, clients: ClientCertificates) -> Result<Certificates, FileError> {
+        let in_use = InUse::first(contents)?;
+        if in_use.trust.is_none() && clients != ClientCertificates::None {
+            let why = "the node asks for client certificates, but has no authority to check them";
+            return Err(FileError::new(&files.cert_file, why, "set `ca_file` in [tls]"));
+        }
+        Ok(Certificates(ArcSwap::from_pointee(Configs::new(in_use, clients))))
     }
 
-    fn configs(&self, clients: ClientCertificates) -> Result<Configs, FileError> {
-        let chain = self.chain.certificates()?;
-        let (_, leaf) = x509_parser::parse_x509_certificate(&chain[0])
-            .map_err(|_| self.chain.error("the certificate is damaged", "copy the whole file again"))?;
-        let expiry_unix_seconds = leaf.validity().not_after.timestamp();
-        let identity = CertifiedKey::from_der(chain.clone(), self.key.private_key()?, &provider());
-        let identity = Arc::new(SingleCertAndKey::from(identity.map_err(|error| self.identity_error(&error))?));
-        let (mut of_clients, mut client) = (WebPkiClientVerifier::no_client_auth(), None);
-        if let Some(authorities) = &self.authorities {
-            let roots = Arc::new(authorities.roots()?);
-            let lists = self.revocations.as_ref().map(Pem::revocation_lists).transpose()?.unwrap_or_default();
-            let invalid = |error: VerifierBuilderError| {
-                self.revocations.as_ref().unwrap_or(authorities).error(error, "use a revocation list of version 2")
-            };
-            // An authority without a list has revoked nothing.
-            let builder = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
-            let builder = builder.with_crls(lists.clone()).allow_unknown_revocation_status();
-            match clients {
-                ClientCertificates::None => {}
-                ClientCertificates::Requested => {
-                    of_clients = builder.allow_unauthenticated().build().map_err(invalid)?
-                }
-                ClientCertificates::Required => of_clients = builder.build().map_err(invalid)?,
+    fn follow(files: &TlsFiles, clients: ClientCertificates, peers: Peers) -> Result<Arc<Certificates>, FileError> {
+        let contents = files.read();
+        let certificates = Arc::new(Certificates::of(files, &contents, clients)?);
+        let first = certificates.0.load_full();
+        first.in_use.warnings(files, now()).iter().for_each(|warning| warn!("{warning}"));
+        let (watched, named) = (files.clone(), files.clone());
+        let apply = move |certificates: &Certificates, contents: &Contents| {
+            let reloaded = certificates.0.load().in_use.reload(&named, contents, peers, now());
+            let warnings = reloaded.in_use.warnings(&named, now());
+            certificates.0.store(Arc::new(Configs::new(reloaded.in_use, clients)));
+            if reloaded.kept.is_empty() {
+                info!(certificate = %named.cert_file.display(), "TLS files reloaded");
             }
-            let builder = WebPkiServerVerifier::builder_with_provider(roots, provider());
-            let of_servers = builder.with_crls(lists).allow_unknown_revocation_status().build().map_err(invalid)?;
-            let of_nodes: Arc<dyn ServerCertVerifier> = Arc::new(AnyHost(of_servers));
-            let builder = client_builder().dangerous().with_custom_certificate_verifier(Arc::clone(&of_nodes));
-            let mut config = builder.with_client_cert_resolver(identity.clone());
-            config.resumption = Resumption::disabled();
-            client = Some((Arc::new(config), of_nodes));
-        } else if clients != ClientCertificates::None {
-            let why = "the node asks for client certificates, but has no authority to check them";
-            return Err(self.chain.error(why, "set `ca_file` in [tls]"));
-        }
+            reloaded
+                .kept
+                .iter()
+                .for_each(|error| warn!("the node keeps its previous TLS files for this part: {error}"));
+            warnings.iter().for_each(|warning| warn!("{warning}"));
+            reloaded.again_unix_seconds
+        };
+        let start = (contents, first.in_use.next_expiry(now()));
+        file::follow_and_repeat(&files.cert_file, &certificates, start, move || watched.read(), apply)?;
+        Ok(certificates)
+    }
+}
+
+impl Configs {
+    fn new(in_use: InUse, clients: ClientCertificates) -> Configs {
+        let of_clients = match &in_use.trust {
+            Some(trust) if clients != ClientCertificates::None => {
+                Verifier::of_clients(trust, clients == ClientCertificates::Required)
+            }
+            _ => Arc::new(NoClientAuth),
+        };
         let mut server = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .expect("the provider has ciphers for both versions")
             .with_client_cert_verifier(of_clients)
-            .with_cert_resolver(identity);
-        // A resumed session skips the check of the client's certificate, which may have expired since.
+            .with_cert_resolver(in_use.identity.resolver());
+        // A resumed session skips the check of the client's certificate, which may be expired or revoked by now.
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
-        Ok(Configs { server: Arc::new(server), client, expiry_unix_seconds })
-    }
-
-    fn identity_error(&self, error: &rustls::Error) -> FileError {
-        match error {
-            rustls::Error::InconsistentKeys(_) => self.key.error(
-                "the key does not belong to the first certificate of `cert_file`",
-                "name the matching key, and put the node's certificate before those of authorities",
-            ),
-            rustls::Error::InvalidCertificate(_) => {
-                self.chain.error(error, "use an X.509 version 3 certificate with subject alternative names")
-            }
-            _ => self.key.error(error, "use an ECDSA or Ed25519 key, or an RSA key of at least 2048 bits"),
-        }
+        let client = in_use.trust.as_ref().map(|trust| {
+            let builder =
+                client_builder().dangerous().with_custom_certificate_verifier(Verifier::of_servers(trust, false));
+            let mut config = builder.with_client_cert_resolver(in_use.identity.resolver());
+            config.resumption = Resumption::disabled();
+            Arc::new(config)
+        });
+        let expiry_unix_seconds = in_use.identity.leaf().validity().not_after.timestamp();
+        Configs { in_use, server: Arc::new(server), client, expiry_unix_seconds }
     }
 }

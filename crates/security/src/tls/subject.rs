@@ -1,7 +1,7 @@
 //! The subject of a certificate as Java writes it (RFC 2253), so that principals and ACLs from Kafka stay valid.
 
 use x509_parser::asn1_rs::{Tag, ToDer};
-use x509_parser::x509::{AttributeTypeAndValue, RelativeDistinguishedName};
+use x509_parser::x509::{AttributeTypeAndValue, RelativeDistinguishedName, X509Name};
 
 const KEYWORDS: [(&str, &str); 9] = [
     ("2.5.4.3", "CN"),
@@ -17,10 +17,13 @@ const KEYWORDS: [(&str, &str); 9] = [
 
 /// Returns the distinguished name of a DER certificate, for example `CN=alice,O=Example`.
 pub fn subject(certificate: &[u8]) -> Option<String> {
-    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    written(x509_parser::parse_x509_certificate(certificate).ok()?.1.subject())
+}
+
+pub(super) fn written(name: &X509Name<'_>) -> Option<String> {
     let relative =
         |name: &RelativeDistinguishedName<'_>| Some(name.iter().map(attribute).collect::<Option<Vec<_>>>()?.join("+"));
-    let mut names = certificate.subject().iter().map(relative).collect::<Option<Vec<_>>>()?;
+    let mut names = name.iter().map(relative).collect::<Option<Vec<_>>>()?;
     names.reverse();
     Some(names.join(","))
 }

@@ -51,6 +51,8 @@ impl Bundle {
             match (key, COPIED.iter().find(|(copied, _)| *copied == key)) {
                 ("tls.cert_file", _) => text += &format!("{key} = \"{name}.crt\"\ntls.key_file = \"{name}.key\"\n"),
                 ("tls.key_file", _) => {}
+                // The files of the bundle have no passwords.
+                ("tls.key_password_file" | "tls.keystore_password_file" | "tls.truststore_password_file", _) => {}
                 (_, Some((_, file))) => text += &format!("{key} = \"{file}\"\n"),
                 _ => text += &format!("{line}\n"),
             }

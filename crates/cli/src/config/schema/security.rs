@@ -21,27 +21,46 @@ pub(crate) const INSECURE: Key = Key {
 pub(crate) const CERT_FILE: Key = Key {
     kind: Kind::Path,
     unset: "the node has no TLS",
-    about: "PEM file with the certificate of this node, followed by intermediate certificates. The node reads its TLS \
-            files again when they change.",
+    about: "PEM file with the certificate of this node, followed by intermediate certificates; or a PKCS12 or JKS store, \
+            which also has the key. The node reads its TLS files again when they change.",
     ..key("tls", "cert_file")
 };
 pub(crate) const KEY_FILE: Key = Key {
     kind: Kind::Path,
     unset: "the key is in `cert_file`",
-    about: "PEM file with the unencrypted private key of the certificate.",
+    about: "PEM or DER file with the private key of the certificate.",
     ..key("tls", "key_file")
 };
 pub(crate) const CA_FILE: Key = Key {
     kind: Kind::Path,
     unset: "the node accepts no certificates",
-    about: "PEM file with the authorities that sign the certificates of clients and nodes.",
+    about: "PEM file, PKCS12 store or JKS store with the authorities that sign the certificates of clients and nodes, \
+            and with self-signed certificates.",
     ..key("tls", "ca_file")
 };
 pub(crate) const CRL_FILE: Key = Key {
     kind: Kind::Path,
     unset: "no certificate is revoked",
-    about: "PEM file with the revocation lists of these authorities, at most one for each.",
+    about: "PEM or DER file with revocation lists of these authorities and of intermediate ones.",
     ..key("tls", "crl_file")
+};
+pub(crate) const KEY_PASSWORD_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "`keystore_password_file` applies",
+    about: "File with the password of an encrypted private key. Kafka's `ssl.key.password`.",
+    ..key("tls", "key_password_file")
+};
+pub(crate) const KEYSTORE_PASSWORD_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "`key_password_file` applies",
+    about: "File with the password of a PKCS12 or JKS store in `cert_file`. Kafka's `ssl.keystore.password`.",
+    ..key("tls", "keystore_password_file")
+};
+pub(crate) const TRUSTSTORE_PASSWORD_FILE: Key = Key {
+    kind: Kind::Path,
+    unset: "`ca_file` needs no password",
+    about: "File with the password of a PKCS12 or JKS store in `ca_file`. Kafka's `ssl.truststore.password`.",
+    ..key("tls", "truststore_password_file")
 };
 pub(crate) const CLIENT_CERTIFICATES: Key = Key {
     kind: Kind::Choice(&["none", "requested", "required"]),
@@ -71,7 +90,7 @@ pub(crate) const PLAIN_WITHOUT_TLS: Key = Key {
 pub(crate) const SESSION_MAX: Key = Key {
     kind: Kind::Delay,
     default: Some("never"),
-    about: "Time after which a client must log in again on its connection, so that a deleted user loses open \
+    about: "Time after which a client must log in again on its connection, so that a changed password applies to open \
             connections too. Kafka's `connections.max.reauth.ms`.",
     ..key("sasl", "session_max")
 };
