@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use chronik_state::metadata::members::Command;
 use chronik_state::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, NO_LEADER, Record};
 use chronik_state::metadata::survey::{LogReport, Survey, Waits};
 use chronik_state::metadata::{BrokerRegistration, Controller, ElectionType, Image, MetadataError};
@@ -11,7 +12,7 @@ use chronik_state::partition::follower::{Follower, Following};
 use chronik_state::partition::stream::Verdict;
 use chronik_state::rule::Rule;
 
-use crate::people::{TOPIC, on, partition, registration};
+use crate::people::{TOPIC, on, partition, registration, send};
 use crate::told;
 
 const LOG: LogId = LogId { topic: TOPIC, partition: 0 };
@@ -148,6 +149,18 @@ fn a_continuation_may_have_later_epochs_or_begin_after_the_short_log() {
 }
 
 #[test]
+fn a_log_that_missed_a_deletion_wins_only_in_a_tiered_topic() {
+    for (is_tiered, leader) in [("false", 1), ("true", 2)] {
+        for offsets in [50..50, 40..50] {
+            let mut cluster = Cluster::new(&[1, 2], 1).with("remote.storage.enable", is_tiered);
+            cluster.restart(&[2, 1]);
+            cluster.report(1, &[(0, offsets.start)], offsets);
+            assert_eq!(cluster.report(2, FIRST, 0..100), leader);
+        }
+    }
+}
+
+#[test]
 fn a_report_from_before_a_crash_does_not_count() {
     let day = || {
         let mut cluster = Cluster::new(&[1, 2], 2);
@@ -268,6 +281,38 @@ fn an_unclean_election_lets_followers_truncate() {
         kept(Verdict::Diverged { epoch: 0, end_offset: 50 }, partition(&cluster.controller).unclean_epoch)
     };
     told(Rule::LossIsDeclared, day, None, Some(50..100));
+}
+
+#[test]
+fn an_unclean_election_below_level_6_counts_as_declared() {
+    let mut cluster = Cluster::new(&[1, 2, 3], 1).with("unclean.leader.election.enable", "true");
+    cluster.apply(vec![Record::of_version(5)]);
+    behind(&mut cluster);
+    cluster.apply(vec![Record::of_version(6)]);
+    assert_eq!(
+        kept(Verdict::Diverged { epoch: 0, end_offset: 50 }, partition(&cluster.controller).unclean_epoch),
+        None
+    );
+}
+
+#[test]
+fn a_move_that_ends_in_an_unclean_election_declares_it() {
+    let mut cluster = Cluster::new(&[3], 1).with("unclean.leader.election.enable", "true");
+    cluster.fence(3);
+    send(&mut cluster.controller, &[1, 3]);
+    assert_eq!(cluster.report(1, &[], 0..0), 1);
+    assert_eq!(kept(Verdict::Diverged { epoch: 0, end_offset: 0 }, partition(&cluster.controller).unclean_epoch), None);
+}
+
+#[test]
+fn only_the_directory_of_a_candidate_needs_consent_to_be_replaced() {
+    let mut cluster = Cluster::new(&[1, 2, 3], 2).with("chronik.sync", "interval");
+    cluster.fence(3);
+    cluster.restart(&[1, 2]);
+    cluster.fence(2);
+    let replace =
+        |id| cluster.controller.change_members(&Command::ReplaceNode { id, accept_data_loss: false }, None, &[]);
+    assert_eq!([3, 2].map(|id| replace(id).reply.is_ok()), [true, false]);
 }
 
 #[test]

@@ -400,8 +400,8 @@ impl Image {
     }
 
     fn apply_feature(&mut self, record: &FeatureLevelRecord) {
-        if self.is_level_6() && record.name == super::CHRONIK_VERSION && record.level < 6 {
-            self.drop_fields_of_level_6();
+        if record.name == super::CHRONIK_VERSION && self.is_level_6() != (record.level >= 6) {
+            self.convert_partitions(record.level >= 6);
         }
         let features = Arc::make_mut(&mut self.features);
         match record.level {
@@ -468,14 +468,16 @@ impl Image {
         }
     }
 
-    /// A program of level 5 drops these fields, and all nodes must have the same image.
-    fn drop_fields_of_level_6(&mut self) {
-        let has_them = |partition: &Partition| !partition.crashed.is_empty() || partition.unclean_epoch > 0;
-        let logs: Vec<LogId> = self.partitions().filter(|(_, held)| has_them(held)).map(|(log, _)| log).collect();
+    /// Sets the fields that exist from level 6 on. Below it they are absent, so that all versions have the same image.
+    /// When the level rises, any earlier election may have been unclean.
+    fn convert_partitions(&mut self, to_level_6: bool) {
+        let unclean_epoch = |partition: &Partition| if to_level_6 { partition.leader_epoch } else { 0 };
+        let differs = |held: &Partition| !held.crashed.is_empty() || held.unclean_epoch != unclean_epoch(held);
+        let logs: Vec<LogId> = self.partitions().filter(|(_, held)| differs(held)).map(|(log, _)| log).collect();
         for log in logs {
             let topic = self.topics.get_mut(&log.topic).map(Arc::make_mut);
             if let Some(partition) = topic.and_then(|topic| topic.partitions.get_mut(&log.partition)) {
-                (partition.crashed, partition.unclean_epoch) = (Arc::default(), 0);
+                (partition.crashed, partition.unclean_epoch) = (Arc::default(), unclean_epoch(partition));
             }
         }
     }

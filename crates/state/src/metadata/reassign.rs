@@ -59,7 +59,7 @@ impl Controller {
                 self.check_assignment(*index, replicas, None)?;
                 check_count(partition, replicas, wanted.may_change_count)?;
                 edit.reassign(replicas);
-                if edit.is_leaderless() && self.allows_unclean_elections(topic) && !self.awaits_reports(partition) {
+                if edit.is_leaderless() && self.allows_unclean_elections(topic) && !self.compares_logs() {
                     edit.elect(Policy::Unclean, |id| self.image.is_active(id));
                 }
             }

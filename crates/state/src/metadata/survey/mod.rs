@@ -57,6 +57,7 @@ struct Received {
 struct Reports<'a> {
     image: &'a Image,
     partition: &'a Partition,
+    is_tiered: bool,
     received: Vec<(BrokerId, &'a Received)>,
 }
 
@@ -101,7 +102,8 @@ impl Survey {
                 (received.report.leader_epoch, received.broker_epoch) == (partition.leader_epoch, broker.epoch);
             (is_current || !upheld(Rule::ReportsAreFenced)).then_some((*id, received))
         };
-        Reports { image, partition, received: partition.replicas.iter().filter_map(valid).collect() }
+        let is_tiered = image.topic_by_id(log.topic).is_some_and(|topic| crate::tier::is_enabled(&topic.configs));
+        Reports { image, partition, is_tiered, received: partition.replicas.iter().filter_map(valid).collect() }
     }
 }
 
@@ -227,7 +229,8 @@ impl Reports<'_> {
         let Some(candidate) = longest(self.candidates()).filter(|_| upheld(Rule::OnlyContinuationsWin)) else {
             return longest(self.logs());
         };
-        let continuations = self.logs().filter(|(_, log)| log.continues(candidate.1) && upheld(Rule::ContinuationsWin));
+        let continuations =
+            self.logs().filter(|(_, log)| log.continues(candidate.1, self.is_tiered) && upheld(Rule::ContinuationsWin));
         longest(continuations).or(Some(candidate))
     }
 

@@ -18,7 +18,7 @@ pub struct LogReport {
     pub leader_epoch: LeaderEpoch,
     /// The offsets that the replica could confirm.
     pub offsets: Range<Offset>,
-    /// The last epochs that have records in the log, ascending.
+    /// The last epochs that have records in the log, ascending. An empty log has the epoch at its start, if any.
     pub epochs: Vec<EpochStart>,
     /// Some batches wait for a repair.
     pub is_damaged: bool,
@@ -27,17 +27,22 @@ pub struct LogReport {
 impl LogReport {
     /// Describes the `offsets` of a log with these `epochs`.
     pub fn of(leader_epoch: LeaderEpoch, offsets: Range<Offset>, epochs: &LeaderEpochs, is_damaged: bool) -> Self {
-        let with_records = epochs.entries().partition_point(|entry| entry.start_offset < offsets.end);
+        let end = offsets.end + Offset::from(offsets.is_empty());
+        let with_records = epochs.entries().partition_point(|entry| entry.start_offset < end);
         let epochs = epochs.entries()[with_records.saturating_sub(EPOCHS_MAX)..with_records].to_vec();
         LogReport { leader_epoch, offsets, epochs, is_damaged }
     }
 
-    /// Returns whether this log has every record of `other` that was not deleted, and more.
-    pub(super) fn continues(&self, other: &LogReport) -> bool {
+    /// Returns whether this log has every record of `other` that was not deleted, and more. A log that has missed a
+    /// deletion is older than `other`, except in a tiered topic, where each replica deletes its own segments.
+    pub(super) fn continues(&self, other: &LogReport, is_tiered: bool) -> bool {
         let end = other.offsets.end;
-        let shares_last_record = other.last_epoch().is_some() && self.epoch_at(end - 1) == other.last_epoch();
-        let begins_after_it = self.offsets.start >= end && self.last_epoch() >= other.last_epoch();
-        self.offsets.end > end && (shares_last_record || begins_after_it)
+        let joins = match other.last_epoch() {
+            Some(last) if self.offsets.start < end => self.epoch_at(end - 1) == Some(last),
+            Some(last) => self.last_epoch() >= Some(last),
+            None => self.offsets.start >= end || self.epoch_at(end) >= other.epochs.last().map(|entry| entry.epoch),
+        };
+        self.offsets.end > end && joins && (is_tiered || self.offsets.start >= other.offsets.start)
     }
 
     fn last_epoch(&self) -> Option<LeaderEpoch> {
