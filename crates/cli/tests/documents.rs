@@ -45,7 +45,7 @@ fn every_guarantee_has_a_test() {
 #[test]
 fn every_problem_of_the_status_has_its_line_of_advice() {
     let page = read("docs/operate/troubleshooting.md");
-    for code in CODES {
+    for &code in CODES {
         assert!(page.contains(&format!("| `{code}` |")), "{code} is not on the page");
     }
 }

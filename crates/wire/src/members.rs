@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | AlterPartitionReassignments, without topics | [`MemberCommand`] | [`MemberReport`] |
 //! | DescribeQuorum | an empty [`MemberCommand`] | [`MemberReport`] |
-//! | DescribeCluster, which each node answers itself | an empty [`MemberCommand`] | [`MemberReport`] with only the nodes |
+//! | DescribeCluster, which each node answers itself | an empty [`MemberCommand`] | [`MemberReport`] with the nodes and its own observations |
 //!
 //! Another broker ignores the field, changes nothing, and answers without it.
 
@@ -116,6 +116,60 @@ pub struct MemberReport {
     /// The settings of the metadata leader that a new node should share, as TOML.
     #[prost(string, tag = "14")]
     pub shared_settings: String,
+    /// From here on: the observations of the node that answers DescribeCluster.
+    #[prost(message, repeated, tag = "20")]
+    pub unreachable: Vec<UnreachableNode>,
+    #[prost(message, repeated, tag = "21")]
+    pub delays: Vec<FollowerDelay>,
+    #[prost(message, repeated, tag = "22")]
+    pub foreign: Vec<ForeignNode>,
+    #[prost(message, optional, tag = "23")]
+    pub hidden: Option<HiddenTopics>,
+}
+
+/// An unfenced node whose `wal` address cannot be reached.
+#[derive(Clone, PartialEq, Message)]
+pub struct UnreachableNode {
+    #[prost(sint32, tag = "1")]
+    pub id: i32,
+    /// `host:port`
+    #[prost(string, tag = "2")]
+    pub address: String,
+    #[prost(string, tag = "3")]
+    pub reason: String,
+}
+
+/// The longest time that a follower takes to confirm records, in a typical second.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct FollowerDelay {
+    #[prost(sint32, tag = "1")]
+    pub id: i32,
+    #[prost(uint64, tag = "2")]
+    pub delay_ms: u64,
+}
+
+/// A node of another cluster that takes the answering node for a member of its own.
+#[derive(Clone, PartialEq, Message)]
+pub struct ForeignNode {
+    #[prost(string, tag = "1")]
+    pub cluster_id: String,
+    #[prost(sint32, tag = "2")]
+    pub id: i32,
+    /// The IP address from which it connects.
+    #[prost(string, tag = "3")]
+    pub host: String,
+}
+
+/// The topics that the client may not describe.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct HiddenTopics {
+    #[prost(uint32, tag = "1")]
+    pub topics: u32,
+    /// Without a leader, or below `min.insync.replicas`.
+    #[prost(uint32, tag = "2")]
+    pub unavailable_partitions: u32,
+    #[prost(uint32, tag = "3")]
+    pub under_replicated_partitions: u32,
 }
 
 /// A command that was not carried out.

@@ -25,7 +25,7 @@ from harness.stage import with_flow
 FEATURE = "chronik.version"
 LEVEL = 5
 MEMBERS_LEVEL = 3
-FINALIZE = f"upgrade --feature {FEATURE}={LEVEL}"
+FINALIZE = "chronik-server cluster upgrade"
 FINALIZE_AFTER_S = 2
 # Of the records, groups and settings in the released data.
 DIGEST = "bf0c7854adbf518d"
@@ -55,7 +55,8 @@ def one_node_after_the_other_is_upgraded_and_goes_back(cx):
         status = install(node, new)
         assert status["chronik_version"] == 0 and next_step in status["upgrade"]["next_step"], status
     refused = cluster.command("add-node", 4, *addresses(cluster.machine(4)), code=REFUSED)
-    assert f"upgrade --feature {FEATURE}={MEMBERS_LEVEL}" in " ".join(refused.stderr.split()), refused.stderr
+    said = " ".join(refused.stderr.split())
+    assert f"needs {FEATURE} {MEMBERS_LEVEL}" in said and FINALIZE in said, said
     for node in cluster.nodes:
         install(node, old)
     load.finish()

@@ -1,27 +1,32 @@
 //! DeleteRecords (key 21): raises the start of a partition's log. Versions 0 to 2.
 //!
 //! −1 means everything that readers may see. The answer gives the start as it is then (`low_watermark`), and comes when that is on
-//! disk; followers hear of it at once, and are not waited for. An offset below the start changes nothing. Errors: UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE (beyond the high
+//! the disks of all live replicas, which must be at least `min.insync.replicas`. Below level 6 followers are not waited for. An offset
+//! below the start changes nothing.
+//!
+//! Errors: REQUEST_TIMED_OUT (the records are gone on the leader, but a failover may bring them back), UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE (beyond the high
 //! watermark, or negative), POLICY_VIOLATION (the topic is compacted only), INVALID_TOPIC_EXCEPTION (the node's own topics).
 //!
 //! KIP-107.
 
-use std::sync::Arc;
+use std::time::Duration;
 
 use chronik_log::Lsn;
 use chronik_state::metadata::{Image, topic_name};
+use chronik_state::partition::leader::Proof;
 use chronik_state::tier::{Action, Change, Outcome};
 use chronik_wire::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
 use chronik_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use chronik_wire::{ErrorCode, message};
+use tokio::time::{Instant, timeout_at};
 
 use crate::dispatch::authorize::{Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request, errors};
 use crate::net::reactor::{Position, Reactor};
 use crate::net::turn::Turns;
-use crate::partition::Partition;
 use crate::partition::find::led_here;
+use crate::partition::probe::{NotLeader, Probing};
 
 serves!(DeleteRecords, InHandler);
 
@@ -32,46 +37,63 @@ const NO_LOW_WATERMARK: i64 = -1;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DeleteRecordsRequest = request.decode()?;
+    let deadline = Instant::now() + Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0));
     let image = request.node().metadata.image();
     let mut turns = Turns::default();
-    let mut wait_for: Option<Lsn> = None;
-    let mut topics = Vec::with_capacity(body.topics.len());
+    // All deletions begin before the first is waited for, so that they share syncs and round trips.
+    let mut begun = Vec::with_capacity(body.topics.len());
     for topic in &body.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let allowed = request.check(Operation::Delete, Resource::Topic(&topic.name));
         for asked in &topic.partitions {
-            let deleted = match allowed {
+            let deletion = match allowed {
                 Ok(()) => delete(request.reactor, &image, &topic.name, asked.partition_index, asked.offset).await,
                 Err(denied) => Err(denied),
             };
-            if let Ok((_, lsn)) = &deleted {
-                wait_for = wait_for.max(Some(*lsn));
-            }
-            partitions.push((asked.partition_index, deleted.map(|(partition, _)| partition)));
+            partitions.push((asked.partition_index, deletion));
             turns.step().await;
         }
-        topics.push((topic.name.clone(), partitions));
+        begun.push((topic.name.clone(), partitions));
     }
-    if let Some(lsn) = wait_for
-        && request.reactor.until(Position { lsn, durable: true, needs_segments: true }).await.is_err()
-    {
-        fail_all(&mut topics, ErrorCode::RequestTimedOut);
+    let mut topics = Vec::with_capacity(begun.len());
+    for (name, deletions) in begun {
+        let mut partitions = Vec::with_capacity(deletions.len());
+        for (index, deletion) in deletions {
+            partitions.push(result(index, async { deletion?.finish(request.reactor, deadline).await }.await));
+            turns.step().await;
+        }
+        topics.push(message!(DeleteRecordsTopicResult { name, partitions }));
     }
-    let topics = topics.into_iter().map(|(name, partitions)| {
-        message!(DeleteRecordsTopicResult { name, partitions: partitions.into_iter().map(result).collect() })
-    });
-    request.reply(&message!(DeleteRecordsResponse { topics: topics.collect() }))
+    request.reply(&message!(DeleteRecordsResponse { topics }))
 }
 
-type Deleted = (i32, Result<Arc<Partition>, ErrorCode>);
+/// A raised log start that is not durable yet.
+struct Deletion {
+    low_watermark: i64,
+    lsn: Lsn,
+    followers: Option<Probing>,
+}
 
-async fn delete(
-    reactor: &Reactor,
-    image: &Image,
-    topic: &str,
-    index: i32,
-    offset: i64,
-) -> Result<(Arc<Partition>, Lsn), ErrorCode> {
+impl Deletion {
+    /// Returns the low watermark when the deletion survives a failover.
+    async fn finish(self, reactor: &Reactor, deadline: Instant) -> Result<i64, ErrorCode> {
+        let position = Position { lsn: self.lsn, durable: true, needs_segments: true };
+        reactor.until(position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        let Some(followers) = self.followers else { return Ok(self.low_watermark) };
+        let mut stopping = reactor.node.stopping();
+        tokio::select! {
+            biased;
+            proven = timeout_at(deadline, followers.proven()) => match proven {
+                Ok(Ok(())) => Ok(self.low_watermark),
+                Ok(Err(NotLeader)) => Err(ErrorCode::NotLeaderOrFollower),
+                Err(_) => Err(ErrorCode::RequestTimedOut),
+            },
+            _ = stopping.wait_for(|stopping| *stopping) => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+}
+
+async fn delete(reactor: &Reactor, image: &Image, topic: &str, index: i32, offset: i64) -> Result<Deletion, ErrorCode> {
     let partition = led_here(&reactor.node, image, topic, index)?;
     let leader_epoch = partition.leads_in().ok_or(ErrorCode::NotLeaderOrFollower)?;
     if topic_name::is_internal(topic) {
@@ -95,18 +117,15 @@ async fn delete(
     }
     let lsn = partition.log.advance_log_start(offset).map_err(|error| errors::append(&error))?;
     partition.on_log_start();
-    Ok((partition, lsn))
+    let low_watermark = partition.start_offset();
+    // The metadata holds the start of a tiered partition.
+    let waits = image.is_level_6() && partition.is_replicated() && partition.settings().tier.is_none();
+    Ok(Deletion { low_watermark, lsn, followers: waits.then(|| partition.probe(Proof::LogStart, leader_epoch)) })
 }
 
-fn fail_all<T>(topics: &mut [(T, Vec<Deleted>)], error: ErrorCode) {
-    for (_, partitions) in topics {
-        partitions.iter_mut().filter(|(_, deleted)| deleted.is_ok()).for_each(|(_, deleted)| *deleted = Err(error));
-    }
-}
-
-fn result((partition_index, deleted): Deleted) -> DeleteRecordsPartitionResult {
+fn result(partition_index: i32, deleted: Result<i64, ErrorCode>) -> DeleteRecordsPartitionResult {
     let (low_watermark, error) = match deleted {
-        Ok(partition) => (partition.start_offset(), ErrorCode::None),
+        Ok(low_watermark) => (low_watermark, ErrorCode::None),
         Err(error) => (NO_LOW_WATERMARK, error),
     };
     message!(DeleteRecordsPartitionResult { partition_index, low_watermark, error_code: error.code() })

@@ -3,7 +3,7 @@
 //! Asked for controllers (endpoint type 2, version 1 on), a broker answers MISMATCHED_ENDPOINT_TYPE, and to a type that does
 //! not exist UNSUPPORTED_ENDPOINT_TYPE. Fenced brokers are told of where they are asked for (version 2).
 //!
-//! A tagged field asks for the stages and Raft roles that this node knows, also without a metadata leader
+//! A tagged field asks for the stages and Raft roles that this node knows and for its own observations, also without a metadata leader
 //! (`chronik_wire::members`).
 //!
 //! KIP-700, KIP-919 (endpoint types), KIP-1073 (fenced brokers).
@@ -20,6 +20,7 @@ use crate::dispatch::authorize::{NOT_ASKED, Operation, Resource};
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
 use crate::net::examiner::on_another_thread;
+use crate::observe::hidden;
 
 serves!(DescribeCluster, InHandler);
 
@@ -30,16 +31,14 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeClusterRequest = request.decode()?;
     match body.endpoint_type {
         BROKERS => {
-            let (node, image) = (request.node(), request.node().metadata.image());
+            let image = request.node().metadata.image();
             let mut response = describe(&request, &body, &image);
             let is_asked = MemberCommand::from_fields(&body.unknown_tagged_fields).is_some();
             if is_asked && let Err(error) = request.check(Operation::Describe, Resource::Cluster) {
                 return request.reply(&refused(error, "The state of the nodes needs Describe on the cluster.".into()));
             }
-            if let (true, Some(cluster), Some(config)) = (is_asked, &node.cluster, &node.config.cluster) {
-                let (image, quorum, voters_max) = (Image::clone(&image), cluster.quorum(), config.voters_max);
-                let nodes = on_another_thread(move || report::nodes(&image, &quorum, voters_max)).await;
-                response.unknown_tagged_fields = MemberReport { nodes, ..MemberReport::default() }.to_fields();
+            if is_asked {
+                response.unknown_tagged_fields = own_report(&request, &image).await.to_fields();
             }
             request.reply(&response)
         }
@@ -52,6 +51,23 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
             request.reply(&refused(ErrorCode::UnsupportedEndpointType, text))
         }
     }
+}
+
+async fn own_report(request: &Request<'_>, image: &Image) -> MemberReport {
+    let (node, access) = (request.node(), request.access());
+    let observations = &node.replication.shared.observations;
+    let mut own = MemberReport {
+        unreachable: observations.unreachable(image),
+        delays: observations.delays(),
+        foreign: observations.foreign(),
+        hidden: hidden::count(image, |topic| access.sees_topic(topic)),
+        ..MemberReport::default()
+    };
+    if let Some((cluster, config)) = node.cluster.as_ref().zip(node.config.cluster.as_ref()) {
+        let (image, quorum, voters_max) = (Image::clone(image), cluster.quorum(), config.voters_max);
+        own.nodes = on_another_thread(move || report::nodes(&image, &quorum, voters_max)).await;
+    }
+    own
 }
 
 fn describe(request: &Request<'_>, body: &DescribeClusterRequest, image: &Image) -> DescribeClusterResponse {

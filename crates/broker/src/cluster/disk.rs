@@ -227,7 +227,7 @@ async fn ask(
 
 fn request(node: &Node, standing: Standing) -> HeartbeatRequest {
     let broker_epoch = node.metadata.broker_epoch();
-    let request = HeartbeatRequest { version: VERSION, node_id: node.config.node_id, ..HeartbeatRequest::default() };
+    let request = HeartbeatRequest { version: VERSION, node_id: node.config.node_id, cluster_id: Some(node.cluster_id.clone()), ..HeartbeatRequest::default() };
     match standing {
         Standing::DiskHangs { silent_ms } => HeartbeatRequest {
             // An earlier version of the program, which does not know `disk_silence`, takes this for the heartbeat of an ended process and ignores it.

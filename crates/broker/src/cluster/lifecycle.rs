@@ -174,6 +174,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         broker_epoch: node.metadata.broker_epoch(),
         applied_index: node.metadata.applied_index(),
         shuts_down,
+        cluster_id: Some(node.cluster_id.clone()),
         synced_offset: synced.answer(node.storage.durable_lsn()),
         levels: Some(Levels::OURS),
         program: node.config.program.clone(),

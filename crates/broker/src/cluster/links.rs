@@ -472,6 +472,8 @@ mod tests {
         }
         let heartbeat = HeartbeatRequest { version: VERSION + 1, ..HeartbeatRequest::default() };
         assert_eq!(peer.heartbeat(heartbeat).await.unwrap_err().code(), Code::FailedPrecondition);
+        let foreign = HeartbeatRequest { version: VERSION, cluster_id: Some("d".to_owned()), ..HeartbeatRequest::default() };
+        assert_eq!(peer.heartbeat(foreign).await.unwrap_err().code(), Code::PermissionDenied, "no refusal that stops the sender");
         assert!(heard.try_recv().is_err(), "nothing of it was taken");
 
         peer.raft(tokio_stream::once(batch(VERSION))).await.unwrap();
@@ -498,7 +500,7 @@ mod tests {
         let program = "0.1.9".to_owned();
         let register = RegisterRequest { version: VERSION, from: Some(Introduction { program, ..Introduction::default() }), ..RegisterRequest::default() };
         let refused = peer.register(register).await.unwrap_err();
-        for part in ["finalized chronik.version 1", "chronik-server 0.1.9", "downgrade --feature chronik.version=0"] {
+        for part in ["finalized chronik.version 1", "chronik-server 0.1.9", "cluster downgrade --level 0"] {
             assert!(refused.message().contains(part), "{refused}");
         }
         assert!(heard.try_recv().is_err(), "nothing of it was taken");

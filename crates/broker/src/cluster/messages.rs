@@ -284,6 +284,9 @@ pub(crate) struct HeartbeatRequest {
     /// Its logs of partitions without a leader.
     #[prost(message, repeated, tag = "40")]
     pub(crate) logs: Vec<super::log_reports::ReportedLog>,
+    /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
+    #[prost(string, optional, tag = "42")]
+    pub(crate) cluster_id: Option<String>,
 }
 
 /// See `chronik_state::metadata::hearing`.
@@ -534,6 +537,9 @@ pub(crate) struct ReplicaSizesResponse {
     /// The disk space that further replicas may take; absent if the file system does not tell.
     #[prost(uint64, optional, tag = "2")]
     pub(crate) free_bytes: Option<u64>,
+    /// The nodes to which it cannot send records.
+    #[prost(message, repeated, tag = "20")]
+    pub(crate) unreachable: Vec<chronik_wire::members::UnreachableNode>,
 }
 
 /// The replicas of one topic on one node.

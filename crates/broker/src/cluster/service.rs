@@ -142,6 +142,9 @@ impl Peer for Service {
 
     async fn heartbeat(&self, request: Request<HeartbeatRequest>) -> Result<Response<HeartbeatResponse>, Status> {
         Self::check_version(request.get_ref().version)?;
+        if let Some(cluster_id) = &request.get_ref().cluster_id {
+            self.check_cluster(cluster_id)?;
+        }
         self.ask(request, Event::Heartbeat).await
     }
 

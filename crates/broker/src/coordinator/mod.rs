@@ -4,6 +4,7 @@
 
 pub(crate) mod codec;
 pub(crate) mod consumer;
+mod fresh;
 mod group;
 pub(crate) mod groups;
 mod internal_topic;

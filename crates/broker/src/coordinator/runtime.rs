@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use chronik_state::group::Ticket;
 use chronik_state::ids::{LogId, PartitionIndex, TimestampMs};
+use chronik_state::partition::leader::Proof;
 use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
@@ -24,7 +25,7 @@ use crate::task::spawn_local;
 
 /// How long an answer waits for other replicas: the default of Kafka's `offsets.commit.timeout.ms`, and what its clients hear then
 /// (`GroupCoordinatorService.handleOperationException`). What was written may be committed yet.
-const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The first and the longest pause before a failed load is retried.
 const READ_AGAIN: Duration = Duration::from_secs(1);
@@ -76,7 +77,7 @@ impl<M: Machine> Runtime<M> {
         event: impl FnOnce(&mut M, Ticket, TimestampMs) -> M::Effects,
     ) -> Result<M::Reply, ErrorCode> {
         let shard = self.shard_of(reactor, key).await?;
-        let now = self.clock.now_ms();
+        let (now, arrival_offset) = (self.clock.now_ms(), shard.log_end_offset());
         let asked = shard.ask(reactor, now, |machine, ticket| event(machine, ticket, now));
         let answer = asked?;
         let mut stopping = reactor.node.stopping();
@@ -85,7 +86,8 @@ impl<M: Machine> Runtime<M> {
             answer = answer => answer.map_err(|_| ErrorCode::NotCoordinator)?,
             _ = stopping.wait_for(|stopping| *stopping) => return Err(ErrorCode::NotCoordinator),
         };
-        self.committed(reactor, &shard, end_offset).await?;
+        // The weaker proof keeps the heartbeats of members working below `min.insync.replicas`.
+        shard.barrier(reactor, arrival_offset, end_offset, Proof::InSyncFollow).pass(reactor).await?;
         Ok(reply)
     }
 
@@ -104,7 +106,7 @@ impl<M: Machine> Runtime<M> {
         }
     }
 
-    /// Reads the machine of `key`, and returns the result when the log is committed.
+    /// Reads the machine of `key`, and returns the result when it is committed and known to be current.
     pub(crate) async fn look<T>(
         &self,
         reactor: &Rc<Reactor>,
@@ -113,7 +115,7 @@ impl<M: Machine> Runtime<M> {
     ) -> Result<T, ErrorCode> {
         let shard = self.shard_of(reactor, key).await?;
         let (found, end_offset) = shard.look(query)?;
-        self.committed(reactor, &shard, end_offset).await?;
+        shard.barrier(reactor, end_offset, end_offset, Proof::NoSuccessor).pass(reactor).await?;
         Ok(found)
     }
 
@@ -123,11 +125,16 @@ impl<M: Machine> Runtime<M> {
         reactor: &Rc<Reactor>,
         query: impl Fn(&M) -> T,
     ) -> Result<Vec<T>, ErrorCode> {
-        let mut found = Vec::new();
-        for shard in self.shards_in_use(reactor).await? {
+        let shards = self.shards_in_use(reactor).await?;
+        let (mut found, mut barriers) = (Vec::new(), Vec::new());
+        for shard in &shards {
             let (known, end_offset) = shard.look(&query)?;
-            self.committed(reactor, &shard, end_offset).await?;
+            // One partition below `min.insync.replicas` must not fail the whole list.
+            barriers.push(shard.barrier(reactor, end_offset, end_offset, Proof::InSyncFollow));
             found.push(known);
+        }
+        for barrier in barriers {
+            barrier.pass(reactor).await?;
         }
         Ok(found)
     }

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use chronik_state::group::{CommitRequest, GroupError, PartitionResults};
 use chronik_state::ids::LogId;
+use chronik_state::partition::leader::Proof;
 use chronik_state::partition::producers::Marker;
 use chronik_state::transaction::Producer;
 use chronik_wire::ErrorCode;
@@ -42,6 +43,7 @@ impl Coordinator {
                 code => return Err(code),
             }
         }
+        let arrival_offset = shard.log_end_offset();
         let (results, end_offset) = shard.change(reactor, self.now_ms(), |groups, output| {
             let (records, results) = groups.decide_commit(request, output.now).map_err(errors::group)?;
             if !records.is_empty() {
@@ -54,7 +56,7 @@ impl Coordinator {
             }
             Ok(results)
         })?;
-        self.committed(reactor, &shard, end_offset).await?;
+        shard.barrier(reactor, arrival_offset, end_offset, Proof::InSyncFollow).pass(reactor).await?;
         results
     }
 

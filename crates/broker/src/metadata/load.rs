@@ -19,7 +19,7 @@ use chronik_state::ids::LogId;
 use chronik_state::metadata::record::{BrokerRecord, Endpoint, Record};
 use chronik_state::metadata::succession::TakenOver;
 use chronik_state::metadata::{
-    BrokerRegistration, CHRONIK_VERSION, ClusterStart, ControllerSettings, Image, LastRun, MetadataError, Restart, SupportedFeature,
+    BrokerRegistration, ClusterStart, ControllerSettings, Image, LastRun, MetadataError, Restart, SupportedFeature,
 };
 use thiserror::Error;
 use tracing::{info, warn};
@@ -232,8 +232,8 @@ fn lead_alone(council: &mut Council, config: &Config, identity: &Identity) -> Re
     if let (Some(level), Some(_)) = (raised.as_ref().and_then(Record::finalizes), controller.image().cluster_id()) {
         info!(
             "chronik.version is now {level}: earlier versions of chronik-server cannot open this data directory any \
-             more. To go back to an earlier version, first run kafka-features.sh --bootstrap-server HOST:PORT \
-             downgrade --feature {CHRONIK_VERSION}=0, then stop this node"
+             more. To go back to an earlier version, first run chronik-server cluster \
+             downgrade --level 0, then stop this node"
         );
     }
     let records: Vec<Record> = admitted.records.into_iter().chain(raised).collect();

@@ -1,5 +1,6 @@
 //! A node as it is seen from outside, from before it is up until it has ended: does it live, is it ready, how is its cluster.
 
+pub(crate) mod hidden;
 pub(crate) mod report;
 
 use std::sync::{Arc, OnceLock, Weak};

@@ -149,7 +149,21 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
     for held in crate::metrics::transactions::held_back(node, image) {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }
+    add_observations(&mut examination, node, image);
     examination.finish()
+}
+
+/// A node knows only its own connections.
+fn add_observations(examination: &mut Examination, node: &Node, image: &Image) {
+    let (own, observations) = (node.config.node_id, &node.replication.shared.observations);
+    for peer in observations.unreachable(image) {
+        examination.wal_unreachable(own, peer.id, &peer.address, &peer.reason);
+    }
+    let delays: Vec<_> = observations.delays().iter().map(|delay| (delay.id, delay.delay_ms)).collect();
+    examination.follower_delays(own, &delays);
+    for foreign in observations.foreign() {
+        examination.other_cluster_calls(&foreign.cluster_id, foreign.id, &foreign.host);
+    }
 }
 
 /// Returns the nodes of the image. `[[peers]]` may still list removed ones.
@@ -281,6 +295,6 @@ fn lags(node: &Node) -> BTreeMap<BrokerId, i64> {
     lags
 }
 
-fn host_port(host: &str, port: u16) -> String {
+pub(crate) fn host_port(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

@@ -9,7 +9,7 @@ use chronik_log::batch::batches;
 use chronik_log::records::trim_filler;
 use chronik_log::{ReadError, ReadRequest};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
-use chronik_state::partition::leader::{Effects, Lag, NotEnoughReplicas, Outcome};
+use chronik_state::partition::leader::{Effects, Lag, NotEnoughReplicas, Outcome, Probe, Proof};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
 
@@ -80,6 +80,8 @@ impl Fed {
 pub(crate) enum Shipment {
     /// A frame and its batches; there may be more.
     Frame(Frame, Vec<u8>),
+    /// A probe, which needs no room; there may be more.
+    Probe(Probe),
     /// Nothing, or nothing for which there is room.
     Nothing,
     /// The session is over.
@@ -178,14 +180,21 @@ impl Partition {
         leader.followers().filter_map(|id| Some((id, leader.lag_of(id, now_ms)?))).collect()
     }
 
-    /// A follower asks to be fed.
-    pub(crate) fn on_replicate(self: &Arc<Self>, asked: &Replicate) -> Answer {
+    /// A follower asks to be fed. `may_probe`: all nodes understand probes.
+    pub(crate) fn on_replicate(self: &Arc<Self>, asked: &Replicate, may_probe: bool) -> Answer {
         let mut role = self.role.lock();
         let (answer, effects) = match &mut *role {
             Role::Leader(leader) => {
                 leader.on_log_start(self.log.log_start_offset());
                 let id = asked.broker_id;
-                let is_awaited = leader.confirmed(id).is_none() && leader.in_sync().any(|member| member == id);
+                let is_in_sync = leader.in_sync().any(|member| member == id);
+                let is_awaited = leader.confirmed(id).is_none() && is_in_sync;
+                if !may_probe {
+                    leader.end_probes();
+                } else if !is_in_sync && self.settings().tier.is_none() {
+                    // It may have missed a DeleteRecords, also one of an earlier leader.
+                    leader.probe(Proof::LogStart, steady_ms());
+                }
                 let (answer, effects) = leader.on_replicate(asked, &self.epochs(), steady_ms());
                 if is_awaited && matches!(answer.verdict, Verdict::Stream(_)) {
                     self.count_discovery();
@@ -247,8 +256,10 @@ impl Partition {
         let Some(link) = self.link.get() else { return };
         self.confirm_rest();
         let lost = link.lost_proposal.swap(NO_PROPOSAL, Ordering::AcqRel);
+        let mut repeats_probes = false;
         self.change(|role| {
             let Role::Leader(leader) = role else { return Effects::default() };
+            repeats_probes = leader.repeat_probes();
             leader.on_log_start(self.log.log_start_offset());
             let mut effects = leader.on_tick(steady_ms());
             if let Some(end_offset) = self.log.durable_end_offset() {
@@ -260,7 +271,7 @@ impl Partition {
             }
             effects
         });
-        if link.told_log_start.swap(self.log.log_start_offset(), Ordering::AcqRel) < self.log.log_start_offset() {
+        if link.told_log_start.swap(self.log.log_start_offset(), Ordering::AcqRel) < self.log.log_start_offset() || repeats_probes {
             self.is_ready(link);
         }
     }
@@ -282,7 +293,10 @@ impl Partition {
     /// (`room`). What a frame says of offsets is of one moment (KAFKA-7104).
     pub(crate) fn next_shipment(&self, fed: &mut Fed, room: bool) -> Result<Shipment, ReadError> {
         let (from, high_watermark) = {
-            let Role::Leader(leader) = &*self.role.lock() else { return Ok(Shipment::Over) };
+            let Role::Leader(leader) = &mut *self.role.lock() else { return Ok(Shipment::Over) };
+            if let Some(probe) = leader.next_probe(fed.session) {
+                return Ok(Shipment::Probe(probe));
+            }
             let Some((_, from)) = leader.next_frame(fed.session) else { return Ok(Shipment::Over) };
             (from, leader.high_watermark())
         };

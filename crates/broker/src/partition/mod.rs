@@ -9,6 +9,7 @@ pub(crate) mod examine;
 pub(crate) mod find;
 pub(crate) mod follow;
 pub(crate) mod lead;
+pub(crate) mod probe;
 mod purged;
 pub(crate) mod read;
 pub(crate) mod registry;

@@ -21,6 +21,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::Notify;
 use tokio::time::{timeout, timeout_at};
 
+use super::delay::ConfirmationDelay;
+use super::echo::Echoes;
 use super::frame::{self, Damaged, Message, Speaker};
 use super::thread::Hub;
 use crate::partition::Partition;
@@ -39,6 +41,8 @@ const ON_THE_WAY_BYTES_MAX: usize = 64 << 20;
 const LANES_MAX: usize = 200_000;
 /// Ticks after which a follower may ask again for records that are damaged.
 pub(super) const DAMAGED_AGAIN_TICKS: u32 = 30;
+/// A shorter delay is not worth the check whether its follower is in sync.
+const NOTABLE_DELAY: Duration = Duration::from_millis(5);
 /// How long one connection keeps the thread.
 const TURN: Duration = Duration::from_millis(1);
 
@@ -92,6 +96,8 @@ pub(super) struct Channel {
     starved: RefCell<FxHashSet<LogId>>,
     /// Sessions that ended as their records could not be read this time.
     broken_off: RefCell<Vec<BrokenOff>>,
+    echoes: Echoes,
+    pub(super) delay: RefCell<ConfirmationDelay>,
     /// Something stands in line.
     wake: Notify,
     /// Since when nothing has come, though this side listens.
@@ -153,6 +159,8 @@ impl Channel {
             bytes_on_the_way: Cell::new(0),
             starved: RefCell::default(),
             broken_off: RefCell::default(),
+            echoes: Echoes::default(),
+            delay: RefCell::default(),
             wake: Notify::new(),
             listens_since: Cell::new(None),
             closed: Cell::new(None),
@@ -260,6 +268,17 @@ impl Channel {
                 self.on_ack(hub, id, ack);
                 Ok(())
             }
+            (Message::Echo(id, session, number), Direction::Leads) => {
+                hub.partition(id).into_iter().for_each(|partition| partition.on_echo(session, number));
+                Ok(())
+            }
+            (Message::Probe(id, session, probe), Direction::Follows) => {
+                if hub.partition(id).is_some() {
+                    self.echoes.on_probe(id, session, probe);
+                    self.note_ready(id);
+                }
+                Ok(())
+            }
             (Message::Answer(id, answer), Direction::Follows) => {
                 let Some(partition) = hub.partition(id) else { return Ok(()) };
                 let followed = partition.on_answer(self.peer, answer);
@@ -284,7 +303,8 @@ impl Channel {
     fn on_replicate(&self, hub: &Hub, id: LogId, asked: &Replicate) -> Result<(), Ended> {
         // Of a partition that this node has not heard of yet, no more is known than of a leadership.
         let unknown = || asked.answer(Verdict::UnknownEpoch);
-        let answer = hub.partition(id).map_or_else(unknown, |partition| partition.on_replicate(asked));
+        let may_probe = hub.node.metadata.image().is_level_6();
+        let answer = hub.partition(id).map_or_else(unknown, |partition| partition.on_replicate(asked, may_probe));
         let mut lanes = self.lanes.borrow_mut();
         let lane = lanes.entry(id).or_default();
         if let Verdict::Stream(session) = answer.verdict {
@@ -301,6 +321,7 @@ impl Channel {
 
     fn on_ack(&self, hub: &Hub, id: LogId, ack: Ack) {
         hub.partition(id).into_iter().for_each(|partition| partition.on_ack(ack));
+        self.measure(hub, id, ack);
         let mut lanes = self.lanes.borrow_mut();
         let Some(fed) =
             lanes.get_mut(&id).and_then(|lane| lane.fed.as_mut()).filter(|fed| fed.session() == ack.session)
@@ -315,6 +336,16 @@ impl Channel {
             self.note_ready(id);
         }
         self.make_room(come);
+    }
+
+    /// A follower that catches up delays no producer.
+    fn measure(&self, hub: &Hub, id: LogId, ack: Ack) {
+        let mut delay = self.delay.borrow_mut();
+        let Some(took) = delay.on_confirmed(id, ack.written_end_offset) else { return };
+        let is_in_sync = |partition: Arc<Partition>| partition.holders_of(0).iter().any(|(holder, _)| *holder == self.peer);
+        if took < NOTABLE_DELAY || hub.partition(id).is_some_and(is_in_sync) {
+            delay.record(took);
+        }
     }
 
     /// So many bytes are not on their way any more.
@@ -398,11 +429,12 @@ impl Channel {
     }
 
     fn say(&self, hub: &Hub, id: LogId, out: &mut BytesMut) -> bool {
-        let Some(says) = hub.partition(id).and_then(|partition| partition.says_to(self.peer)) else { return false };
-        let message = match says {
-            Says::Ask(ask) => Message::Replicate(id, ask),
-            Says::Ack(ack) => Message::Ack(id, ack),
+        let message = match hub.partition(id).and_then(|partition| partition.says_to(self.peer)) {
+            Some(Says::Ask(ask)) => Some(Message::Replicate(id, ask)),
+            Some(Says::Ack(ack)) => Some(Message::Ack(id, ack)),
+            None => self.echoes.next(hub, self.peer, id),
         };
+        let Some(message) = message else { return false };
         frame::encode(&message, out);
         true
     }
@@ -447,7 +479,14 @@ impl Channel {
                     hub.throttle.spend(bytes.len(), tokio::time::Instant::now());
                 }
                 self.bytes_on_the_way.set(self.bytes_on_the_way.get() + fed.bytes_on_the_way() - before);
+                if let Some(last) = frame.batches.last() {
+                    self.delay.borrow_mut().on_sent(id, last.last_offset + 1);
+                }
                 frame::encode(&Message::Records(id, frame, &bytes), out);
+                return true;
+            }
+            Ok(Shipment::Probe(probe)) => {
+                frame::encode(&Message::Probe(id, fed.session(), probe), out);
                 return true;
             }
             Ok(Shipment::Nothing) => {

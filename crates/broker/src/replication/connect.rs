@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use chronik_security::nodes::{Incoming, NodeStream};
 use chronik_state::ids::BrokerId;
+use chronik_wire::members::UnreachableNode;
 use prost::Message as _;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -105,19 +106,24 @@ fn asked(hub: &Hub) -> Option<&Dns> {
 async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<Notify>) {
     let mut pause = Pause::new();
     let mut at = 0;
+    let observations = &hub.node.replication.shared.observations;
     loop {
         let places = dns::places(asked(&hub), id, dns::WAL, std::slice::from_ref(&address)).await;
-        let address = &places[at % places.len()];
+        let (listed, address) = (&address, &places[at % places.len()]);
+        let broker_epoch = hub.peers().others.get(&id).map_or(-1, |peer| peer.broker_epoch);
         match timeout(HANDSHAKE_MAX, dial(&hub, id, address)).await.unwrap_or(Err(Refused::Slow)) {
             Ok((stream, peer_epoch)) => {
                 info!(node = id, "connected to node {id} to replicate this node's partitions");
                 pause = Pause::new();
+                observations.on_connected(id);
                 let channel = Channel::new(id, peer_epoch, Direction::Leads);
                 hub.dialled(&channel);
                 serve(&hub, &channel, stream).await;
             }
             Err(refused) => {
                 at += 1;
+                let listed = crate::observe::report::host_port(&listed.host, listed.port);
+                observations.on_dial_failed(broker_epoch, UnreachableNode { id, address: listed, reason: refused.to_string() });
                 match pause.is_worth_a_word() {
                     true => info!(node = id, host = %address.host, port = address.port, "cannot connect to node {id}: {refused}"),
                     false => debug!(node = id, "cannot connect to node {id}: {refused}"),
@@ -232,9 +238,26 @@ async fn answer_first(hub: &Hub, stream: &mut NodeStream) -> Result<First, Refus
         Message::Requests(body) => return check_opening(hub, body).map(First::Requests),
         _ => return Err(Refused::NoHello),
     };
+    note_other_cluster(hub, &hello, stream.peer());
     check(hub, &hello)?;
     say_hello(hub, hello.from, stream).await?;
     Ok(First::Hello(hello))
+}
+
+/// A cluster that expects its own member of this number here shares addresses with this one, and so perhaps clients.
+fn note_other_cluster(hub: &Hub, hello: &Hello, peer: std::net::SocketAddr) {
+    let node = &hub.node;
+    if hello.cluster_id != node.cluster_id
+        && hello.to == node.config.node_id
+        && node.cluster.is_some()
+        && node.replication.shared.observations.on_foreign(&hello.cluster_id, hello.from, peer.ip())
+    {
+        warn!(
+            %peer, node = hello.from, cluster_id = ?hello.cluster_id,
+            "a node of another cluster takes this node for its member: clients may reach either cluster. To see both: \
+             chronik-server cluster status"
+        );
+    }
 }
 
 async fn say_hello(hub: &Hub, to: BrokerId, stream: &mut NodeStream) -> Result<(), Refused> {

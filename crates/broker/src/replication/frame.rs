@@ -14,6 +14,7 @@
 use bytes::{Buf, BufMut, BytesMut};
 use chronik_log::batch::{BatchError, BatchView, UNCHECKED_BYTES, ValidBatch, batches};
 use chronik_state::ids::{BrokerId, LogId, OFFSET_MAX, TopicId};
+use chronik_state::partition::leader::Probe;
 use chronik_state::partition::stream::{Ack, Answer, BatchBounds, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
 
@@ -61,6 +62,10 @@ pub(crate) enum Message<'a> {
     Requests(&'a [u8]),
     /// Before the first records of a session: the leader's log may lack tombstones and markers before this offset.
     Purged(LogId, SessionId, i64),
+    /// The leader asks for an echo. From level 6 on.
+    Probe(LogId, SessionId, Probe),
+    /// The follower confirms the probe of this number.
+    Echo(LogId, SessionId, u64),
     /// Of a later version, and of a kind that may be skipped.
     Later(u8),
 }
@@ -104,6 +109,8 @@ mod kind {
     pub(super) const GUIDE: u8 = 7;
     pub(super) const REQUESTS: u8 = 8;
     pub(super) const PURGED: u8 = 128;
+    pub(super) const PROBE: u8 = 140;
+    pub(super) const ECHO: u8 = 141;
     /// From here on whoever does not know a kind skips the frame.
     pub(super) const OPTIONAL: u8 = 128;
 }
@@ -138,6 +145,17 @@ pub(crate) fn encode(message: &Message<'_>, out: &mut BytesMut) {
             put_log(*log, out);
             put_session(*session, out);
             out.put_i64(*offset);
+        }
+        Message::Probe(log, session, probe) => {
+            put_log(*log, out);
+            put_session(*session, out);
+            out.put_u64(probe.number);
+            out.put_i64(probe.log_start_offset);
+        }
+        Message::Echo(log, session, number) => {
+            put_log(*log, out);
+            put_session(*session, out);
+            out.put_u64(*number);
         }
         Message::Answer(log, answer) => put_answer(*log, answer, out),
         Message::Records(log, frame, bytes) => {
@@ -223,6 +241,8 @@ fn kind_of(message: &Message<'_>) -> u8 {
         Message::Hello(_) => kind::HELLO,
         Message::Replicate(..) => kind::REPLICATE,
         Message::Purged(..) => kind::PURGED,
+        Message::Probe(..) => kind::PROBE,
+        Message::Echo(..) => kind::ECHO,
         Message::Answer(..) => kind::ANSWER,
         Message::Records(..) => kind::RECORDS,
         Message::Ack(..) => kind::ACK,
@@ -324,6 +344,11 @@ fn take_message<'a>(kind: u8, body: &mut &'a [u8], speaker: Speaker) -> Result<M
         kind::GUIDE => Message::Guide(std::mem::take(body)),
         kind::REQUESTS => Message::Requests(std::mem::take(body)),
         kind::PURGED => Message::Purged(take_log(body)?, take_session(body)?, offset(body)?),
+        kind::PROBE => {
+            let (log, session) = (take_log(body)?, take_session(body)?);
+            Message::Probe(log, session, Probe { number: body.try_get_u64()?, log_start_offset: offset(body)? })
+        }
+        kind::ECHO => Message::Echo(take_log(body)?, take_session(body)?, body.try_get_u64()?),
         _ if kind >= kind::OPTIONAL => Message::Later(kind),
         _ => return Err(Wrong),
     })
@@ -458,6 +483,8 @@ mod tests {
             Message::Records(LOG, frame(records), records),
             Message::Ack(LOG, Ack { session: SESSION, written_end_offset: 9, durable_end_offset: 8 }),
             Message::Over(LOG, SESSION),
+            Message::Probe(LOG, SESSION, Probe { number: 4, log_start_offset: 15 }),
+            Message::Echo(LOG, SESSION, 4),
             Message::Guide(b"whatever the two have to say"),
             Message::Requests(b"an opening"),
         ];

@@ -14,9 +14,12 @@
 
 mod channel;
 mod connect;
+mod delay;
+mod echo;
 mod followers;
 mod frame;
 mod guide;
+mod observations;
 mod receiver;
 pub(crate) mod requests;
 #[cfg(test)]
@@ -84,6 +87,7 @@ pub(crate) struct Shared {
     catch_up_rate: AtomicU64,
     /// How long it takes until a leader feeds those who follow it.
     pub(crate) discovery: Histogram,
+    pub(crate) observations: observations::Observations,
     ready: Mutex<Vec<Arc<Partition>>>,
     peers: Mutex<Peers>,
     /// Something above has changed.
@@ -140,6 +144,7 @@ impl Replication {
                 lag_max_ms,
                 catch_up_rate: AtomicU64::new(u64::MAX),
                 discovery: Histogram::default(),
+                observations: Default::default(),
                 ready: Mutex::default(),
                 peers: Mutex::default(),
                 wake: Notify::new(),

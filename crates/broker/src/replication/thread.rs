@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::hearing::Hearing;
+use chronik_wire::members::FollowerDelay;
 use rustc_hash::FxHashMap;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
@@ -160,6 +161,7 @@ impl Hub {
                     self.dialled.borrow().values().for_each(|channel| channel.on_tick());
                     self.wake_resting();
                     self.note_hearing();
+                    self.note_delays();
                     self.report_leader();
                 }
                 () = until(self.ask_again_at.get()) => self.ask_again(),
@@ -188,6 +190,13 @@ impl Hub {
             }
         }
         *self.node.replication.shared.hearing.lock() = hearing;
+    }
+
+    fn note_delays(&self) {
+        let delay = |channel: &Rc<Channel>| {
+            Some(FollowerDelay { id: channel.peer, delay_ms: channel.delay.borrow_mut().on_tick()?.as_millis() as u64 })
+        };
+        self.node.replication.shared.observations.set_delays(self.dialled.borrow().values().filter_map(delay).collect());
     }
 
     /// Logs when a follower loses its configured leader, and when it has it back.

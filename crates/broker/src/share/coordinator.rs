@@ -10,6 +10,7 @@ use chronik_log::batch::BatchView;
 use chronik_log::records::{self, BatchBuilder};
 use chronik_state::ids::{LogId, TimestampMs};
 use chronik_state::metadata::Image;
+use chronik_state::partition::leader::Proof;
 use chronik_state::share::store::{Command, Entry, ShareStore, StateRecord};
 use chronik_wire::ErrorCode;
 
@@ -51,6 +52,7 @@ pub(crate) async fn ask(reactor: &Rc<Reactor>, group_id: &str, query: &Query) ->
 pub(crate) async fn serve(reactor: &Rc<Reactor>, group_id: &str, query: &Query) -> Option<Entries> {
     let runtime = &reactor.node.shares.coordinator;
     let shard = runtime.shard_of(reactor, group_id).await.ok()?;
+    let arrival_offset = shard.log_end_offset();
     let (entries, end_offset) = match query {
         Query::List => shard.look(|store| store.entries_of(group_id)).ok()?,
         Query::Run(commands) => {
@@ -62,7 +64,7 @@ pub(crate) async fn serve(reactor: &Rc<Reactor>, group_id: &str, query: &Query) 
             shard.look(|_| entries).ok()?
         }
     };
-    runtime.committed(reactor, &shard, end_offset).await.ok()?;
+    shard.barrier(reactor, arrival_offset, end_offset, Proof::NoSuccessor).pass(reactor).await.ok()?;
     Some(entries)
 }
 

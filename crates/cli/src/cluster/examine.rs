@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use chronik_client::members::{self, MemberNode, MemberReport};
-use chronik_state::health::{Examination, Health, NodeFacts, NodeState, PartitionFacts, RaftRole, Shortage, Stage};
+use chronik_state::health::{
+    Examination, Health, HiddenTopics, NodeFacts, NodeState, PartitionFacts, RaftRole, Shortage, Stage,
+};
 
 use super::gather::{Found, Own};
 use super::speaker::Silence;
@@ -40,8 +42,32 @@ pub(super) fn examine(found: &Found) -> Health {
         for ((topic, partition), age_ms) in &own.transaction_ages_ms {
             examination.open_transaction(topic, *partition, *age_ms);
         }
+        add_observations(&mut examination, id, &own.report);
+    }
+    for (address, cluster_id) in &found.other_clusters {
+        examination.other_cluster_answers(cluster_id, address);
+    }
+    if let Some(hidden) =
+        MemberReport::from_fields(&found.cluster.unknown_tagged_fields).and_then(|report| report.hidden)
+    {
+        examination.hidden(HiddenTopics {
+            topics: hidden.topics as usize,
+            unavailable_partitions: hidden.unavailable_partitions as usize,
+            under_replicated_partitions: hidden.under_replicated_partitions as usize,
+        });
     }
     examination.finish()
+}
+
+fn add_observations(examination: &mut Examination, id: i32, report: &MemberReport) {
+    for peer in &report.unreachable {
+        examination.wal_unreachable(id, peer.id, &peer.address, &peer.reason);
+    }
+    let delays: Vec<_> = report.delays.iter().map(|delay| (delay.id, delay.delay_ms)).collect();
+    examination.follower_delays(id, &delays);
+    for foreign in &report.foreign {
+        examination.other_cluster_calls(&foreign.cluster_id, foreign.id, &foreign.host);
+    }
 }
 
 /// Returns the nodes that the metadata names.

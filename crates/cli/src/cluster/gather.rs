@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_broker::health::TierStatus;
-use chronik_client::members::MemberCommand;
+use chronik_client::members::{MemberCommand, MemberReport};
 use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
@@ -49,7 +49,7 @@ pub(super) struct Found {
     pub(super) metadata: MetadataResponse,
     /// None while nobody leads.
     pub(super) quorum: Option<Quorum>,
-    /// `min.insync.replicas` of the topics that lack copies.
+    /// `min.insync.replicas` of the topics whose health depends on it.
     pub(super) minima: BTreeMap<String, i32>,
     /// Partitions that move, by topic and index.
     pub(super) moves: Moves,
@@ -59,6 +59,8 @@ pub(super) struct Found {
     pub(super) own: BTreeMap<i32, Result<Own, Silence>>,
     /// Addresses of the list that did not answer, without those that are no longer a member's.
     pub(super) silent: Vec<(Target, Silence)>,
+    /// The ids of other clusters, by the addresses of the list or of members at which they answer.
+    pub(super) other_clusters: BTreeMap<String, String>,
 }
 
 /// The metadata's Raft group.
@@ -108,6 +110,8 @@ pub(super) struct Own {
     /// The age of the oldest open transaction, for the partitions that it leads.
     pub(super) transaction_ages_ms: BTreeMap<(String, i32), u64>,
     pub(super) tiered: BTreeMap<(String, i32), TierStatus>,
+    /// Its observations of the connections between nodes.
+    pub(super) report: MemberReport,
 }
 
 /// Asks the targets; if none answers, why.
@@ -118,6 +122,7 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
     }
     let mut ways = Ways::of(targets, settings);
     let mut silent = silent;
+    keep_one_cluster(&mut speakers, &mut silent).await;
     let heard: Vec<String> = speakers.iter().map(|(target, _)| target.address.clone()).collect();
     loop {
         let Some((target, mut speaker)) = speakers.pop_front() else { return Err(silent) };
@@ -138,17 +143,48 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
             Some(leader) if !unheard.contains_key(&leader.broker_id) => ask_leader(&ways.to(leader), settings).await,
             _ => None,
         };
+        let at_leader = at_leader.filter(|(_, _, answer, _)| answer.cluster_id == cluster.cluster_id);
         let (answered_by, mut speaker, cluster, metadata) = match at_leader {
             Some((address, speaker, cluster, metadata)) => (address, speaker, cluster, metadata),
             None => (target.address, speaker, cluster, metadata),
         };
-        let (moves, metadata) = moving::ask(&mut speaker, metadata).await;
-        let minima = minima(&mut speaker, &metadata, quorum.is_some()).await;
+        // Only a metadata leader lists the moves.
+        let (moves, metadata) = if quorum.is_some() { moving::ask(&mut speaker, metadata).await } else { (Moves::new(), metadata) };
+        let minima = minima(&mut speaker, &metadata, quorum.is_some(), cluster.brokers.len()).await;
         let own = ask_each(&cluster, &metadata, &ways, unheard).await;
         let is_current = |id| ways.listed.contains_key(&id) && cluster.brokers.iter().any(|broker| broker.broker_id == id);
         silent.retain(|(target, _)| target.id.is_none_or(is_current));
         let listed_peers = targets.iter().filter_map(|target| target.id).collect();
-        return Ok(Found { answered_by, cluster, metadata, quorum, minima, moves, listed_peers, own, silent });
+        let of_members = cluster.brokers.iter().filter_map(|broker| Some((ways.to(broker), own.get(&broker.broker_id)?.as_ref().err()?)));
+        let all = of_members.chain(silent.iter().map(|(target, silence)| (target.address.clone(), silence)));
+        let other_clusters = all.filter_map(|(address, silence)| match silence {
+            Silence::OtherCluster(id) => Some((address, id.clone())),
+            _ => None,
+        });
+        let other_clusters = other_clusters.collect();
+        return Ok(Found { answered_by, cluster, metadata, quorum, minima, moves, listed_peers, own, silent, other_clusters });
+    }
+}
+
+/// If the addresses lead to several clusters, keeps those of the cluster with the most of them, or else of the first.
+async fn keep_one_cluster(speakers: &mut Speakers, silent: &mut Vec<(Target, Silence)>) {
+    let mut questions = JoinSet::new();
+    for (at, (target, mut speaker)) in speakers.drain(..).enumerate() {
+        questions.spawn(async move {
+            let id = ask_cluster(&mut speaker).await.map(|answer| answer.cluster_id.to_string());
+            (at, id, target, speaker)
+        });
+    }
+    let mut answers = questions.join_all().await;
+    answers.sort_by_key(|(at, ..)| *at);
+    let ids: Vec<String> = answers.iter().filter_map(|(_, id, ..)| id.as_ref().ok().filter(|id| !id.is_empty()).cloned()).collect();
+    let chosen = ids.iter().rev().max_by_key(|id| ids.iter().filter(|other| other == id).count());
+    for (_, id, target, speaker) in answers {
+        match id {
+            Ok(id) if !id.is_empty() && Some(&id) != chosen => silent.push((target, Silence::OtherCluster(id))),
+            Ok(_) => speakers.push_back((target, speaker)),
+            Err(silence) => silent.push((target, silence)),
+        }
     }
 }
 
@@ -171,7 +207,7 @@ impl Ways {
         for broker in cluster.brokers.iter().filter(|broker| !broker.is_fenced) {
             let (id, advertised, settings) = (broker.broker_id, address(&broker.host, broker.port), self.settings.clone());
             let is_old = |target: &Target| target.id == Some(id) && target.address != advertised;
-            if silent.iter().any(|(target, silence)| is_old(target) && matches!(silence, Silence::NotReached(_))) {
+            if silent.iter().any(|(target, silence)| is_old(target) && matches!(silence, Silence::NotReached(_) | Silence::OtherCluster(_))) {
                 questions.spawn(async move {
                     // Each node names itself as the controller.
                     ask_cluster(&mut Speaker::greet(&advertised, &settings).await.ok()?).await.ok().filter(|answer| answer.controller_id == id)
@@ -310,13 +346,13 @@ pub(super) async fn ask_metadata(speaker: &mut Speaker) -> Option<MetadataRespon
     speaker.ask(12, &request).await.ok().filter(|metadata| metadata.error_code == 0)
 }
 
-/// Of topics that lack copies: of the others nobody asks how many they may lack. While nobody leads the metadata it does not say
-/// which ones do.
-async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, is_led: bool) -> BTreeMap<String, i32> {
+/// Returns the minima of the topics that lack in-sync replicas, or have fewer replicas than there are `nodes`. Without a metadata
+/// leader the in-sync sets may be old, so all topics are asked for.
+async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, is_led: bool, nodes: usize) -> BTreeMap<String, i32> {
     let lacking = metadata.topics.iter().filter(|topic| {
         !is_led
             || topic.partitions.iter().any(|partition| {
-                partition.isr_nodes.len() < partition.replica_nodes.len() || !partition.offline_replicas.is_empty()
+                partition.isr_nodes.len() < partition.replica_nodes.len().max(nodes) || !partition.offline_replicas.is_empty()
             })
     });
     let resources: Vec<_> = lacking
@@ -353,13 +389,14 @@ async fn ask_each(
     let heard: Vec<_> = cluster.brokers.iter().filter(|broker| !unheard.contains_key(&broker.broker_id)).collect();
     let mut own: BTreeMap<_, _> = unheard.into_iter().map(|(id, silence)| (id, Err(silence))).collect();
     for together in heard.chunks(ASKED_TOGETHER) {
-        own.extend(ask_some(together, metadata, ways).await);
+        own.extend(ask_some(together, cluster.cluster_id.as_str(), metadata, ways).await);
     }
     own
 }
 
 async fn ask_some(
     brokers: &[&DescribeClusterBroker],
+    cluster_id: &str,
     metadata: &MetadataResponse,
     ways: &Ways,
 ) -> BTreeMap<i32, Result<Own, Silence>> {
@@ -367,8 +404,8 @@ async fn ask_some(
     for broker in brokers {
         let (id, address) = (broker.broker_id, ways.to(broker));
         let led = kept(metadata, |partition| partition.leader_id == id);
-        let settings = ways.settings.clone();
-        questions.spawn(async move { (id, ask_own(id, &address, &settings, led).await) });
+        let (settings, cluster_id) = (ways.settings.clone(), cluster_id.to_owned());
+        questions.spawn(async move { (id, ask_own(id, &cluster_id, &address, &settings, led).await) });
     }
     let mut own = BTreeMap::new();
     let mut followers = JoinSet::new();
@@ -404,9 +441,16 @@ fn kept(
     topics.filter(|(_, partitions)| !partitions.is_empty()).collect()
 }
 
-async fn ask_own(id: i32, address: &str, settings: &Settings, led: Partitions) -> Result<(Speaker, Own), Silence> {
+async fn ask_own(id: i32, cluster_id: &str, address: &str, settings: &Settings, led: Partitions) -> Result<(Speaker, Own), Silence> {
     let mut speaker = Speaker::greet(address, settings).await?;
     let mut own = Own::default();
+    if let Ok(answer) = ask_cluster(&mut speaker).await {
+        // A follower that has not copied the metadata of its leader yet names no cluster.
+        if answer.cluster_id.as_str() != cluster_id && !answer.cluster_id.is_empty() && !cluster_id.is_empty() {
+            return Err(Silence::OtherCluster(answer.cluster_id.to_string()));
+        }
+        own.report = MemberReport::from_fields(&answer.unknown_tagged_fields).unwrap_or_default();
+    }
     let request = message!(DescribeLogDirsRequest { topics: None });
     if let Ok(response) = speaker.ask(4, &request).await {
         let known = |bytes: i64| u64::try_from(bytes).ok();

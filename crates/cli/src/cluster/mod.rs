@@ -1,5 +1,6 @@
 //! `cluster`: what is asked of a running cluster, through the port for clients, of any node that answers.
 
+mod advice;
 pub(crate) mod arguments;
 mod examine;
 mod gather;
@@ -20,6 +21,7 @@ use crate::connection::Failure;
 use crate::connection::targets::Target;
 use crate::exit::Exit;
 use crate::print;
+use advice::Advice;
 use arguments::StatusArguments;
 use speaker::Silence;
 
@@ -45,13 +47,14 @@ pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags) -> Exit {
     };
     match runtime.block_on(gather::gather(&targets, &settings)) {
         Ok(found) => {
-            let health = examine::examine(&found);
+            let (mut health, advice) = (examine::examine(&found), Advice::of(&arguments.connection));
+            health.problems.iter_mut().for_each(|problem| problem.fix = advice.complete(&problem.fix));
             for (target, silence) in &found.silent {
                 print::remark(&format!("{}{} {silence}", target.address, of_node(target)));
             }
             match arguments.output.document() {
-                Some(output) => print::document(&report::json(&found, &health), output),
-                None => print::out(&report::table(&found, &health, arguments.output)),
+                Some(output) => print::document(&report::json(&found, &health, &advice), output),
+                None => print::out(&report::table(&found, &health, &advice, arguments.output)),
             }
             if health.verdict == Verdict::Healthy { Exit::Done } else { Exit::Unhealthy }
         }

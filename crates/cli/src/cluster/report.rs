@@ -4,6 +4,7 @@ use chronik_state::health::{Affected, Health, NodeHealth, NodeState, RaftRole, S
 use chronik_state::metadata::CHRONIK_VERSION;
 use serde_json::{Value as Json, json};
 
+use super::advice::Advice;
 use super::arguments::StatusOutput;
 use super::examine::lags;
 use super::gather::{Found, Own, address};
@@ -15,7 +16,7 @@ use crate::print::{Column, aligned, bytes, harmless};
 const PARTITIONS_SHOWN: usize = 10;
 
 /// One document, with the keys of `/api/v1/cluster`; what is not known is null.
-pub(super) fn json(found: &Found, health: &Health) -> Json {
+pub(super) fn json(found: &Found, health: &Health, advice: &Advice) -> Json {
     let counts = &health.counts;
     let problems = health.problems.iter().map(|problem| {
         json!({
@@ -34,7 +35,7 @@ pub(super) fn json(found: &Found, health: &Health) -> Json {
         "cluster_id": found.cluster.cluster_id.as_str(),
         "answered_by": found.answered_by,
         "chronik_version": versions::finalized(found),
-        "upgrade": versions::advice(found).map(|advice| json!({ "state": advice.state, "next_step": advice.next_step })),
+        "upgrade": versions::advice(found).map(|step| json!({ "state": step.state, "next_step": advice.complete(&step.next_step) })),
         "metadata": {
             "leader": health.metadata_leader,
             "term": found.quorum.as_ref().map(|quorum| quorum.term),
@@ -94,7 +95,7 @@ fn affected_json(affected: &Affected) -> Json {
 }
 
 /// The verdict, the nodes, what is not whole, and what to do.
-pub(super) fn table(found: &Found, health: &Health, output: StatusOutput) -> String {
+pub(super) fn table(found: &Found, health: &Health, advice: &Advice, output: StatusOutput) -> String {
     let wide = output == StatusOutput::Wide;
     let mut text = headline(found, health);
     text.push('\n');
@@ -102,8 +103,12 @@ pub(super) fn table(found: &Found, health: &Health, output: StatusOutput) -> Str
     if let Some(level) = versions::finalized(found).filter(|_| wide) {
         text.push_str(&format!("{CHRONIK_VERSION} is finalized at {level}\n"));
     }
-    if let Some(advice) = versions::advice(found) {
-        text.push_str(&format!("\nUPGRADE\n · {}\n   -> {}\n", harmless(&advice.state), harmless(&advice.next_step)));
+    if let Some(step) = versions::advice(found) {
+        text.push_str(&format!(
+            "\nUPGRADE\n · {}\n   -> {}\n",
+            harmless(&step.state),
+            harmless(&advice.complete(&step.next_step))
+        ));
     }
     if !health.affected.is_empty() {
         text.push('\n');

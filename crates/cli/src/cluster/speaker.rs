@@ -10,7 +10,7 @@ pub(super) const GREET_WITHIN: Duration = Duration::from_secs(3);
 /// How long an answer may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(8);
 
-pub(super) struct Speaker(NodeClient);
+pub(super) struct Speaker(NodeClient, Settings);
 
 /// Why a node was not heard.
 #[derive(Clone, Debug)]
@@ -21,6 +21,8 @@ pub(super) enum Silence {
     NoAnswer,
     /// The TLS handshake or the login failed, or an ACL is missing.
     Denied(Box<ClusterError>),
+    /// A node of the cluster with this id answers there.
+    OtherCluster(String),
 }
 
 impl Speaker {
@@ -32,7 +34,7 @@ impl Speaker {
             ..settings.clone()
         };
         match NodeClient::connect(address, &settings).await {
-            Ok(node) => Ok(Speaker(node)),
+            Ok(node) => Ok(Speaker(node, settings)),
             Err(ClientError::Unanswered { .. }) => Err(Silence::NoAnswer),
             Err(error @ ClientError::Access(_)) => {
                 Err(Silence::Denied(ClusterError::NoBroker { tried: vec![(address.to_owned(), error.into())] }.into()))
@@ -48,13 +50,29 @@ impl Speaker {
         Silence::Denied(ClusterError::Refused { api: ApiKey::DescribeCluster, address, code, message }.into())
     }
 
-    /// Asks in the highest version up to `highest` that is spoken there.
+    /// Asks in the highest version up to `highest` that is spoken there. A node without a metadata leader closes its
+    /// connections now and then, so a closed connection is opened again.
     pub(super) async fn ask<R: RequestResponsePair>(
         &mut self,
         highest: i16,
         request: &R,
     ) -> Result<R::Response, ClusterError> {
-        self.0.ask(request, Versions::new(0, highest)).await
+        let mut is_repeated = false;
+        loop {
+            let answer = self.0.ask(request, Versions::new(0, highest)).await;
+            let Err(ClusterError::Request { source, .. }) = &answer else { return answer };
+            let is_closed = matches!(**source, ClientError::Io(_));
+            // After a timeout, the late answer would be taken for that of the next request.
+            let is_unusable = is_closed || matches!(**source, ClientError::Timeout(_));
+            if !is_unusable || !self.reconnect().await || !is_closed || std::mem::replace(&mut is_repeated, true) {
+                return answer;
+            }
+        }
+    }
+
+    async fn reconnect(&mut self) -> bool {
+        let connected = Box::pin(NodeClient::connect(self.0.address(), &self.1)).await;
+        connected.map(|node| self.0 = node).is_ok()
     }
 }
 
@@ -75,6 +93,7 @@ impl std::fmt::Display for Silence {
                 let why = error.access().map_or_else(|| error.to_string(), |(_, error)| error.to_string());
                 write!(f, "cannot be asked: {}", crate::print::harmless(&why))
             }
+            Silence::OtherCluster(id) => write!(f, "belongs to another cluster, {}", crate::print::harmless(id)),
             Silence::NoAnswer => {
                 write!(f, "accepts connections but does not answer: the node waits for other nodes, or hangs")
             }

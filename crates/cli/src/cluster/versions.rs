@@ -81,11 +81,9 @@ pub(super) fn advice(found: &Found) -> Option<Advice> {
     }
     let next_step = match found.own.iter().find(|(_, own)| own.is_err()) {
         Some((id, _)) => format!("start node {id} with this version: every node has to support a level before it is finalized"),
-        None => format!(
-            "finalize the level, unless `finalize_after` does it; earlier versions then need a downgrade first: \
-             kafka-features.sh --bootstrap-server {} upgrade --feature {CHRONIK_VERSION}={newest}",
-            found.answered_by
-        ),
+        None => "finalize the level, unless `finalize_after` does it; earlier versions then need a downgrade first: \
+                 chronik-server cluster upgrade"
+            .to_owned(),
     };
     (newest > level).then(|| Advice { state: format!("{CHRONIK_VERSION} is {level}, and version {listed} supports level {newest}"), next_step })
 }

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::problems::{EXAMPLES_MAX, nodes_text};
+use super::problems::{EXAMPLES_MAX, copy_obstacle, nodes_text};
 use super::{Examination, NodeHealth, NodeState, Problem, Severity};
 use crate::metadata::record::Transition;
 
@@ -110,9 +110,13 @@ pub(super) fn fix_for_down(node: &NodeHealth) -> String {
 }
 
 /// Returns the note on a node whose membership changes.
-pub(super) fn stage_note(node: &NodeHealth) -> Option<Problem> {
+pub(super) fn stage_note(examination: &Examination, node: &NodeHealth) -> Option<Problem> {
     let (id, replicas) = (node.id, node.replicas);
-    let wait = || "no action needed. To see the progress: chronik-server cluster list-nodes".to_string();
+    let wait = || {
+        let copying = if node.stage == Stage::Leaving { examination.moving.to.clone() } else { [id].into() };
+        copy_obstacle(examination, &copying)
+            .unwrap_or_else(|| "no action needed. To see the progress: chronik-server cluster list-nodes".to_string())
+    };
     let (code, title, fix) = match node.stage {
         Stage::Member => return None,
         Stage::Joining if node.state == NodeState::Absent => (

@@ -3,7 +3,10 @@
 //! Who asks from outside knows which nodes answer; a node knows what the metadata says. Both come here with what they know, so that
 //! there is one answer.
 
+mod copies;
+mod hidden;
 mod members;
+mod network;
 mod problems;
 #[cfg(test)]
 mod tests;
@@ -18,6 +21,7 @@ use alloc::vec::Vec;
 use crate::ids::BrokerId;
 use crate::partition::effective_min_in_sync;
 
+pub use hidden::HiddenTopics;
 pub use members::{RaftRole, Stage};
 pub(crate) use problems::bytes_text;
 pub use problems::{CODES, Problem, Severity};
@@ -224,6 +228,9 @@ pub struct Examination {
     damaged: BTreeMap<String, BTreeSet<BrokerId>>,
     /// Partitions by the age of their oldest open transaction.
     open_transactions: BTreeSet<(u64, String)>,
+    network: network::Network,
+    few_copies: copies::FewCopies,
+    hidden: HiddenTopics,
 }
 
 /// What is on its way.
@@ -244,6 +251,10 @@ pub(super) struct Behind {
     pub(super) copies: BTreeSet<(usize, usize)>,
     /// How many have to be in sync of the same.
     pub(super) minima: BTreeSet<usize>,
+    /// The minimum of one of them is not known.
+    pub(super) lacks_minimum: bool,
+    /// How many of them take no writes for another reason.
+    pub(super) stalled: usize,
 }
 
 impl PartitionFacts<'_> {
@@ -337,7 +348,7 @@ impl Examination {
                 },
             )
         };
-        Examination {
+        let mut examination = Examination {
             metadata_leader,
             leaderless_ms: None,
             has_configured_leader: false,
@@ -351,7 +362,12 @@ impl Examination {
             tiered: BTreeMap::new(),
             damaged: BTreeMap::new(),
             open_transactions: BTreeSet::new(),
-        }
+            network: network::Network::default(),
+            few_copies: copies::FewCopies::default(),
+            hidden: HiddenTopics::default(),
+        };
+        copies::FewCopies::count_members(&mut examination);
+        examination
     }
 
     /// A node says that records of its replica of a partition are damaged.
@@ -385,6 +401,7 @@ impl Examination {
         }
         self.counts.partitions += 1;
         self.count_shares(partition);
+        self.few_copies.examine(partition);
         if !partition.adding.is_empty() {
             self.counts.moving += 1;
             self.moving.to.extend(partition.adding);
@@ -405,6 +422,8 @@ impl Examination {
                 let copies = partition.copies();
                 self.behind.copies.insert((copies - missing.len(), copies));
                 self.behind.minima.extend(partition.required_in_sync());
+                self.behind.lacks_minimum |= partition.min_in_sync.is_none();
+                self.behind.stalled += usize::from(self.is_stalled(partition));
             }
         }
         self.behind.of.entry(condition).or_default().extend(missing);
@@ -461,6 +480,15 @@ impl Examination {
             return Some(Condition::UnderMinInSync);
         }
         (!self.missing(partition).is_empty()).then_some(Condition::UnderReplicated)
+    }
+
+    /// Returns whether writes wait or fail although enough replicas are in sync. Only a metadata leader can take a dead replica out of
+    /// the in-sync set.
+    fn is_stalled(&self, partition: &PartitionFacts<'_>) -> bool {
+        let leader = partition.leader.and_then(|id| self.nodes.get(&id));
+        leader.is_some_and(|node| node.shortage.is_some() || node.state == NodeState::DiskHangs)
+            || (self.metadata_leader.is_none()
+                && (self.has_configured_leader || partition.in_sync.iter().any(|id| !self.serves(*id))))
     }
 
     /// Replicas that should have everything, and do not.

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use super::{Condition, Examination, NodeHealth, NodeState, Shortage, members, transactions};
+use super::{Condition, Examination, NodeHealth, NodeState, Shortage, hidden, members, network, transactions};
 use crate::ids::BrokerId;
 
 /// How much a problem matters.
@@ -40,7 +40,7 @@ pub struct Problem {
 pub(super) const EXAMPLES_MAX: usize = 5;
 
 /// Every code that a problem may have.
-pub const CODES: [&str; 25] = [
+pub const CODES: &[&str] = &[
     "NO_METADATA_LEADER",
     "LEADER_UNREACHABLE",
     "OFFLINE_PARTITIONS",
@@ -60,6 +60,11 @@ pub const CODES: [&str; 25] = [
     "NODE_AWAY",
     "NODE_RETURNING",
     "PEERS_DIFFER",
+    "OTHER_CLUSTER",
+    "WAL_UNREACHABLE",
+    "SLOW_FOLLOWER",
+    "TOO_FEW_COPIES",
+    "HIDDEN_TOPICS",
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
     "DAMAGED_REPLICAS",
@@ -86,6 +91,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
         true => leader_unreachable(examination),
         false => no_metadata_leader(examination),
     });
+    problems.extend(network::problems(examination));
     problems.extend(offline(examination));
     problems.extend(under_min_in_sync(examination));
     problems.extend(examination.nodes.values().filter_map(disk_full));
@@ -95,7 +101,9 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(nodes.filter_map(|node| of_node(node, examination.metadata_leader.is_some())));
     problems.extend(damaged(examination));
     problems.extend(under_replicated(examination));
-    problems.extend(examination.nodes.values().filter_map(members::stage_note));
+    problems.extend(examination.nodes.values().filter_map(|node| members::stage_note(examination, node)));
+    problems.extend(examination.few_copies.note());
+    problems.extend(hidden::problem(examination));
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));
     problems.extend(members::peers_note(examination));
@@ -164,10 +172,9 @@ fn offline(examination: &Examination) -> Option<Problem> {
     let mut missing = away_among(examination, Condition::Offline);
     missing.retain(|id| !examination.nodes.get(id).is_some_and(NodeHealth::lacks_directory));
     let fix = match missing.is_empty() {
-        true => {
-            "wait until the nodes with these replicas are unfenced. An unclean election makes the partitions available sooner, but loses records"
-                .to_string()
-        }
+        true => "wait until the nodes with these replicas are unfenced. An unclean election makes the partitions available sooner, \
+                 but loses records: chronik-server cluster elect --unclean --all"
+            .to_string(),
         false => format!("{}, to make the partitions available again", bring_up(examination, &missing)),
     };
     Some(Problem {
@@ -207,10 +214,15 @@ fn under_replicated(examination: &Examination) -> Option<Problem> {
         Some(minimum) if behind.minima.len() == 1 => format!(" (min.insync.replicas={minimum})"),
         _ => String::new(),
     };
+    let writes = match behind.stalled {
+        0 if behind.lacks_minimum => "min.insync.replicas could not be read, so writes with acks=all may fail".to_string(),
+        0 => format!("writes continue{minimum}"),
+        stalled => format!("writes with acks=all wait or fail in {stalled} of them, because of the other problems"),
+    };
     Some(Problem {
         severity: Severity::Degraded,
         code: "UNDER_REPLICATED",
-        title: format!("{partitions}: {copies}; writes continue{minimum}"),
+        title: format!("{partitions}: {copies}; {writes}"),
         fix: bring_back(examination, Condition::UnderReplicated),
         count: affected,
         examples: examples(examination, Condition::UnderReplicated),
@@ -246,7 +258,7 @@ fn not_preferred(examination: &Examination) -> Option<Problem> {
         title: format!("{partitions}: the leader is not the preferred replica"),
         fix: format!(
             "no action needed: the preferred replicas lead {them} again within five minutes. To do it now: \
-             kafka-leader-election.sh --election-type preferred --all-topic-partitions --bootstrap-server HOST:PORT"
+             chronik-server cluster elect --preferred --all"
         ),
     })
 }
@@ -258,13 +270,25 @@ fn moving(examination: &Examination) -> Option<Problem> {
         severity: Severity::Note,
         code: "MOVING_PARTITIONS",
         title: format!("{partitions} ({}{}) moving to {}", moving.examples[0], if count > 1 { ", …" } else { "" }, nodes_text(&moving.to)),
-        fix: "no action needed: a move ends when the new replicas have all records; LAG shows how far they are \
-              behind. kafka-reassign-partitions.sh --list shows all moves, chronik-server cluster list-nodes the \
-              progress of a rebalance"
-            .to_string(),
+        fix: copy_obstacle(examination, &moving.to).unwrap_or_else(|| {
+            "no action needed: a move ends when the new replicas have all records; LAG shows how far they are behind. To list \
+             the moves: chronik-server cluster move --list. For the progress of a rebalance: chronik-server cluster list-nodes"
+                .to_string()
+        }),
         count,
         examples: moving.examples.clone(),
     })
+}
+
+/// Returns the advice for nodes that are to copy replicas, if one of them cannot.
+pub(super) fn copy_obstacle(examination: &Examination, ids: &BTreeSet<BrokerId>) -> Option<String> {
+    let away: BTreeSet<BrokerId> = ids.iter().copied().filter(|id| !examination.serves(*id)).collect();
+    if !away.is_empty() {
+        return Some(format!("{}: no records are copied there until then", bring_up(examination, &away)));
+    }
+    let full = ids.iter().find(|id| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some()));
+    let full = full.map(|id| format!("free space on the disk of node {id}: no records are copied there until then"));
+    full.or_else(|| examination.wal_obstacle(ids))
 }
 
 /// Producers are refused by each leader on the node, followers there fall behind.
@@ -379,6 +403,9 @@ fn bring_back(examination: &Examination, condition: Condition) -> String {
         return format!("wait until the replicas of {} are restored on other nodes: chronik-server cluster list-nodes", nodes_text(&removed));
     }
     let behind = examination.behind.of.get(&condition).cloned().unwrap_or_default();
+    if let Some(obstacle) = examination.wal_obstacle(&behind) {
+        return obstacle;
+    }
     let is_full = |id: &BrokerId| examination.nodes.get(id).is_some_and(|node| node.shortage.is_some());
     let (full, slow): (BTreeSet<_>, BTreeSet<_>) = behind.into_iter().partition(is_full);
     match (full.is_empty(), slow.is_empty()) {
@@ -426,7 +453,7 @@ fn first_of(examination: &Examination, condition: Condition, count: usize) -> Op
     })
 }
 
-fn some_partitions(count: usize) -> Option<String> {
+pub(super) fn some_partitions(count: usize) -> Option<String> {
     match count {
         0 => None,
         1 => Some("1 partition".to_string()),

@@ -328,3 +328,29 @@ fn an_old_list_of_peers_is_only_a_note() {
     assert_eq!((health.verdict, health.nodes.len()), (Verdict::Healthy, 2));
     assert_eq!(health.problems[0].title, "[[peers]] lists nodes 1, 3, and the cluster has nodes 1, 2");
 }
+
+#[test]
+fn writes_are_said_to_continue_only_if_that_is_known() {
+    let title = |leader, third, facts: PartitionFacts<'_>| {
+        let health = examined(leader, &[Up, Up, third], &[facts]);
+        health.problems.into_iter().find(|problem| problem.code == "UNDER_REPLICATED").unwrap().title
+    };
+    let unknown = title(Some(1), Down, PartitionFacts { min_in_sync: None, ..partition(0, Some(1), &[1]) });
+    assert!(unknown.ends_with("could not be read, so writes with acks=all may fail"), "{unknown}");
+    let still_in_sync = title(None, Unreachable, partition(0, Some(1), ALL));
+    assert!(still_in_sync.contains("writes with acks=all wait or fail in 1 of them"), "{still_in_sync}");
+    let taken_out_in_time = title(None, Unreachable, partition(0, Some(1), &[1, 2]));
+    assert!(taken_out_in_time.contains("writes continue"), "{taken_out_in_time}");
+}
+
+#[test]
+fn hidden_topics_count_for_the_verdict() {
+    let verdict = |unavailable_partitions, under_replicated_partitions| {
+        let mut examination = Examination::new(Some(1), nodes(&[Up]));
+        examination.hidden(HiddenTopics { topics: 2, unavailable_partitions, under_replicated_partitions });
+        let health = examination.finish();
+        codes(&health, &["HIDDEN_TOPICS"]);
+        health.verdict
+    };
+    assert_eq!([verdict(0, 0), verdict(0, 1), verdict(1, 1)], [Verdict::Healthy, Verdict::Degraded, Verdict::Unavailable]);
+}

@@ -35,8 +35,8 @@ pub(super) fn note(examination: &Examination) -> Option<Problem> {
             "open transactions hold back read_committed consumers of {oldest} (for {}){others}",
             time_text(*age_ms)
         ),
-        fix: "a transaction is aborted after its producer's transaction.timeout.ms. If it stays open for longer, use \
-              `kafka-transactions.sh find-hanging` and `abort`"
+        fix: "a transaction is aborted after its producer's transaction.timeout.ms. If it stays open for longer, find it with \
+              `chronik-server transaction list --hanging`, and end it with `chronik-server transaction abort --hanging`"
             .to_string(),
         count: open.len(),
         examples,

@@ -142,9 +142,9 @@ impl Image {
         let LevelRange { min, max } = levels;
         let program = if program.is_empty() { "0.1" } else { program };
         let fix = match level < min {
-            true => format!("raise it first: kafka-features.sh upgrade --feature {CHRONIK_VERSION}={min}"),
+            true => "raise it first: chronik-server cluster upgrade".into(),
             false => format!(
-                "start this node with the version that the other nodes run, or lower the level first: kafka-features.sh downgrade --feature {CHRONIK_VERSION}={max}"
+                "start this node with the version that the other nodes run, or lower the level first: chronik-server cluster downgrade --level {max}"
             ),
         };
         Err(MetadataError::UnsupportedVersion(format!(
@@ -242,20 +242,14 @@ mod tests {
         let new = of(&[Record::of_version(1)]);
         assert_eq!(new.image().check_levels(LevelRange::OURS, ""), Ok(()));
         let error = new.image().check_levels(LevelRange::RELEASED, "").unwrap_err().to_string();
-        for part in [
-            "finalized chronik.version 1",
-            "runs chronik-server 0.1",
-            "levels 0 to 0",
-            "downgrade --feature chronik.version=0",
-        ] {
+        for part in
+            ["finalized chronik.version 1", "runs chronik-server 0.1", "levels 0 to 0", "cluster downgrade --level 0"]
+        {
             assert!(error.contains(part), "{error}");
         }
         let later = LevelRange { min: 2, max: 3 };
         let error = new.image().check_levels(later, "0.9.0").unwrap_err().to_string();
-        assert!(
-            error.contains("chronik-server 0.9.0") && error.contains("upgrade --feature chronik.version=2"),
-            "{error}"
-        );
+        assert!(error.contains("chronik-server 0.9.0") && error.contains("chronik-server cluster upgrade"), "{error}");
     }
 
     #[test]

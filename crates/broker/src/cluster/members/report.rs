@@ -72,6 +72,7 @@ pub(super) fn add_progress(report: &mut MemberReport, image: &Image, plan: Optio
     report.partitions_left = progress.partitions_left as u64;
     report.bytes_left = progress.bytes_left;
     report.obstacles.extend(progress.obstacles);
+    report.obstacles.extend(answers.unreachable());
 }
 
 pub(super) fn add_moves(report: &mut MemberReport, image: &Image, plan: &Plan) {

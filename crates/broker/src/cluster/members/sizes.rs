@@ -41,7 +41,8 @@ pub(in crate::cluster) async fn answer(node: &Node) -> ReplicaSizesResponse {
         let usable_bytes = space.usable_bytes.saturating_sub(node.config.disk_reserve_bytes);
         usable_bytes.saturating_sub(space.total_bytes / FREE_SHARE_DIVISOR)
     });
-    ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes }
+    let unreachable = node.replication.shared.observations.unreachable(&node.metadata.image());
+    ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable }
 }
 
 /// Asks all running nodes at once. A node that does not answer is left out.
@@ -79,6 +80,19 @@ impl Answers {
         let is_led =
             |log: &LogId| image.partition(log.topic, log.partition).is_none_or(|held| image.is_active(held.leader));
         self.replicas().map(|(replica, _)| replica).zip(ends).filter(|((log, _), _)| !is_led(log)).collect()
+    }
+
+    /// Returns an obstacle for each node whose `wal` address another node cannot reach.
+    pub(super) fn unreachable(&self) -> Vec<String> {
+        let reports = self.0.iter().flat_map(|(_, answer)| &answer.unreachable);
+        let addresses: BTreeMap<_, _> = reports.map(|node| (node.id, &node.address)).collect();
+        let obstacle = |(id, address)| {
+            format!(
+                "other nodes cannot connect to the `wal` address {address} of node {id}: open that port, and check `wal` in \
+                 [node.addresses] of node {id}"
+            )
+        };
+        addresses.into_iter().map(obstacle).collect()
     }
 
     /// Returns a running node that has not answered.

@@ -9,6 +9,7 @@ use chronik_client::messages::{AlterPartitionReassignmentsRequest, DescribeQuoru
 use chronik_client::{ApiKey, Cluster, ClusterError, ErrorCode, NodeClient, Settings, To, Versions, message};
 
 use super::nodes::address_text;
+use crate::cluster::advice::Advice;
 use crate::cluster::speaker::GREET_WITHIN;
 use crate::config::problem::{Code, Place, Problem};
 use crate::connection::Failure;
@@ -26,15 +27,17 @@ pub(super) struct MemberClient {
     connection: Option<NodeClient>,
     /// From the first report.
     cluster_id: Option<String>,
+    advice: Advice,
 }
 
 impl MemberClient {
-    pub(super) async fn new(cluster: &Cluster) -> Result<MemberClient, Failure> {
+    pub(super) async fn new(cluster: &Cluster, advice: Advice) -> Result<MemberClient, Failure> {
         Ok(MemberClient {
             settings: Settings { connect_timeout: GREET_WITHIN, ..cluster.settings().clone() },
             addresses: cluster.settings().bootstrap_servers.iter().cloned().collect(),
             connection: Some(cluster.open(To::Any).await?),
             cluster_id: None,
+            advice,
         })
     }
 
@@ -66,7 +69,8 @@ impl MemberClient {
             Some(node) => node,
             None => self.connect_to_next().await?,
         };
-        let report = self.exchange(&mut node, command).await?;
+        let mut report = self.exchange(&mut node, command).await?;
+        report.obstacles.iter_mut().for_each(|obstacle| *obstacle = self.advice.complete(obstacle));
         self.connection = Some(node);
         if report.refusal.is_none() {
             self.cluster_id.get_or_insert_with(|| report.cluster_id.clone());

@@ -21,9 +21,10 @@ use chronik_client::Cluster;
 use chronik_client::members::{Action, Cause, MemberReport, Stage};
 use serde_json::Value as Json;
 
+use super::advice::Advice;
 use crate::arguments::{OldFlags, Output};
 use crate::config::problem::{Code, Problem};
-use crate::connection::Failure;
+use crate::connection::{ConnectionArguments, Failure};
 use crate::exit::Exit;
 use crate::print;
 use arguments::{Change, ListArguments};
@@ -31,8 +32,8 @@ use bundle::Bundle;
 use client::{MemberClient, accepted, cause};
 
 pub(crate) fn list(arguments: &ListArguments, old: &OldFlags) -> Exit {
-    arguments.connection.run(old, async |session| {
-        let report = MemberClient::new(&session.cluster).await?.describe().await?;
+    connected(&arguments.connection, old, async |_, mut client| {
+        let report = client.describe().await?;
         match arguments.output.output {
             Output::Table => print::out(&(nodes::table(&report) + &summary::work(&report))),
             output => print::document(&nodes::json(&report), output),
@@ -42,11 +43,26 @@ pub(crate) fn list(arguments: &ListArguments, old: &OldFlags) -> Exit {
 }
 
 pub(crate) fn change(change: &Change<'_>, old: &OldFlags) -> Exit {
-    change.options.connection.run(old, async |session| run(change, &session.cluster).await)
+    connected(&change.options.connection, old, async |cluster, client| run(change, cluster, client).await)
 }
 
-async fn run(change: &Change<'_>, cluster: &Cluster) -> Result<Exit, Failure> {
-    let (options, mut client) = (change.options, MemberClient::new(cluster).await?);
+/// Runs `work`, and adds the connection options to the commands that its failure advises.
+fn connected(
+    connection: &ConnectionArguments,
+    old: &OldFlags,
+    work: impl AsyncFnOnce(&Cluster, MemberClient) -> Result<Exit, Failure>,
+) -> Exit {
+    connection.run(old, async |session| {
+        let client = MemberClient::new(&session.cluster, Advice::of(connection)).await?;
+        work(&session.cluster, client).await.map_err(|mut failure| {
+            failure.problem.fix = Advice::of(connection).complete(&failure.problem.fix);
+            failure
+        })
+    })
+}
+
+async fn run(change: &Change<'_>, cluster: &Cluster, mut client: MemberClient) -> Result<Exit, Failure> {
+    let options = change.options;
     let bundle = Bundle::prepare(&change.files, change.command.node_id)?;
     let before = client.describe().await?;
     let command = consent::obtain(change, cluster, &mut client).await?;

@@ -128,7 +128,7 @@ fn check_level(image: &Image) -> Result<(), Refusal> {
         level => Err(Refusal::new(
             "the cluster cannot change its members or rebalance yet",
             format!("that needs {CHRONIK_VERSION} {LEVEL}, and the cluster has finalized level {level}"),
-            format!("upgrade all nodes, then run kafka-features.sh upgrade --feature {CHRONIK_VERSION}={LEVEL}"),
+            "upgrade all nodes, then run: chronik-server cluster upgrade",
         )),
     }
 }

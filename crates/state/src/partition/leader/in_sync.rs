@@ -194,7 +194,7 @@ impl Leader {
         let has_committed = position >= self.high_watermark || !upheld(Rule::JoinsWithTheCommitted);
         let has_earlier = position >= self.epoch_start_offset || !upheld(Rule::JoinsFromEpochStart);
         let has_what_was_there = position >= replica.joins_from || !upheld(Rule::JoinsWithWhatWasThere);
-        is_eligible && is_registered && has_committed && has_earlier && has_what_was_there
+        is_eligible && is_registered && has_committed && has_earlier && has_what_was_there && self.has_log_start(id)
     }
 
     /// One that left for being slow has to keep up for longer than it may be slow: who is at the edge stays out rather

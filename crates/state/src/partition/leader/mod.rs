@@ -15,6 +15,7 @@
 //! in the files of this module: sessions with followers in `session.rs`, changes of the in-sync set in `in_sync.rs`.
 
 mod in_sync;
+mod probe;
 mod session;
 
 use alloc::boxed::Box;
@@ -22,6 +23,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 pub use in_sync::{AgreedPartition, Outcome, Proposal};
+pub use probe::{Probe, Proof};
 pub use session::{Confirmed, Lag};
 
 use crate::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
@@ -146,6 +148,7 @@ pub struct Leader {
     /// By ascending number. Few, and none where a node is alone with tens of thousands of partitions: no map.
     followers: Box<[Replica]>,
     pending: Option<Box<in_sync::Pending>>,
+    probes: Option<Box<probe::Probes>>,
     sessions_opened: u32,
     copies: usize,
     min_in_sync_replicas: usize,
@@ -178,6 +181,7 @@ impl Leader {
             own: Confirmed { written: log_end_offset, durable: durable_end_offset },
             followers: replicas.into_iter().filter(|(id, _)| *id != broker_id).map(follower).collect(),
             pending: None,
+            probes: None,
             sessions_opened: 0,
             copies: election.copies,
             min_in_sync_replicas: election.min_in_sync_replicas,

@@ -160,6 +160,7 @@ impl Leader {
     /// follower may have lost what it only had in memory.
     fn open(&mut self, asked: &Replicate, now_ms: TimestampMs, effects: &mut Effects) -> Verdict {
         self.end_session(asked.broker_id, effects);
+        self.restart_probes(asked.broker_id, now_ms);
         self.sessions_opened += 1;
         let id = SessionId { leader_epoch: self.leader_epoch, number: self.sessions_opened };
         let session = Session { id, ask: asked.ask, broker_epoch: asked.broker_epoch, sent_end_offset: asked.log_end_offset };
@@ -199,6 +200,9 @@ impl Leader {
 
     /// Has it had everything within the time that is allowed? "It said something lately" is not enough.
     pub(super) fn has_everything(&self, replica: &Replica, now_ms: TimestampMs) -> bool {
+        if self.is_echo_overdue(replica.broker_id, now_ms) {
+            return false;
+        }
         let counted = replica.confirmed.map(|confirmed| confirmed.counted(self.rules.confirmation));
         counted.is_some_and(|counted| counted >= self.log_end_offset)
             || replica.caught_up_ms.is_some_and(|caught_up_ms| now_ms.saturating_sub(caught_up_ms) <= self.rules.lag_max_ms)

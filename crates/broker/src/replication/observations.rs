@@ -1,0 +1,77 @@
+//! The state of this node's connections for records, for the status of the cluster.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use chronik_state::ids::BrokerId;
+use chronik_state::metadata::Image;
+use chronik_wire::members::{FollowerDelay, ForeignNode, UnreachableNode};
+use parking_lot::Mutex;
+
+/// Nodes that start together refuse each other for a moment.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
+/// A node dials at least every two seconds.
+const FOREIGN_FOR: Duration = Duration::from_secs(6);
+const FOREIGN_CLUSTERS_MAX: usize = 8;
+
+#[derive(Default)]
+pub(crate) struct Observations {
+    failures: Mutex<BTreeMap<BrokerId, DialFailure>>,
+    delays: Mutex<Vec<FollowerDelay>>,
+    /// By cluster id, with the time of the last attempt.
+    foreign: Mutex<BTreeMap<String, (ForeignNode, Instant)>>,
+}
+
+struct DialFailure {
+    broker_epoch: i64,
+    since: Instant,
+    node: UnreachableNode,
+}
+
+impl Observations {
+    /// Returns the unfenced nodes to which this node cannot connect.
+    pub(crate) fn unreachable(&self, image: &Image) -> Vec<UnreachableNode> {
+        let is_current = |failure: &&DialFailure| {
+            let broker = image.broker(failure.node.id);
+            broker.is_some_and(|broker| broker.may_lead() && broker.epoch == failure.broker_epoch)
+                && failure.since.elapsed() >= UNREACHABLE_AFTER
+        };
+        self.failures.lock().values().filter(is_current).map(|failure| failure.node.clone()).collect()
+    }
+
+    /// Returns how long the followers that get records take to confirm them.
+    pub(crate) fn delays(&self) -> Vec<FollowerDelay> {
+        self.delays.lock().clone()
+    }
+
+    /// Returns one node of each other cluster that takes this node for its member.
+    pub(crate) fn foreign(&self) -> Vec<ForeignNode> {
+        let foreign = self.foreign.lock();
+        foreign.values().filter(|(_, at)| at.elapsed() < FOREIGN_FOR).map(|(node, _)| node.clone()).collect()
+    }
+
+    pub(super) fn on_dial_failed(&self, broker_epoch: i64, node: UnreachableNode) {
+        let mut failures = self.failures.lock();
+        let earlier = failures.get(&node.id).filter(|earlier| earlier.broker_epoch == broker_epoch);
+        let since = earlier.map_or_else(Instant::now, |earlier| earlier.since);
+        failures.insert(node.id, DialFailure { broker_epoch, since, node });
+    }
+
+    pub(super) fn on_connected(&self, id: BrokerId) {
+        self.failures.lock().remove(&id);
+    }
+
+    pub(super) fn set_delays(&self, delays: Vec<FollowerDelay>) {
+        *self.delays.lock() = delays;
+    }
+
+    /// Returns true if that cluster has not connected lately.
+    pub(super) fn on_foreign(&self, cluster_id: &str, id: BrokerId, host: IpAddr) -> bool {
+        let mut foreign = self.foreign.lock();
+        foreign.retain(|_, (_, at)| at.elapsed() < FOREIGN_FOR);
+        let node = ForeignNode { cluster_id: cluster_id.to_owned(), id, host: host.to_string() };
+        let has_room = foreign.len() < FOREIGN_CLUSTERS_MAX || foreign.contains_key(cluster_id);
+        has_room && foreign.insert(cluster_id.to_owned(), (node, Instant::now())).is_none()
+    }
+}

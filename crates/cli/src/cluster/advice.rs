@@ -1,0 +1,126 @@
+//! Adds the user's connection options to the commands in a piece of advice, so that they reach the same cluster when pasted.
+
+use std::path::Path;
+
+use clap::Command;
+
+use crate::connection::ConnectionArguments;
+
+const PROGRAM: &str = "chronik-server ";
+/// Ends a command within a sentence.
+const PUNCTUATION: [char; 4] = ['.', ',', ';', '`'];
+/// Stands for a value that must not be printed.
+const HIDDEN: &str = "SECRET";
+
+/// The connection options of the running command, as the shell reads them.
+pub(super) struct Advice {
+    options: String,
+}
+
+impl Advice {
+    pub(super) fn of(connection: &ConnectionArguments) -> Advice {
+        let brokers = &connection.brokers;
+        let path = |path: &Path| path.to_string_lossy().into_owned();
+        let addresses = Some(brokers.bootstrap_server.join(",")).filter(|addresses| !addresses.is_empty());
+        let given = [
+            ("-b", addresses),
+            ("--config", connection.config.as_deref().map(path)),
+            ("--client-config", brokers.client_config.as_deref().map(path)),
+        ];
+        let properties = brokers.property.iter().map(|property| ("-X", Some(without_secret(property))));
+        let options = given
+            .into_iter()
+            .chain(properties)
+            .filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
+        Advice { options: options.collect() }
+    }
+
+    /// Returns `text` with the options behind each command that connects to a cluster.
+    pub(super) fn complete(&self, text: &str) -> String {
+        if self.options.is_empty() || !text.contains(PROGRAM) {
+            return text.to_owned();
+        }
+        let (program, mut parts) = (crate::arguments::command(), text.split(PROGRAM));
+        let mut completed = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let (command, length) = parse(&program, part);
+            let connects = ["bootstrap-server", "config"].iter().all(|long| option(command, long).is_some());
+            let options = if connects { self.options.as_str() } else { "" };
+            completed.extend([PROGRAM, &part[..length], options, &part[length..]]);
+        }
+        completed
+    }
+}
+
+/// Returns the command with which `text` begins, and the length of its words.
+fn parse<'a>(program: &'a Command, text: &str) -> (&'a Command, usize) {
+    let (mut command, mut length, mut start, mut awaits_value) = (program, 0, 0, false);
+    for written in text.split(' ') {
+        let word = written.trim_end_matches(PUNCTUATION);
+        let is_number_or_placeholder =
+            !word.is_empty() && word.chars().all(|c| c.is_ascii_digit() || c.is_ascii_uppercase());
+        if awaits_value {
+            awaits_value = false;
+        } else if let Some(inner) = command.find_subcommand(word) {
+            command = inner;
+        } else if let Some(long) = word.strip_prefix("--") {
+            awaits_value = option(command, long).is_some_and(|option| option.get_action().takes_values());
+        } else if !is_number_or_placeholder {
+            break;
+        }
+        (length, start) = (start + word.len(), start + written.len() + 1);
+        if word != written {
+            break;
+        }
+    }
+    (command, length)
+}
+
+fn option<'a>(command: &'a Command, long: &str) -> Option<&'a clap::Arg> {
+    command.get_arguments().find(|argument| argument.get_long() == Some(long))
+}
+
+/// The output of the status ends up in tickets and logs.
+fn without_secret(property: &str) -> String {
+    let (name, value) = property.split_once('=').unwrap_or((property, ""));
+    let lower = name.to_lowercase();
+    let is_secret = ["password", "secret", "jaas", "key.pem", "keystore.key", "oauthbearer.config"]
+        .iter()
+        .any(|part| lower.contains(part));
+    format!("{name}={}", if is_secret || value.contains("PRIVATE KEY") { HIDDEN } else { value })
+}
+
+fn quoted(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:,=@+".contains(c);
+    if word.chars().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_options_follow_each_command_that_connects() {
+        let advice = Advice { options: " -b a:1".to_owned() };
+        for marked in [
+            "if lost: chronik-server cluster replace-node 3§. If gone: chronik-server cluster remove-node 3 --force§",
+            "chronik-server cluster list-nodes§ shows it, or chronik-server cluster remove-node ID --cancel§ keeps it",
+            "chronik-server cluster add-node 4 --kafka d.example:1 --rack west§, then wait",
+            "last resort: chronik-server cluster recover",
+            "run `chronik-server config check --online` on the node of chronik-server 0.7",
+        ] {
+            assert_eq!(advice.complete(&marked.replace('§', "")), marked.replace('§', " -b a:1"));
+        }
+    }
+
+    #[test]
+    fn paths_are_quoted_and_secrets_left_out() {
+        let mut connection = ConnectionArguments::default();
+        connection.brokers.bootstrap_server = vec!["a:1".to_owned(), "b:2".to_owned()];
+        connection.brokers.client_config = Some("my files/admin's".into());
+        connection.brokers.property = vec!["sasl.username=ann".to_owned(), "sasl.password=hunter2".to_owned()];
+        let expected =
+            r" -b a:1,b:2 --client-config 'my files/admin'\''s' -X sasl.username=ann -X sasl.password=SECRET";
+        assert_eq!(Advice::of(&connection).options, expected);
+    }
+}
