@@ -92,11 +92,16 @@ def one_of_three_survives_and_the_old_majority_is_refused(cx):
     recover(cx, [survivor], ACCEPT, code=REFUSED, says="need no recovery")
     recover(cx, [survivor, lost[0]], ACCEPT, code=REFUSED, says="different clusters")
 
-    # The old majority runs first, so that it has a metadata leader when it meets the survivor.
+    # The old majority stays a cluster of its own. One old node alone stops.
     cluster.come_back(lost)
     survivor.start()
+    eventually(lambda: all("two clusters run" in node.log_path.read_text() for node in lost), "the old nodes warn")
+    equal(wire.quorum(survivor.port)[0], [1], "the voters of the recovered cluster")
     for node in lost:
-        assert_stops(node, "the cluster was recovered without this data directory")
+        node.kill()
+    lost[0].launch()
+    assert_stops(lost[0], "the cluster was recovered without this data directory")
+    for node in lost:
         wipe(node)
     cluster.come_back(lost)
     cluster.wait_for_voters([1, 2, 3])

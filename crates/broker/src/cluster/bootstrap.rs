@@ -2,10 +2,11 @@
 //!
 //! - All nodes of `[[peers]]` are empty, and create a cluster. Every one of them has to answer, with the same list. If a
 //!   part were enough, nodes that lost their disks could create the cluster a second time, without its records.
+//!   For the same reason no member of an existing cluster may have called them (`callers.rs`).
 //! - The directory is empty, and an existing cluster admits it, because `add-node` or `replace-node` reserved its number.
 //! - The directory belongs to a single node, and all its peers are empty. It becomes the first member, and admits them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::TcpListener;
 use std::sync::Arc;
@@ -22,11 +23,12 @@ use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Rec
 use chronik_state::metadata::{LevelRange, members};
 use thiserror::Error;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 use tracing::{info, warn};
 
 use super::Member;
+use super::callers::Callers;
 use super::links::client;
 use super::members::report::ENDPOINTS;
 use super::messages::*;
@@ -115,12 +117,17 @@ pub(crate) async fn bootstrap(
     let own = introduction(config, directory_id(&identity.directory_id));
     let listener = listener.try_clone().map_err(BootstrapError::Service)?;
     let (stop, stopped) = oneshot::channel::<()>();
-    let greeter = Greeter { own: own.clone(), cluster_id: is_single.then(|| identity.cluster_id.clone()) };
+    let callers = (!is_single).then(|| Arc::new(Callers::listen(own.peers.iter().copied())));
+    let greeter = Greeter {
+        own: own.clone(),
+        cluster_id: is_single.then(|| identity.cluster_id.clone()),
+        callers: callers.clone(),
+    };
     let stopped = async {
         let _ = stopped.await;
     };
     let serving = tokio::spawn(service::serve(greeter, Arc::clone(transport), listener, stopped));
-    let introduced = gather(transport, cluster, &own, is_single).await;
+    let introduced = gather(transport, cluster, &own, callers.as_deref()).await;
     let founded = match introduced.iter().find(|answer| answer.knows_you) {
         _ if is_single => check_peers_of_single(&introduced, config).map(|()| as_it_is),
         Some(member) => join(disk, config, identity, &introduced, member),
@@ -168,13 +175,15 @@ fn check_empty(storage: &Storage, config: &Config) -> Result<(), BootstrapError>
     )))
 }
 
-/// Asks everybody until all have answered, or one knows that this directory belongs to its cluster.
+/// Asks everybody until all have answered, or one knows that this directory belongs to its cluster. Only an empty
+/// directory has `callers`.
 async fn gather(
     transport: &Arc<Transport>,
     cluster: &ClusterConfig,
     own: &Introduction,
-    has_data: bool,
+    callers: Option<&Callers>,
 ) -> Vec<IntroduceResponse> {
+    let has_data = callers.is_none();
     let request = IntroduceRequest { version: VERSION, from: Some(own.clone()), has_data, is_forwarded: false };
     let mut answers: BTreeMap<i32, IntroduceResponse> = BTreeMap::new();
     let mut waiting = Waiting::since(Instant::now());
@@ -220,17 +229,34 @@ async fn gather(
                 None => answers.remove(&peer.id),
             };
         }
-        let founded = answers.values().any(|answer| !answer.cluster_id.is_empty());
-        let known = answers.values().any(|answer| answer.knows_you);
-        if known || (founded && has_data) || (!founded && answers.len() == cluster.peers.len()) {
+        if let Some(callers) = callers {
+            ask_callers(transport, callers, &request, &mut answers).await;
+        }
+        let cluster_ids: BTreeSet<&str> =
+            answers.values().map(|answer| answer.cluster_id.as_str()).filter(|id| !id.is_empty()).collect();
+        let founded = !cluster_ids.is_empty();
+        let known = cluster_ids.len() == 1 && answers.values().any(|answer| answer.knows_you);
+        let may_found = answers.len() == cluster.peers.len() && callers.is_none_or(Callers::permit_new_cluster);
+        if known || (founded && has_data) || (!founded && may_found) {
             return answers.into_values().collect();
         }
         let missing: Vec<_> = cluster.peers.iter().map(|peer| peer.id).filter(|id| !answers.contains_key(id)).collect();
         // Nodes of earlier versions give no reason and no index.
         let newest =
             answers.values().filter(|answer| !answer.cluster_id.is_empty()).max_by_key(|answer| answer.applied_index);
-        let is_refused = newest.is_some_and(|answer| answer.refusal.is_some());
+        let caller = callers.and_then(|callers| callers.addresses().pop_first()).filter(|_| !founded);
+        let is_refused =
+            cluster_ids.len() > 1 || caller.is_some() || newest.is_some_and(|answer| answer.refusal.is_some());
         let text = match newest {
+            _ if cluster_ids.len() > 1 => format!(
+                "the other nodes belong to different clusters, {cluster_ids:?}, so this node joins none: stop the nodes of \
+                 the wrong cluster, or correct [[peers]]"
+            ),
+            _ if let Some((id, HostPort { host, port })) = &caller => format!(
+                "node {id} at {host:?}, port {port}, has called this node as a member of an existing cluster, and does not \
+                 answer now. Start it, or check the network to it. To create a new cluster instead, stop the old one and \
+                 restart this node"
+            ),
             Some(IntroduceResponse { refusal: Some(refusal), .. }) => {
                 format!("the cluster already exists, but does not know this data directory: {refusal}")
             }
@@ -249,6 +275,25 @@ async fn gather(
             false => {}
         }
         sleep(PAUSE).await;
+    }
+}
+
+/// Adds the answers of the members that have called this node. Their cluster can admit it, although `[[peers]]` lists none of them.
+async fn ask_callers(
+    transport: &Arc<Transport>,
+    callers: &Callers,
+    request: &IntroduceRequest,
+    answers: &mut BTreeMap<i32, IntroduceResponse>,
+) {
+    for (id, address) in callers.addresses() {
+        answers.remove(&id);
+        // A member that has just been admitted knows no numbers yet.
+        let answer =
+            ask_at(transport, &address, request).await.filter(|answer| answer.applied_index > 0 || answer.knows_you);
+        match answer {
+            Some(answer) if answer.knows_your_number == Some(false) => callers.ignore(id),
+            answer => answers.extend(answer.map(|answer| (id, answer))),
+        }
     }
 }
 
@@ -385,11 +430,23 @@ struct Greeter {
     own: Introduction,
     /// Of a single node. It keeps the others from creating a new cluster with this directory.
     cluster_id: Option<String>,
+    /// Of an empty directory.
+    callers: Option<Arc<Callers>>,
 }
 
 #[async_trait]
 impl Peer for Greeter {
-    async fn introduce(&self, _: Request<IntroduceRequest>) -> Result<Response<IntroduceResponse>, Status> {
+    async fn introduce(&self, request: Request<IntroduceRequest>) -> Result<Response<IntroduceResponse>, Status> {
+        if let Some(callers) = &self.callers {
+            let IntroduceRequest { from, has_data, .. } = request.into_inner();
+            if let Some(Introduction { node_id, raft: Some(raft), .. }) = from.filter(|_| has_data) {
+                callers.note(node_id, &raft);
+            }
+            // With this answer, the other nodes would create the cluster.
+            if !callers.permit_new_cluster() {
+                return Err(too_early());
+            }
+        }
         Ok(Response::new(IntroduceResponse {
             version: VERSION,
             from: Some(self.own.clone()),
@@ -398,7 +455,16 @@ impl Peer for Greeter {
         }))
     }
 
-    async fn raft(&self, _: Request<Streaming<RaftRequest>>) -> Result<Response<RaftResponse>, Status> {
+    async fn raft(&self, request: Request<Streaming<RaftRequest>>) -> Result<Response<RaftResponse>, Status> {
+        // A member that has not fenced this node yet sends only Raft messages. After the time of listening, the stream is
+        // refused at once: it may be that of a new cluster, which must not lose its first vote here.
+        if let Some(callers) = &self.callers
+            && let Some(left) = callers.listening_left()
+            && let Ok(Ok(Some(RaftRequest { sender: Some(sender), .. }))) =
+                timeout(left, request.into_inner().message()).await
+        {
+            callers.note(sender.node_id, &sender.raft);
+        }
         Err(too_early())
     }
 

@@ -376,7 +376,7 @@ impl Control {
             warn!(node = node_id, "another node rejects the connection of this one: {why}");
         }
         denied.retain(|id| self.cluster().node_of(*id).is_some());
-        if denied.len() * 2 > self.cluster().members.read().len() {
+        if denied.len() * 2 > self.cluster().members.read().len() && !self.has_live_leader() {
             let (what, fix) = match because {
                 Denied::OtherCluster => (
                     "the other nodes belong to a different cluster than this data directory",
@@ -426,6 +426,13 @@ impl Control {
         let (members, quorum) = (self.cluster().members.read(), self.cluster().quorum());
         let before = members.iter().filter(|(id, member)| quorum.voters.contains(id) && Some(**id) != without && member.node_id < own);
         before.count() as u32
+    }
+
+    /// Returns whether this node is the metadata leader, or has heard it lately. A learner never forgets its leader.
+    pub(super) fn has_live_leader(&self) -> bool {
+        let cluster = self.cluster();
+        let leader = *cluster.leader.borrow();
+        leader.is_some_and(|id| id == cluster.raft_id || cluster.has_heard(id, self.session_timeout()))
     }
 
     /// Other nodes to which there is no connection now.

@@ -9,6 +9,7 @@
 //! that is alone has none of this.
 
 pub(crate) mod bootstrap;
+mod callers;
 pub(crate) mod client_port;
 mod contacts;
 pub(crate) mod control;

@@ -13,6 +13,9 @@ use crate::cluster::messages::{IntroduceRequest, IntroduceResponse, Introduction
 pub(in crate::cluster) async fn introduce(control: &Control, request: IntroduceRequest) -> IntroduceResponse {
     let node = control.node();
     let applicant = request.from.as_ref().and_then(applicant);
+    if let Some(from) = request.from.as_ref().filter(|_| request.has_data) {
+        super::addresses::note(control, from);
+    }
     let refusal = match applicant.as_ref().filter(|_| !request.has_data) {
         Some(applicant) => admit(control, applicant, &request).await.err(),
         None => None,

@@ -1,5 +1,6 @@
 //! Nodes join and leave. `chronik_state::metadata::members` decides; this module has the clock and the network for it.
 
+mod addresses;
 pub(super) mod admission;
 pub(crate) mod commands;
 pub(super) mod reconcile;

@@ -12,19 +12,29 @@ use crate::cluster::control::Control;
 use crate::cluster::messages::{IntroduceRequest, VERSION};
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
+/// After so many answers without a Raft message in between, the other nodes do not reach this one.
+const UNREACHED_AFTER_ANSWERS: u32 = 8;
+
+/// Finds out whether this directory was removed, or left out by a recovery.
+pub(in crate::cluster) async fn watch(control: Rc<Control>) {
+    let from = Some(introduction(&control.node().config, control.cluster().directory_id));
+    let request = IntroduceRequest { version: VERSION, from, has_data: true, is_forwarded: false };
+    tokio::join!(watch_membership(&control, &request), super::superseded::watch(&control, &request));
+}
 
 /// No metadata leader contacts a removed node, so a node without one asks the others.
-pub(in crate::cluster) async fn watch(control: Rc<Control>) {
+async fn watch_membership(control: &Control, request: &IntroduceRequest) {
     let (node, cluster) = (control.node(), control.cluster());
-    let from = Some(introduction(&node.config, cluster.directory_id));
-    let request = IntroduceRequest { version: VERSION, from, has_data: true, is_forwarded: false };
+    let mut answers = 0;
     for turn in 0.. {
-        super::superseded::ask_absent_members(&control, &request, turn);
         sleep(ASK_EVERY).await;
         let known = control.attend(|council| (council.applied().clone(), council.applied_index())).await;
         let Some((image, applied_index)) = known.filter(|(image, _)| image.cluster_id().is_some()) else { continue };
         if image.chronik_version() >= LEVEL && !image.is_member(node.config.node_id, cluster.directory_id) {
-            return stop(&control);
+            return stop(control);
+        }
+        if image.brokers().filter_map(|broker| broker.raft_id()).any(|id| cluster.has_heard(id, 2 * ASK_EVERY)) {
+            answers = 0;
         }
         // A learner starts no election, so it never forgets its leader.
         let leader = *cluster.leader.borrow();
@@ -38,7 +48,16 @@ pub(in crate::cluster) async fn watch(control: Rc<Control>) {
             let answer = answer.into_inner();
             // This directory was a member at `applied_index`, and a directory never becomes one again.
             if answer.cluster_id == node.cluster_id && answer.applied_index > applied_index && !answer.knows_you {
-                return stop(&control);
+                return stop(control);
+            }
+            if answer.cluster_id == node.cluster_id
+                && answer.knows_you
+                && *cluster.leader.borrow() != Some(cluster.raft_id)
+            {
+                answers += 1;
+                if answers == UNREACHED_AFTER_ANSWERS {
+                    super::addresses::warn_unreached(control, &image);
+                }
             }
         }
     }

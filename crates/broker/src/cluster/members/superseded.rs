@@ -1,52 +1,112 @@
-//! A node learns that `cluster recover` has replaced its cluster, and stops.
+//! Calls absent members, and finds out whether `cluster recover` has taken one of them to another cluster.
 //!
-//! The new cluster id already keeps it out of the recovered cluster. But a majority of old nodes would elect a leader,
-//! and accept records from clients that still have their addresses.
+//! That may be the successor of this cluster, or a rehearsal with a copy. A node whose cluster still elects a metadata leader
+//! keeps running and warns. A node that finds no leader is left over from the old cluster, and stops (ADR 0042).
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use chronik_state::ids::BrokerId;
 use chronik_state::metadata::members::raft_id;
 use chronik_state::metadata::members::recover::is_after_recovery;
+use tracing::warn;
 
 use crate::cluster::bootstrap::ask_at;
+use crate::cluster::callers::CALL_EVERY;
 use crate::cluster::control::Control;
 use crate::cluster::messages::{IntroduceRequest, IntroduceResponse};
+use crate::node::Node;
 use crate::task::spawn_local;
 
 /// Members that are asked in one turn.
 const ASKED_MAX: usize = 8;
+/// A recovered node that has not answered for so long was stopped.
+const FORGET_AFTER: Duration = Duration::from_secs(5);
+/// The cluster has so many election timeouts to show that it has a majority, and at least the time below.
+const ELECTIONS_AWAITED: u32 = 10;
+const LEADER_AWAITED_MIN: Duration = Duration::from_secs(10);
+
+/// A member whose data directory belongs to a recovered cluster now.
+struct Recovered {
+    node_id: BrokerId,
+    cluster_id: String,
+    first_seen: Instant,
+    last_seen: Instant,
+    /// This node has had a metadata leader since `first_seen`. A later loss of it is an ordinary failure.
+    is_outlived: bool,
+}
+
+type Found = Rc<RefCell<Option<Recovered>>>;
+
+pub(super) async fn watch(control: &Control, request: &IntroduceRequest) {
+    let election_timeout = Duration::from_millis(control.config.election_timeout_ms);
+    let (found, patience) = (Found::default(), LEADER_AWAITED_MIN.max(election_timeout * ELECTIONS_AWAITED));
+    for turn in 0.. {
+        ask_absent_members(control, request, turn, &found);
+        tokio::time::sleep(CALL_EVERY).await;
+        let mut found = found.borrow_mut();
+        found.take_if(|recovered| recovered.last_seen.elapsed() > FORGET_AFTER);
+        let Some(recovered) = found.as_mut().filter(|recovered| !recovered.is_outlived) else { continue };
+        if control.has_live_leader() {
+            recovered.is_outlived = true;
+            warn_of_two_clusters(control.node(), recovered);
+        } else if recovered.first_seen.elapsed() >= patience {
+            return stop(control.node(), recovered);
+        }
+    }
+}
 
 /// Asks the fenced members for their cluster, in the background; without a metadata leader, all members.
-pub(super) fn ask_absent_members(control: &Control, request: &IntroduceRequest, turn: usize) {
-    let cluster = control.cluster();
-    // A learner never forgets its leader.
-    let leader = *cluster.leader.borrow();
-    let has_leader = leader.is_some_and(|id| id == cluster.raft_id || cluster.has_heard(id, control.session_timeout()));
+fn ask_absent_members(control: &Control, request: &IntroduceRequest, turn: usize, found: &Found) {
+    let (cluster, has_leader) = (control.cluster(), control.has_live_leader());
     let (image, members) = (cluster.known(), cluster.members.read());
     let others = members.iter().filter(|(id, _)| **id != cluster.raft_id);
     let absent: Vec<_> = others.filter(|(_, member)| !has_leader || !image.is_active(member.node_id)).collect();
     let group = turn % absent.len().div_ceil(ASKED_MAX).max(1);
-    for (id, member) in absent.into_iter().skip(group * ASKED_MAX).take(ASKED_MAX) {
-        let (id, address, request, node) = (*id, member.raft.clone(), request.clone(), Arc::clone(control.node()));
+    let asked = absent.into_iter().skip(group * ASKED_MAX).take(ASKED_MAX);
+    let places =
+        asked.flat_map(|(id, member)| [&member.raft].into_iter().chain(&member.also).map(|at| (*id, at.clone())));
+    for (id, address) in places {
+        let (request, node, found) = (request.clone(), Arc::clone(control.node()), Rc::clone(found));
         spawn_local(async move {
             let answer = ask_at(&node.transport, &address, &request).await;
             let Some(IntroduceResponse { from: Some(from), cluster_id, applied_index, .. }) = answer else { return };
             // Only a recovery takes a directory to another cluster. The index tells which of the two is the old one.
             let is_member = from.directory_id.as_slice().try_into().is_ok_and(|directory| raft_id(directory) == id);
             let is_newer = is_after_recovery(applied_index, node.metadata.applied_index());
-            if is_member && is_newer && cluster_id != node.cluster_id && !node.has_failed() {
-                node.fail(&format_args!(
-                    "the cluster was recovered without this data directory\n\n\
-                     `cluster recover` has made node {} a member of cluster {cluster_id}. This directory still belongs \
-                     to cluster {}, and may hold records that the recovery has given up.\n\n\
-                     Fix: if the recovery was a mistake or a rehearsal, stop that node and start this one again. If it \
-                     rewrote a copy of this directory, start this node with that copy. Otherwise \
-                     move {} away, and start this node with an empty data directory",
-                    from.node_id,
-                    node.cluster_id,
-                    node.config.data_dir.display()
-                ));
+            if is_member && is_newer && cluster_id != node.cluster_id {
+                let (node_id, now) = (from.node_id, Instant::now());
+                let new = Recovered { node_id, cluster_id, first_seen: now, last_seen: now, is_outlived: false };
+                found.borrow_mut().get_or_insert(new).last_seen = now;
             }
         });
     }
+}
+
+fn warn_of_two_clusters(node: &Node, Recovered { node_id, cluster_id, .. }: &Recovered) {
+    warn!(
+        "two clusters run: `cluster recover` has made node {node_id} a member of cluster {cluster_id}, but cluster {} still \
+         has a majority and keeps serving. Clients that connect to node {node_id} use the other cluster. If the recovery was \
+         a mistake or a rehearsal, stop node {node_id}, start it with an empty data directory, and run: chronik-server \
+         cluster replace-node {node_id}. If the recovered cluster is to replace this one, stop the nodes of this one",
+        node.cluster_id
+    );
+}
+
+fn stop(node: &Node, Recovered { node_id, cluster_id, .. }: &Recovered) {
+    if node.has_failed() {
+        return;
+    }
+    node.fail(&format_args!(
+        "the cluster was recovered without this data directory\n\n\
+         `cluster recover` has made node {node_id} a member of cluster {cluster_id}. This directory still belongs to cluster \
+         {}, which has no metadata leader, and may hold records that the recovery has given up.\n\n\
+         Fix: if the recovery was a mistake or a rehearsal, stop that node and start this one again. If it \
+         rewrote a copy of this directory, start this node with that copy. Otherwise \
+         move {} away, and start this node with an empty data directory",
+        node.cluster_id,
+        node.config.data_dir.display()
+    ));
 }
