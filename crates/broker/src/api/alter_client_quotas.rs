@@ -56,9 +56,12 @@ fn entry(asked: &Asked, failure: Option<Failure>) -> EntryData {
     let entity = asked.entity.iter().map(|part| {
         message!(EntityData { entity_type: part.entity_type.clone(), entity_name: part.entity_name.clone() })
     });
+    let mut entity: Vec<EntityData> = entity.collect();
+    // Kafka lists the client id before the user, whatever the request did.
+    entity.sort_by(|a, b| a.entity_type.as_str().cmp(b.entity_type.as_str()));
     message!(EntryData {
         error_code: failure.as_ref().map_or(0, |failure| failure.code.code()),
         error_message: failure.and_then(|failure| failure.message).map(StrBytes::from),
-        entity: entity.collect(),
+        entity,
     })
 }

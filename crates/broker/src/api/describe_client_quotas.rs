@@ -4,7 +4,7 @@
 //!
 //! KIP-546.
 
-use chronik_state::access::quota::{FilterComponent, QuotaRecord};
+use chronik_state::access::quota::{FilterComponent, QuotaKind, QuotaRecord};
 use chronik_wire::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use chronik_wire::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
@@ -44,6 +44,17 @@ fn entry(QuotaRecord { entity, limits }: &QuotaRecord) -> EntryData {
     let entity = entity.components().map(|(entity_type, name)| {
         message!(EntityData { entity_type: entity_type.into(), entity_name: name.map(StrBytes::from) })
     });
-    let values = limits.iter().map(|(kind, value)| message!(ValueData { key: kind.name().into(), value }));
-    message!(EntryData { entity: entity.collect(), values: values.collect() })
+    let mut entity: Vec<EntityData> = entity.collect();
+    entity.sort_by(|a, b| a.entity_type.as_str().cmp(b.entity_type.as_str()));
+    let mut limits: Vec<_> = limits.iter().collect();
+    let order = order_of(limits.len());
+    limits.sort_by_key(|(kind, _)| order.iter().position(|other| other == kind));
+    let values = limits.into_iter().map(|(kind, value)| message!(ValueData { key: kind.name().into(), value }));
+    message!(EntryData { entity, values: values.collect() })
+}
+
+/// Returns the order in which Kafka lists so many quotas that were set together: that of a Java `HashMap`, which grows with the fourth.
+fn order_of(count: usize) -> [QuotaKind; 4] {
+    use QuotaKind::{Fetch, Mutations, Produce, RequestTime};
+    if count < 4 { [Fetch, Mutations, RequestTime, Produce] } else { [Produce, Fetch, Mutations, RequestTime] }
 }
