@@ -115,7 +115,12 @@ impl Item {
             Command::Reset(progress) => (Action::Reset, Epochs::default(), Some(progress)),
             Command::Delete => (Action::Delete, Epochs::default(), None),
         };
-        let entry = progress.map(|progress| Entry { epochs, progress: progress.clone(), is_initial: false });
+        let entry = progress.map(|progress| Entry {
+            epochs,
+            progress: progress.clone(),
+            is_initial: false,
+            first_partition_count: None,
+        });
         Item { action: action.into(), leader_epoch: epochs.leader, ..Item::new(id, entry.as_ref()) }
     }
 

@@ -10,19 +10,25 @@ use crate::coordinator::codec::fields::{Reader, Writer};
 const SNAPSHOT: i16 = 0;
 /// Kafka ties update records to their snapshot with this number. There are no update records here.
 const SNAPSHOT_EPOCH: i32 = 0;
+/// The tag of `first_partition_count`, well above Kafka's own. Kafka and version 0.7 skip it.
+const PARTITION_COUNT_TAG: usize = 31;
 
 pub(super) fn encode_key(record: &StateRecord) -> Vec<u8> {
     let LogId { topic, partition } = record.partition;
     Writer::key(SNAPSHOT).string(&record.group_id).topic_id(topic).i32(partition).finish()
 }
 
-pub(crate) fn encode_entry(Entry { epochs, progress, is_initial }: &Entry, now_ms: TimestampMs) -> Vec<u8> {
+pub(crate) fn encode_entry(entry: &Entry, now_ms: TimestampMs) -> Vec<u8> {
+    let Entry { epochs, progress, is_initial, first_partition_count } = entry;
     let mut out = Writer::value(0, true);
     out.i32(SNAPSHOT_EPOCH).i32(epochs.state).i32(epochs.leader).i64(progress.start_offset()).i64(now_ms).i64(now_ms);
     out.structs(progress.ranges(), |out, range| {
         out.i64(range.first_offset).i64(range.last_offset).i8(range.state as i8).i16(range.delivery_count)
     });
-    out.tagged_fields(&[(!is_initial).then(|| Writer::field().i32(progress.complete_count()).finish())]).finish()
+    let mut fields = [const { None }; PARTITION_COUNT_TAG + 1];
+    fields[0] = (!is_initial).then(|| Writer::field().i32(progress.complete_count()).finish());
+    fields[PARTITION_COUNT_TAG] = first_partition_count.map(|count| Writer::field().i32(count).finish());
+    out.tagged_fields(&fields).finish()
 }
 
 /// Returns `None` for a record of another type.
@@ -37,8 +43,9 @@ pub(crate) fn decode_entry(value: Option<&[u8]>) -> Result<Option<Entry>, CodecE
         let (_snapshot_epoch, epochs) = (value.i32()?, Epochs { state: value.i32()?, leader: value.i32()? });
         let (start_offset, _created_ms, _written_ms) = (value.i64()?, value.i64()?, value.i64()?);
         let progress = Progress::new(start_offset, value.structs(decode_range)?).ok_or(CodecError::Malformed)?;
-        let [complete_count] = value.tagged_fields()?;
-        Ok(Entry { epochs, progress, is_initial: complete_count.is_none() })
+        let [complete_count, .., partition_count] = value.tagged_fields::<{ PARTITION_COUNT_TAG + 1 }>()?;
+        let first_partition_count = partition_count.map(|mut field| field.i32()).transpose()?;
+        Ok(Entry { epochs, progress, is_initial: complete_count.is_none(), first_partition_count })
     })
 }
 

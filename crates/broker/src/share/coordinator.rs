@@ -78,10 +78,10 @@ fn run(
 ) -> Result<Option<Entry>, ErrorCode> {
     let (entry, _) = shard.change(reactor, now_ms(), |store, output| {
         // Checked under the lock of the shard, so that no entry appears after the cleanup of its topic.
-        let exists = reactor.node.metadata.image().topic_by_id(id.topic).is_some();
-        let record = store.decide(group_id, id, command, shard.partition.log.log_end_offset());
+        let count = reactor.node.metadata.image().topic_by_id(id.topic).map(|topic| topic.partitions.len() as i32);
+        let record = store.decide(group_id, id, command, shard.partition.log.log_end_offset(), count.unwrap_or(0));
         match record {
-            Some(StateRecord { entry: Some(_), .. }) if !exists => return Ok(None),
+            Some(StateRecord { entry: Some(_), .. }) if count.is_none() => return Ok(None),
             Some(record) => append(&record, output).map(|()| store.apply(record))?,
             None => {}
         }

@@ -6,6 +6,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::Progress;
 use crate::ids::{LeaderEpoch, LogId, Offset};
@@ -26,12 +27,15 @@ pub struct Entry {
     pub progress: Progress,
     /// The start offset is still the one that `share.auto.offset.reset` chose, and no delivery has ended.
     pub is_initial: bool,
+    /// The number of partitions that the topic had when the group first read it. `None` in entries of version 0.7.
+    pub first_partition_count: Option<i32>,
 }
 
 /// A request about one share partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
-    /// A leader reads the progress and fences earlier leaders. `initial` is stored if there is no progress.
+    /// A leader reads the progress and fences earlier leaders. `initial` is stored if there is no progress, unless
+    /// the partition was added after the group first read the topic: then the group starts at offset 0 (KAFKA-20742).
     Claim {
         leader_epoch: LeaderEpoch,
         initial: Option<Progress>,
@@ -64,33 +68,48 @@ impl ShareStore {
     /// Returns the record that carries out `command`, or `None` if the command is fenced or changes nothing.
     ///
     /// A new state epoch is taken from `log_end_offset`, so that it also differs from that of a deleted entry.
+    /// `partition_count` is the present number of partitions of the topic.
     pub fn decide(
         &self,
         group_id: &str,
         partition: LogId,
         command: &Command,
         log_end_offset: Offset,
+        partition_count: i32,
     ) -> Option<StateRecord> {
+        let known_count = self.first_partition_count(group_id, partition);
+        let is_added = known_count.is_some_and(|count| partition.partition >= count);
+        let first_partition_count = known_count.or(Some(partition_count.max(partition.partition.saturating_add(1))));
         let create = |progress: &Progress, leader, is_initial| Entry {
             epochs: Epochs { state: log_end_offset as i32 & i32::MAX, leader },
             progress: progress.clone(),
             is_initial,
+            first_partition_count,
         };
         let stored = self.entry(group_id, partition);
         let entry = match (command, stored) {
+            (Command::Claim { leader_epoch, initial: Some(_) }, None) if is_added => {
+                Some(create(&Progress::new(0, Vec::new())?, *leader_epoch, true))
+            }
             (Command::Claim { leader_epoch, initial }, None) => Some(create(initial.as_ref()?, *leader_epoch, true)),
             (Command::Claim { leader_epoch, .. }, Some(stored)) => {
                 let epochs = Epochs { leader: stored.epochs.leader.max(*leader_epoch), ..stored.epochs };
-                Some(Entry { epochs, ..stored.clone() })
+                Some(Entry { epochs, first_partition_count, ..stored.clone() })
             }
             (Command::Write { epochs, progress }, Some(stored)) if *epochs == stored.epochs => {
-                Some(Entry { epochs: *epochs, progress: stored.progress.merged(progress), is_initial: false })
+                let progress = stored.progress.merged(progress);
+                Some(Entry { epochs: *epochs, progress, is_initial: false, first_partition_count })
             }
             (Command::Write { .. }, _) => return None,
             (Command::Reset(progress), _) => Some(create(progress, 0, false)),
             (Command::Delete, _) => None,
         };
         (entry.as_ref() != stored).then(|| StateRecord { group_id: group_id.into(), partition, entry })
+    }
+
+    fn first_partition_count(&self, group_id: &str, partition: LogId) -> Option<i32> {
+        let of_topic = LogId { partition: 0, ..partition }..=LogId { partition: i32::MAX, ..partition };
+        self.groups.get(group_id)?.range(of_topic).find_map(|(_, entry)| entry.first_partition_count)
     }
 
     /// Applies a record that is in the log.
@@ -137,7 +156,7 @@ mod tests {
 
     impl Shard {
         fn run(&mut self, command: Command) -> Option<(Epochs, Offset)> {
-            if let Some(record) = self.store.decide("g", PARTITION, &command, self.log.len() as i64) {
+            if let Some(record) = self.store.decide("g", PARTITION, &command, self.log.len() as i64, 1) {
                 self.log.push(record.clone());
                 self.store.apply(record.clone());
                 let mut compacted = ShareStore::default();
@@ -170,6 +189,27 @@ mod tests {
         assert_eq!((shard.claim(1), shard.write(old, 30)), (new, Some(20)));
         assert_eq!((shard.write(new, 40), shard.write(new, 35)), (Some(40), Some(40)));
         assert_eq!(shard.log.len(), 4);
+    }
+
+    #[test]
+    fn only_partitions_that_were_added_after_the_first_read_start_at_0() {
+        let start = |store: &mut ShareStore, group_id, partition, partition_count| {
+            let (id, claim) =
+                (LogId { partition, ..PARTITION }, Command::Claim { leader_epoch: 0, initial: Some(at(10)) });
+            store.decide(group_id, id, &claim, 0, partition_count).into_iter().for_each(|record| store.apply(record));
+            store.entry(group_id, id).unwrap().progress.start_offset()
+        };
+        let mut store = ShareStore::default();
+        assert_eq!(
+            [(1, 2), (3, 4), (0, 4), (2, 4)].map(|(index, count)| start(&mut store, "g", index, count)),
+            [10, 0, 10, 0]
+        );
+        assert_eq!(start(&mut store, "later", 3, 4), 10);
+        // An entry of version 0.7 gets the count with its next claim.
+        let (partition, entry) = (LogId { partition: 3, ..PARTITION }, store.entries_of("later").into_values().next());
+        let entry = entry.map(|entry| Entry { first_partition_count: None, ..entry });
+        store.apply(StateRecord { group_id: "old".into(), partition, entry });
+        assert_eq!([(3, 4), (0, 5), (4, 5)].map(|(index, count)| start(&mut store, "old", index, count)), [10, 10, 0]);
     }
 
     #[test]
