@@ -1,4 +1,4 @@
-// Command go-cases runs one end-to-end case with franz-go against the broker named on its command line:
+// Command go-cases runs one end-to-end case with franz-go or kafka-go against the broker named on its command line:
 //
 //	go-cases HOST:PORT[,…] CASE [ARGUMENT…]
 //
@@ -30,6 +30,7 @@ var cases = map[string]func(ctx context.Context, e *env) error{
 	"delete-records":   deleteRecords,
 	"errors":           wrongInput,
 	"read-compacted":   readCompacted,
+	"kafka-go-read":    kafkaGoRead,
 	"logins":           logins,
 	"regex":            regex,
 	"produce-until":    produceUntil,

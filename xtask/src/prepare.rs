@@ -14,6 +14,7 @@ use crate::process::{cache, cargo, linted, root, run};
 pub(crate) struct Prepared {
     pub(crate) kafka_jars: PathBuf,
     pub(crate) go_cases: PathBuf,
+    pub(crate) node_modules: PathBuf,
     pub(crate) toxiproxy: PathBuf,
     pub(crate) helm: PathBuf,
     pub(crate) server: PathBuf,
@@ -32,6 +33,7 @@ pub(crate) fn all() -> Result<Prepared> {
     Ok(Prepared {
         kafka_jars: kafka_jars()?,
         go_cases: go_cases()?,
+        node_modules: node_modules()?,
         toxiproxy: toxiproxy()?,
         helm: helm()?,
         server,
@@ -68,13 +70,28 @@ pub(crate) fn kafka_jars() -> Result<PathBuf> {
     Ok(directory)
 }
 
-/// The franz-go program. Go's own build cache decides what has to be built.
+/// The program with franz-go and kafka-go. Go's own build cache decides what has to be built.
 pub(crate) fn go_cases() -> Result<PathBuf> {
     let binary = cache().join("go-cases");
     let mut go = Command::new("go");
     go.current_dir(root().join("tests/go")).args(["build", "-trimpath", "-o"]).arg(&binary).arg(".");
     run("building the franz-go cases", &mut go)?;
     Ok(binary)
+}
+
+/// Installs KafkaJS. Returns its `node_modules`.
+fn node_modules() -> Result<PathBuf> {
+    let pins = ["package.json", "package-lock.json"].map(|name| root().join("tests/node").join(name));
+    let directory = cache().join("node");
+    when_changed(&directory, &pins, || {
+        for pin in &pins {
+            fs::copy(pin, directory.join(pin.file_name().expect("a pin is a file")))?;
+        }
+        let mut npm = Command::new("npm");
+        npm.current_dir(&directory).args(["ci", "--ignore-scripts", "--no-audit", "--no-fund", "--silent"]);
+        run("fetching KafkaJS", &mut npm)
+    })?;
+    Ok(directory.join("node_modules"))
 }
 
 /// What stands between nodes whose network is at fault.

@@ -132,6 +132,7 @@ fn environment(prepared: &Prepared) -> Vec<(&'static str, &Path)> {
         ("E2E_SERVER", &prepared.server),
         ("E2E_KAFKA_JARS", &prepared.kafka_jars),
         ("E2E_GO_CASES", &prepared.go_cases),
+        ("E2E_NODE_MODULES", &prepared.node_modules),
         ("E2E_TOXIPROXY", &prepared.toxiproxy),
         ("E2E_HELM", &prepared.helm),
         ("E2E_PACKAGES", &prepared.packages),

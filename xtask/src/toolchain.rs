@@ -47,7 +47,7 @@ const TOOLS: &[Tool] = &[
     Tool {
         program: "npm",
         probe: &["--version"],
-        needed_for: "fetching the sources of librdkafka with its tests",
+        needed_for: "KafkaJS, and fetching the sources of librdkafka with its tests",
         debian_package: "npm",
     },
     Tool {

@@ -338,6 +338,13 @@ pub(crate) fn seal(batch: &mut [u8]) {
     put(batch, CRC_AT, &crc.to_be_bytes());
 }
 
+/// Changes the number of offsets that a batch covers, and computes its checksum again.
+pub(crate) fn set_last_offset_delta(batch: &mut [u8], delta: i32) {
+    batch[LAST_OFFSET_DELTA_AT..LAST_OFFSET_DELTA_AT + 4].copy_from_slice(&delta.to_be_bytes());
+    let crc = crc32c::crc32c(&batch[ATTRIBUTES_AT..]);
+    batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
+}
+
 /// The fields of a header, for those who write batches.
 pub(crate) struct HeaderFields {
     pub(crate) base_offset: Offset,

@@ -23,7 +23,7 @@ mod wal;
 pub use chunk::ChunkSlice;
 pub use damage::DamagedSegment;
 pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError};
-pub use partition::{Admission, first_in_batch};
+pub use partition::{Admission, NonEmptyBatches, first_in_batch};
 pub use partition::{Append, Appended, Behind, Checked, FileRange, LogConfig, MendError, PartitionLog, Piece, Place, ReadOutcome, ReadRequest, Replicate, TimestampOffset};
 pub use partition::{Compact, CompactError, Compacted, SegmentCopy, Throttle};
 #[cfg(feature = "mutations")]

@@ -30,6 +30,7 @@ mod append;
 mod behind;
 mod compact;
 mod cut;
+mod empty;
 mod files;
 mod index;
 mod materialise;
@@ -47,6 +48,7 @@ mod transactions;
 pub use append::{Append, Appended, Replicate};
 pub use behind::Behind;
 pub use compact::{Compact, CompactError, Compacted, SegmentCopy, Throttle};
+pub use empty::NonEmptyBatches;
 pub use mend::{Checked, MendError, Place};
 pub(crate) use cut::Prune;
 pub(crate) use files::OpenFiles;
@@ -297,7 +299,8 @@ impl PartitionLog {
         state.producers.expire(now_ms, expiration_ms)
     }
 
-    fn directory(&self) -> PathBuf {
+    /// Returns the directory of its segments.
+    pub fn directory(&self) -> PathBuf {
         self.shared.directory_of(self.id)
     }
 

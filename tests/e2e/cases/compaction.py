@@ -49,7 +49,7 @@ def the_policy_is_switched_both_ways(cx):
 
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def clients_read_over_fillers(cx):
-    """With fetches so small that some of them contain only empty batches."""
+    """With fetches that are smaller than any batch with records."""
     topic, producer = cx.topic(configs=COMPACT), cx.producer(transactional_id="writer")
     for _ in range(4):
         produce_all(cx.producer(enable_idempotence=True), topic, [("0", "replaced")])

@@ -142,6 +142,7 @@ impl From<Piece> for Run {
         match piece {
             Piece::Memory(slice) => Run::Memory(slice),
             Piece::Cached(bytes) => Run::Cached(bytes),
+            Piece::Copied(bytes) => Run::Bytes(bytes),
             Piece::File(range) => Run::File(range),
         }
     }

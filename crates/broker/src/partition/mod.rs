@@ -8,6 +8,7 @@ pub(crate) mod append;
 pub(crate) mod examine;
 pub(crate) mod find;
 pub(crate) mod follow;
+mod gaps;
 pub(crate) mod lead;
 pub(crate) mod probe;
 mod purged;

@@ -27,6 +27,8 @@ pub(crate) struct Wanted {
     pub(crate) of_any_replica: bool,
     /// Only records below the last stable offset, with their aborted transactions.
     pub(crate) read_committed: bool,
+    /// Also the batches without records, and none of them changed.
+    pub(crate) as_stored: bool,
 }
 
 /// What it got.
@@ -132,7 +134,11 @@ impl Partition {
                 at_least_one: must_advance,
                 now_ms,
             };
-            let read = self.read_records(request, wanted.read_committed, purpose).map_err(|error| match error {
+            let read = match wanted.as_stored {
+                true => self.read_records(request, wanted.read_committed, purpose),
+                false => self.read_with_gaps(request, wanted.read_committed, purpose),
+            };
+            let read = read.map_err(|error| match error {
                 NotGiven::Log(ReadError::OffsetOutOfRange { offset, log_end_offset, .. }) if !leads && offset > log_end_offset => NotGiven::NotHereYet,
                 error => error,
             })?;

@@ -24,7 +24,7 @@ use crate::replication::wal_address;
 const FETCH_VERSION: i16 = 13;
 /// Bytes of the length before a frame.
 const LENGTH_BYTES: usize = 4;
-const CLIENT_ID: &str = "chronik-repair";
+const CLIENT_ID: &str = crate::api::fetch::sessions::REPAIR_CLIENT_ID;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The first batch comes whole, however large it is.
 const BYTES: i32 = 1 << 20;

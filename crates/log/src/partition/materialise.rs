@@ -182,6 +182,9 @@ impl PartitionLog {
             state.first_timestamp = step.batches.first().map(|first| first.max_timestamp);
         }
         state.index = Some(step.index);
+        if step.batches.iter().any(|batch| batch.bytes.len() == crate::batch::HEADER_BYTES) {
+            step.segment.note_empty_batch();
+        }
         step.segment.note_written(step.active.length, active.length, now_ms);
         if state.active.is_some_and(|active| state.segments_bytes == 0 || active.length == state.segments_bytes + bytes)
         {

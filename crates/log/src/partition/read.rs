@@ -38,6 +38,8 @@ pub enum Piece {
     File(FileRange),
     /// Tiered batches in the cache of the node, already verified.
     Cached(bytes::Bytes),
+    /// Batches that were copied to leave out the empty ones between them.
+    Copied(bytes::Bytes),
 }
 
 impl Piece {
@@ -45,7 +47,7 @@ impl Piece {
     pub fn length(&self) -> usize {
         match self {
             Piece::Memory(bytes) => bytes.len(),
-            Piece::Cached(bytes) => bytes.len(),
+            Piece::Cached(bytes) | Piece::Copied(bytes) => bytes.len(),
             Piece::File(range) => range.length,
         }
     }
@@ -54,7 +56,7 @@ impl Piece {
     pub fn copy_to(&self, out: &mut Vec<u8>) -> io::Result<()> {
         match self {
             Piece::Memory(bytes) => out.extend_from_slice(bytes),
-            Piece::Cached(bytes) => out.extend_from_slice(bytes),
+            Piece::Cached(bytes) | Piece::Copied(bytes) => out.extend_from_slice(bytes),
             Piece::File(range) => {
                 let start = out.len();
                 out.resize(start + range.length, 0);
@@ -73,6 +75,8 @@ pub struct FileRange {
     pub position: u64,
     /// How many.
     pub length: usize,
+    /// The segment has batches without records, here or elsewhere.
+    pub(crate) may_have_empty_batches: bool,
 }
 
 impl FileRange {

@@ -40,6 +40,8 @@ pub(crate) struct Segment {
     verified: Mutex<Vec<i64>>,
     /// A reader was given less than there should be, as what follows is damaged.
     found_damage: AtomicBool,
+    /// A batch without records is among those that this process has written or verified.
+    has_empty_batches: AtomicBool,
     hints: Mutex<Hints>,
     /// Its index was synced since it was sealed.
     has_synced_index: AtomicBool,
@@ -113,6 +115,7 @@ impl Segment {
             sealed: Mutex::default(),
             verified: Mutex::default(),
             found_damage: AtomicBool::new(false),
+            has_empty_batches: AtomicBool::new(false),
             hints: Mutex::default(),
             has_synced_index: AtomicBool::new(false),
             is_named: AtomicBool::new(true),
@@ -238,6 +241,11 @@ impl Segment {
                 }
             }
         }
+    }
+
+    /// Must be called before the bytes of the batch count as verified.
+    pub(crate) fn note_empty_batch(&self) {
+        self.has_empty_batches.store(true, Ordering::Release);
     }
 
     /// Whether a reader has found damage since this was last asked.
@@ -409,6 +417,9 @@ impl Segment {
         if batch.last_offset() >= OFFSET_MAX {
             return Err(self.corrupt(position, "its last offset leaves no valid offset for the next record"));
         }
+        if batch.record_count() == 0 {
+            self.note_empty_batch();
+        }
         match context.epochs.epoch_at(offset) {
             Some(epoch) if epoch != batch.leader_epoch() => {
                 Err(self.corrupt(position, format!("expected leader epoch {epoch}, found {}", batch.leader_epoch())))
@@ -457,7 +468,8 @@ impl SegmentView {
         let Some((end, next)) = range else { return Ok(None) };
         self.segment.hints.lock().remember(next, end);
         let file = self.segment.data(context.disk.as_ref()).map_err(|error| self.io(error))?;
-        let range = FileRange { file, position: first.position, length: (end - first.position) as usize };
+        let may_have_empty_batches = self.segment.has_empty_batches.load(Ordering::Acquire);
+        let range = FileRange { file, position: first.position, length: (end - first.position) as usize, may_have_empty_batches };
         Ok(Some((range, next)))
     }
 

@@ -100,12 +100,13 @@ impl<'a> Exchange<'a> {
         // From here on a request that is given up takes its session with it.
         let mut exchange = Exchange { node, access, is_of_replica, context: None, targets: Arc::default() };
         let context = exchange.context.insert(context);
+        let as_stored = body.replica_id == DEBUGGING_CONSUMER_ID || request.client_id() == REPAIR_CLIENT_ID;
         let mut targets = Vec::with_capacity(context.len());
         let mut topics = ReadableTopics { access, is_of_replica, image: &image, last: None };
         for (slot, key, position) in context.partitions() {
             targets.push(Target {
                 partition: topics.find(&key.topic).and_then(|topic| find(node, topic, key.partition)),
-                wanted: wanted(position, request.version(), node.config.follows(), body.isolation_level == 1),
+                wanted: wanted(position, request.version(), node.config.follows(), body.isolation_level == 1, as_stored),
                 slot,
                 topic: key.topic.clone(),
                 index: key.partition,
@@ -257,14 +258,20 @@ fn find(node: &Node, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorC
     })
 }
 
+/// Kafka's replica id of a tool that inspects a log. `backup create` recognizes its last batch by the checksum.
+const DEBUGGING_CONSUMER_ID: i32 = -2;
+/// The client id of a node that repairs its log, which needs the empty batches. Earlier versions are known by nothing else.
+pub(crate) const REPAIR_CLIENT_ID: &str = "chronik-repair";
+
 /// `reads_copies`: of a node that its clients take for the leader.
-fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool) -> Wanted {
+fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool, as_stored: bool) -> Wanted {
     Wanted {
         offset: position.fetch_offset,
         bytes_max: position.max_bytes.max(0) as usize,
         current_leader_epoch: position.current_leader_epoch,
         last_fetched_epoch: position.last_fetched_epoch,
         of_any_replica: version >= FOLLOWERS_VERSION || reads_copies,
+        as_stored,
         read_committed,
     }
 }

@@ -16,6 +16,8 @@ use crate::exit::Exit;
 
 /// These versions name a topic by its ID, so they never read a later topic of the same name.
 const FETCH: Versions = Versions::new(13, 14);
+/// With this replica id a fetch returns the batches as they are stored, so that each keeps its checksum (ADR 0043).
+const AS_STORED: i32 = -2;
 const SAMPLES: i64 = 4;
 const SAMPLE_BYTES: i32 = 64 << 10;
 
@@ -42,7 +44,8 @@ impl Source<'_> {
         let partitions =
             vec![message!(FetchPartition { partition: self.index, fetch_offset, partition_max_bytes: max_bytes })];
         let topics = vec![message!(FetchTopic { topic_id: self.topic_id(), partitions })];
-        let request = message!(FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes, topics });
+        let request =
+            message!(FetchRequest { replica_id: AS_STORED, max_wait_ms: 500, min_bytes: 1, max_bytes, topics });
         let code = |response: &FetchResponse| {
             response
                 .responses
