@@ -40,6 +40,8 @@ pub struct Config {
     pub scrub_bytes_per_second: u64,
     /// Connections at one time; a further one is closed at once. Kafka's `max.connections`.
     pub connections_max: usize,
+    /// The most connections for which the process has file descriptors: the bound of a dynamic `max.connections`.
+    pub connections_ceiling: usize,
     /// How many file descriptors may be held for segments.
     pub segment_descriptors_max: usize,
     /// Memory that requests may hold while they arrive, over all connections.
@@ -193,6 +195,8 @@ pub struct Dns {
     pub service: String,
     /// Name servers, the first one first.
     pub servers: Vec<SocketAddr>,
+    /// The ID of the node in pod 0 of a StatefulSet: 0 if the peers include a node 0, else 1.
+    pub first_node_id: i32,
 }
 
 impl ClusterConfig {
@@ -290,6 +294,7 @@ impl Default for Config {
             disk_reserve_bytes: 256 << 20,
             scrub_bytes_per_second: 4 << 20,
             connections_max: 20_000,
+            connections_ceiling: usize::MAX,
             segment_descriptors_max: 1_536,
             request_memory_bytes: 512 << 20,
             acl: AclSettings::default(),

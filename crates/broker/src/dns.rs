@@ -35,7 +35,7 @@ pub(crate) async fn places(dns: Option<&Dns>, id: BrokerId, port: &str, listed: 
     let Some(dns) = dns else { return listed.to_vec() };
     let Some(answer) = dns.ask(&format!("_{port}._tcp.{}", dns.service), TYPE::SRV).await else { return listed.to_vec() };
     let mut places = Vec::new();
-    let mut of_node = answer.services.iter().filter(|(target, _)| node_of(target) == Some(id));
+    let mut of_node = answer.services.iter().filter(|(target, _)| node_of(target, dns.first_node_id) == Some(id));
     // A pod has one record. Were there more, each might be waited for.
     if let Some((target, port)) = of_node.next() {
         let known = answer.beside.iter().filter(|(name, _)| name.eq_ignore_ascii_case(target)).map(|(_, ip)| *ip);
@@ -57,10 +57,10 @@ fn at(ip: IpAddr, port: u16) -> HostPort {
     HostPort { host: ip.to_string(), port }
 }
 
-/// Pods are counted from 0, nodes from 1.
-fn node_of(target: &str) -> Option<BrokerId> {
+/// Pods are counted from 0.
+fn node_of(target: &str, first_node_id: BrokerId) -> Option<BrokerId> {
     let (_, ordinal) = target.split('.').next()?.rsplit_once('-')?;
-    ordinal.parse::<BrokerId>().ok()?.checked_add(1)
+    ordinal.parse::<BrokerId>().ok()?.checked_add(first_node_id)
 }
 
 /// What a server said.
@@ -243,7 +243,7 @@ pub(crate) mod tests {
                 }
             }
         });
-        Dns { service: SERVICE.to_owned(), servers: vec![server] }
+        Dns { service: SERVICE.to_owned(), servers: vec![server], first_node_id: 1 }
     }
 
     fn listed() -> Vec<HostPort> {
@@ -266,6 +266,8 @@ pub(crate) mod tests {
         let dns = serve(zone).await;
         assert_eq!(found(&places(Some(&dns), 2, RAFT, &listed()).await), ["10.0.0.2:7000", "node2:5001"]);
         assert_eq!(found(&places(Some(&dns), 11, RAFT, &listed()).await), ["10.0.0.11:7000", "node2:5001"], "asked for by name");
+        let dns = Dns { first_node_id: 0, ..dns };
+        assert_eq!(found(&places(Some(&dns), 0, RAFT, &listed()).await), ["10.0.0.1:7000", "node2:5001"]);
     }
 
     #[tokio::test]
@@ -300,7 +302,7 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn without_an_answer_the_list_holds() {
         let nobody = UdpSocket::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-        let dns = Dns { service: SERVICE.to_owned(), servers: vec![nobody] };
+        let dns = Dns { service: SERVICE.to_owned(), servers: vec![nobody], first_node_id: 1 };
         assert_eq!(places(Some(&dns), 2, RAFT, &listed()).await, listed());
         assert_eq!(places(None, 2, RAFT, &listed()).await, listed());
     }

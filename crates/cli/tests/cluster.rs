@@ -153,7 +153,7 @@ fn a_list_in_a_variable_that_cannot_be_read() {
     );
     check("n1:9092:9291:x", &["`x` is not a port"]);
     check("n1:9092:9291:99999", &["`99999` is not a port"]);
-    check("0@n1:1:2:3", &["`0` is not a node ID"]);
+    check("-1@n1:1:2:3", &["`-1` is not a node ID"]);
     check("me@n1:1:2:3", &["`me` is not a node ID"]);
     check(":1:2:3", &["has no host"]);
     check("n1:1:2:3,,", &["`` must end in three ports"]);
@@ -297,7 +297,7 @@ fn entries_that_are_not_whole() {
         &with("").replace("id = 1\nkafka", "id = \"1\"\nkafka"),
         &["`id` of a peer: expected whole number, found text"],
     );
-    refused(&with("").replace("id = 1\nkafka", "id = 0\nkafka"), &["error[CHK0105]: `id` of a peer", "from 1 to"]);
+    refused(&with("").replace("id = 1\nkafka", "id = -1\nkafka"), &["error[CHK0105]: `id` of a peer", "from 0 to"]);
     refused(
         "node_id = 1\npeers = []\n",
         &["error[CHK0208]: `peers` must be a list of the cluster's nodes, not an empty list"],

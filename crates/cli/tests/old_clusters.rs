@@ -88,7 +88,7 @@ fn a_list_that_says_too_little() {
         &["--peers", "x:1"],
         &["error[CHK0106]: --peers: `x:1` has no node ID: write id@host:port", "use [[peers]] in the file"],
     );
-    check(&["--peers", "0@x:1"], &["`0` is not a node ID"]);
+    check(&["--peers", "2@y:1,-1@x:1"], &["`-1` is not a node ID"]);
     check(&["--peers", "2@x"], &["`x` has no port"]);
     check(
         &["--node-id", "1", "--peers", "2@x:1"],

@@ -170,7 +170,7 @@ def bad_input_names_cause_and_fix_and_changes_nothing(cx):
     refused(cluster, ["remove-node", 3, "--cancel"], "not being removed")
     refused(cluster, ["replace-node", 3], "it is running")
     refused(cluster, ["rebalance", "--copies", 4], "only 3 nodes")
-    refused(cluster, ["add-node", 0, *new], "numbers from 1", code=USAGE)
+    refused(cluster, ["add-node", 2**31, *new], "numbers from 0", code=USAGE)
     refused(cluster, ["add-node", 4, *new[:-1], "0.0.0.0:1"], "cannot connect", code=USAGE)
     refused(cluster, ["add-node", 4, *new[:-1], "localhost"], "has no port", code=USAGE)
     refused(cluster, ["remove-node", 3, "--cancel", "--force"], "cannot be used with", code=USAGE)

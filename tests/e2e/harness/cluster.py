@@ -132,7 +132,7 @@ class Cluster:
 
         def found():
             known = self.partitions(topic, of).get(partition)
-            return known is not None and known.leader > 0 and self[known.leader]
+            return known is not None and known.leader >= 0 and self[known.leader]
 
         return eventually(tolerant(found), f"somebody leads {topic}-{partition}", timeout_s=60)
 
@@ -151,7 +151,7 @@ class Cluster:
         def whole():
             for node in [of] if of else self.running():
                 known = self.partitions(topic, node).values()
-                if not known or any(sorted(p.in_sync) != sorted(p.replicas) or p.leader < 1 for p in known):
+                if not known or any(sorted(p.in_sync) != sorted(p.replicas) or p.leader < 0 for p in known):
                     return False
             return True
 

@@ -243,7 +243,7 @@ impl Way {
             if let Some(text) = not_understood(answer.version) {
                 return Err(text.into());
             }
-            let node_id = answer.from.unwrap_or_default().node_id;
+            let node_id = answer.from.ok_or("the node at this address does not tell its ID")?.node_id;
             if node_id != self.node_id || answer.cluster_id != self.cluster_id {
                 return Err(format!("this address belongs to node {node_id} of cluster {:?}", answer.cluster_id).into());
             }

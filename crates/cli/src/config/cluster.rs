@@ -89,7 +89,8 @@ fn dns(settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Op
         }),
         None => name_servers(&std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default()),
     };
-    Some(Dns { service: service.to_string(), servers })
+    let has_node_0 = settings.peers.iter().flatten().any(|peer| peer.id.as_ref().is_some_and(|id| id.value == 0));
+    Some(Dns { service: service.to_string(), servers, first_node_id: i32::from(!has_node_0) })
 }
 
 /// The one that the settings name.
@@ -408,7 +409,7 @@ raft = \"[::1]:13\"
         let dns = |text: String| check_text(&format!("node_id = 1\n{text}{PEERS}")).broker.cluster.expect("a cluster").dns;
         assert_eq!(dns(discovery.to_owned()), None, "the list is enough unless the mode says otherwise");
         let servers = vec![SocketAddr::from(([127, 0, 0, 1], 8600))];
-        assert_eq!(dns(format!("{discovery}mode = \"dns\"\n")), Some(Dns { service: "c.svc".to_owned(), servers }));
+        assert_eq!(dns(format!("{discovery}mode = \"dns\"\n")), Some(Dns { service: "c.svc".to_owned(), servers, first_node_id: 1 }));
     }
 
     #[test]

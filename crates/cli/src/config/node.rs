@@ -45,6 +45,7 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         scrub_bytes_per_second: settings.bytes(&schema::SCRUB_RATE),
         connections_max: number(settings.integer(&schema::MAX_CONNECTIONS)),
         // The process's own limit has more to say.
+        connections_ceiling: Config::default().connections_ceiling,
         segment_descriptors_max: Config::default().segment_descriptors_max,
         request_memory_bytes: number(settings.bytes(&schema::REQUEST_MEMORY)),
         reactors: number(settings.integer(&schema::THREADS)),

@@ -14,7 +14,7 @@ pub(crate) const TABLE: &str = "peers";
 /// The variable that holds the whole list.
 pub(crate) const VARIABLE: &str = "CHRONIK_CLUSTER_PEERS";
 /// The number of a node; 0 is nobody's, for Raft.
-pub(crate) const ID: Field = Field { name: "id", kind: Kind::Integer { min: 1, max: i32::MAX as i64, unit: "" } };
+pub(crate) const ID: Field = Field { name: "id", kind: Kind::Integer { min: 0, max: i32::MAX as i64, unit: "" } };
 /// What a node listens for, in the order of the variable.
 pub(crate) const SERVICES: [&str; 3] = ["kafka", "wal", "raft"];
 /// Where the file says the same of the node itself, by [`SERVICES`].
@@ -79,8 +79,8 @@ fn of_node(node: &str, position: usize) -> Result<(i32, [Address; 3]), String> {
     let id = id
         .parse()
         .ok()
-        .filter(|id| *id >= 1)
-        .ok_or_else(|| format!("`{id}` is not a node ID (1 or more)"))?;
+        .filter(|id| *id >= 0)
+        .ok_or_else(|| format!("`{id}` is not a node ID (0 or more)"))?;
     let mut from_behind = rest.rsplitn(4, ':');
     let mut ports: [u16; 3] = [0; 3];
     for port in ports.iter_mut().rev() {

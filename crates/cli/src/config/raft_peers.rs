@@ -28,8 +28,8 @@ pub(super) fn parse(text: &str, place: Place, origin: Origin) -> Result<RaftPeer
         let id = id
             .parse()
             .ok()
-            .filter(|id| *id >= 1)
-            .ok_or_else(|| format!("`{id}` is not a node ID (1 or more)"))?;
+            .filter(|id| *id >= 0)
+            .ok_or_else(|| format!("`{id}` is not a node ID (0 or more)"))?;
         Ok((id, Address::parse(address, false).map_err(|mismatch| mismatch.what)?))
     };
     let others = value::listed(text).map(peer).collect::<Result<_, String>>()?;

@@ -190,8 +190,8 @@ impl RebalanceArguments {
 }
 
 fn node_id(text: &str) -> Result<i32, String> {
-    let id = text.parse().ok().filter(|id| *id >= 1);
-    id.ok_or_else(|| "nodes have numbers from 1: `chronik-server cluster list-nodes` shows those in use".to_owned())
+    let id = text.parse().ok().filter(|id| *id >= 0);
+    id.ok_or_else(|| "nodes have numbers from 0: `chronik-server cluster list-nodes` shows those in use".to_owned())
 }
 
 fn address(text: &str) -> Result<Address, String> {
