@@ -89,13 +89,13 @@ pub fn compact_running(data_dir: &Path) -> Result<Option<Compaction>, CompactErr
 pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     let data_dir = &config.data_dir;
     let failed = |error: &dyn std::error::Error| CompactError::Failed(error.to_string());
-    let settings = Settings::parse(&config.kafka).map_err(StartError::Settings)?;
+    Settings::parse(&config.kafka).map_err(StartError::Settings)?;
     let found = Identity::read_any(&RealDisk, data_dir).map_err(StartError::Identity)?;
     let identity = found.ok_or_else(|| CompactError::NotFound(data_dir.clone()))?;
     let began = Instant::now();
     // Opening makes a file of its own.
     let file_bytes = wal_file_bytes(&RealDisk, data_dir).map_err(|error| failed(&error))?;
-    let options = StorageOptions { must_exist: true, ..start::storage_options(config, &settings) };
+    let options = StorageOptions { must_exist: true, ..start::storage_options(config) };
     let (storage, recovered) = match Storage::open(Arc::new(RealDisk), options, now_ms()) {
         Err(StorageError::Locked { .. }) => return Err(CompactError::InUse(data_dir.clone())),
         opened => opened.map_err(StartError::Storage)?,

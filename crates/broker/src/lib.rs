@@ -15,6 +15,7 @@ pub mod config;
 mod coordinator;
 mod dispatch;
 mod dns;
+mod dynamic;
 #[cfg(feature = "harness")]
 pub mod harness;
 #[cfg(test)]

@@ -69,6 +69,7 @@ pub(crate) struct Node {
     pub(crate) denials: crate::dispatch::authorize::Denials,
     pub(crate) audit: Arc<crate::audit::Audit>,
     pub(crate) quotas: QuotaManager,
+    pub(crate) dynamic: crate::dynamic::Dynamic,
     pub(crate) tallies: Tallies,
     pub(crate) signals: Vec<Signal>,
     /// Writes large groups in a reactor's place.
@@ -168,9 +169,14 @@ impl Node {
         self.storage.retention(now_ms, leads)
     }
 
+    /// Returns the limit of connections that applies now.
+    pub(crate) fn connections_max(&self) -> usize {
+        self.dynamic.connections_max(self.live.load().connections_max)
+    }
+
     /// Counts a connection in, unless there are too many.
     pub(crate) fn connection_begins(&self) -> bool {
-        let allowed = self.connections.fetch_add(1, Ordering::Relaxed) < self.live.load().connections_max;
+        let allowed = self.connections.fetch_add(1, Ordering::Relaxed) < self.connections_max();
         if !allowed {
             self.connection_ended();
         }

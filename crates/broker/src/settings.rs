@@ -39,8 +39,6 @@ pub struct Settings {
     pub fetch_bytes_max: usize,
     /// `max.incremental.fetch.session.cache.slots`
     pub fetch_session_slots: usize,
-    /// `producer.id.expiration.ms`
-    pub producer_id_expiration_ms: i64,
     /// `producer.id.expiration.check.interval.ms`
     pub producer_id_expiration_check_interval: Duration,
     /// `log.retention.check.interval.ms`
@@ -65,20 +63,12 @@ pub struct Settings {
     pub offsets_topic_segment_bytes: u64,
     /// `log.cleaner.enable`
     pub cleaner_enabled: bool,
-    /// `log.cleaner.backoff.ms`
-    pub cleaner_backoff: Duration,
-    /// `log.cleaner.dedupe.buffer.size`
-    pub cleaner_buffer_bytes: usize,
-    /// `log.cleaner.io.max.bytes.per.second`
-    pub cleaner_bytes_per_second_max: Option<u64>,
     /// `transaction.max.timeout.ms`
     pub transaction_timeout_ms_max: i32,
     /// `transactional.id.expiration.ms`
     pub transactional_id_expiration_ms: i64,
     /// `transaction.remove.expired.transaction.cleanup.interval.ms`
     pub transaction_expiration_check_interval: Duration,
-    /// `transaction.partition.verification.enable`
-    pub transaction_partition_verification: bool,
     /// `transaction.state.log.num.partitions`
     pub transaction_topic_partitions: i32,
     /// `transaction.state.log.segment.bytes`
@@ -101,7 +91,6 @@ pub const NAMES: &[&str] = &[
     "connections.max.idle.ms",
     "fetch.max.bytes",
     "max.incremental.fetch.session.cache.slots",
-    "producer.id.expiration.ms",
     "producer.id.expiration.check.interval.ms",
     "log.retention.check.interval.ms",
     "offsets.topic.num.partitions",
@@ -114,18 +103,19 @@ pub const NAMES: &[&str] = &[
     "group.max.size",
     "offsets.topic.segment.bytes",
     "log.cleaner.enable",
-    "log.cleaner.backoff.ms",
-    "log.cleaner.dedupe.buffer.size",
-    "log.cleaner.io.max.bytes.per.second",
     "transaction.max.timeout.ms",
     "transactional.id.expiration.ms",
     "transaction.remove.expired.transaction.cleanup.interval.ms",
-    "transaction.partition.verification.enable",
     "transaction.state.log.num.partitions",
     "transaction.state.log.segment.bytes",
     "share.coordinator.state.topic.num.partitions",
     "share.coordinator.state.topic.segment.bytes",
     "group.share.max.share.sessions",
+    "producer.id.expiration.ms",
+    "log.cleaner.backoff.ms",
+    "log.cleaner.dedupe.buffer.size",
+    "log.cleaner.io.max.bytes.per.second",
+    "transaction.partition.verification.enable",
     "max.connection.creation.rate",
     "max.connections.per.ip",
     "max.connections.per.ip.overrides",
@@ -151,7 +141,6 @@ impl Settings {
             connection_idle_max: reader.milliseconds("connections.max.idle.ms", 600_000),
             fetch_bytes_max: reader.number("fetch.max.bytes", 55 << 20, 1024, i32::MAX.into()) as usize,
             fetch_session_slots: reader.number("max.incremental.fetch.session.cache.slots", 1000, 0, i32::MAX.into()) as usize,
-            producer_id_expiration_ms: reader.number("producer.id.expiration.ms", 86_400_000, 1, i32::MAX.into()),
             producer_id_expiration_check_interval: reader
                 .milliseconds("producer.id.expiration.check.interval.ms", 600_000),
             retention_check_interval: reader.milliseconds("log.retention.check.interval.ms", 300_000),
@@ -165,19 +154,16 @@ impl Settings {
             group_members_max: reader.number("group.max.size", i32::MAX.into(), 1, i32::MAX.into()) as usize,
             offsets_topic_segment_bytes: reader.described("offsets.topic.segment.bytes"),
             cleaner_enabled: reader.described("log.cleaner.enable"),
-            cleaner_backoff: Duration::from_millis(reader.described("log.cleaner.backoff.ms")),
-            cleaner_buffer_bytes: reader.described("log.cleaner.dedupe.buffer.size"),
-            cleaner_bytes_per_second_max: rate_limit(reader.described("log.cleaner.io.max.bytes.per.second")),
             transaction_timeout_ms_max: reader.described("transaction.max.timeout.ms"),
             transactional_id_expiration_ms: reader.described("transactional.id.expiration.ms"),
             transaction_expiration_check_interval: Duration::from_millis(reader.described("transaction.remove.expired.transaction.cleanup.interval.ms")),
-            transaction_partition_verification: reader.described("transaction.partition.verification.enable"),
             transaction_topic_partitions: reader.described("transaction.state.log.num.partitions"),
             transaction_topic_segment_bytes: reader.described("transaction.state.log.segment.bytes"),
             share_topic_partitions: reader.described("share.coordinator.state.topic.num.partitions"),
             share_topic_segment_bytes: reader.described("share.coordinator.state.topic.segment.bytes"),
             share_sessions_max: reader.described("group.share.max.share.sessions"),
         };
+        reader.check_dynamic();
         reader.check_quotas();
         if reader.errors.is_empty() { Ok(settings) } else { Err(reader.errors) }
     }
@@ -197,6 +183,13 @@ impl Reader<'_> {
             (Ok(()), Ok(parsed)) => parsed,
             _ if key.rule == Rule::AddressLimits => self.refuse(name, "IP addresses with counts, such as 10.0.0.7:500", T::default()),
             _ => self.refuse(name, "a value of the type and range that Kafka allows", T::default()),
+        }
+    }
+
+    /// Checks the settings that [`Dynamic`](crate::dynamic::Dynamic) reads whenever the configs of the broker change.
+    fn check_dynamic(&mut self) {
+        for name in NAMES.iter().filter(|name| broker_config(name).is_some_and(|key| key.needs_level_6)) {
+            self.described::<String>(name);
         }
     }
 
@@ -240,11 +233,6 @@ impl Reader<'_> {
         self.errors.push(InvalidSetting { name: name.to_owned(), value, expected });
         default
     }
-}
-
-/// Kafka writes "unlimited" as the largest `f64`.
-fn rate_limit(bytes_per_second: f64) -> Option<u64> {
-    (bytes_per_second < u64::MAX as f64).then_some(bytes_per_second as u64)
 }
 
 /// Long enough to be never, short enough to be added to a clock.

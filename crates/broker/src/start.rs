@@ -399,7 +399,7 @@ impl Prepared {
             let drawn = config.follows().then(drawn_node_id);
             config.node_id = found.or(drawn).unwrap_or(config.node_id);
         }
-        let (identity, storage, recovered) = open_directory(disk, &config, &settings)?;
+        let (identity, storage, recovered) = open_directory(disk, &config)?;
         Ok(Prepared { storage, recovered, config, settings, security, transport, identity, listeners, listening, peers, replication })
     }
 
@@ -479,6 +479,7 @@ impl Prepared {
             coordinator: Coordinator::default(),
             transactions: Default::default(),
             quotas: crate::quota::QuotaManager::new(&config.kafka),
+            dynamic: crate::dynamic::Dynamic::new(&config),
             fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
             shares: Default::default(),
             request_memory: RequestMemory::new(config.request_memory_bytes),
@@ -524,9 +525,9 @@ impl Prepared {
 }
 
 /// Whose directory it is, and its log. In a new one the log comes first: where it says whose it is, there must be a log.
-fn open_directory(disk: Arc<dyn Disk>, config: &Config, settings: &Settings) -> Result<(Identity, Arc<Storage>, Recovered), StartError> {
+fn open_directory(disk: Arc<dyn Disk>, config: &Config) -> Result<(Identity, Arc<Storage>, Recovered), StartError> {
     let found = Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?;
-    let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config, settings) };
+    let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
     let (storage, recovered) = Storage::open(disk, options, now_ms())?;
     if found.is_some() && mark::RECOVERS.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)?.is_some() {
         return Err(StartError::InterruptedRecovery);
@@ -597,7 +598,7 @@ fn told_at_start(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static str
     told
 }
 
-pub(crate) fn storage_options(config: &Config, settings: &Settings) -> StorageOptions {
+pub(crate) fn storage_options(config: &Config) -> StorageOptions {
     let defaults = StorageOptions::new(&config.data_dir);
     StorageOptions {
         // Appends must not wait for a checkpoint that is not due yet.
@@ -605,7 +606,6 @@ pub(crate) fn storage_options(config: &Config, settings: &Settings) -> StorageOp
         wal_file_bytes: config.wal_file_bytes,
         checkpoint_distance_bytes: config.checkpoint_distance_bytes,
         disk_reserve_bytes: config.disk_reserve_bytes,
-        producer_id_expiration_ms: settings.producer_id_expiration_ms,
         open_files_max: config.segment_descriptors_max,
         seed: u64::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes")),
         ..defaults

@@ -185,6 +185,7 @@ fn what_kafka_calls_by_name_is_told_to_clients_as_it_was_set() {
     let families = ["group.consumer.", "group.share.", "group.streams.", "log.clean", "offsets.topic.segment", "share.", "transaction"];
     let described = chronik_state::metadata::configs::BROKER_CONFIGS;
     let others = described.iter().filter(|key| families.iter().any(|family| key.name.starts_with(family)));
+    let others = others.filter(|key| chronik_state::metadata::configs::without_effect(false, key.name).is_none());
     let mut set = Vec::from(set);
     set.extend(others.map(|key| (key.name, key.default.expect("each has a default"))));
     set.push(("log.message.timestamp.type", "LogAppendTime"));

@@ -67,6 +67,7 @@ const SHOWN: &[(&str, &[&str])] = &[
     ("tests/e2e/cases/transaction_coordinator.py::internal_topics_follow_their_settings", &["offsets.topic.segment.bytes", "share.coordinator.state.topic.num.partitions", "share.coordinator.state.topic.segment.bytes", "transaction.state.log.num.partitions", "transaction.state.log.segment.bytes"]),
     ("tests/e2e/cases/transaction_coordinator.py::timeouts_are_limited_and_idle_ids_expire", &["transaction.max.timeout.ms", "transaction.remove.expired.transaction.cleanup.interval.ms", "transactional.id.expiration.ms"]),
     ("tests/e2e/cases/transactions.py::an_operator_finds_and_aborts_a_hanging_transaction", &["transaction.partition.verification.enable"]),
+    ("tests/e2e/cases/dynamic_configs.py::tiered_reads_follow_their_configs", &["remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms", "remote.log.manager.fetch.max.bytes.per.second"]),
     ("tests/e2e/cases/storage.py::small_segments_and_retention", &["log.retention.check.interval.ms"]),
 ];
 

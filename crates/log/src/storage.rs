@@ -89,8 +89,6 @@ pub struct StorageOptions {
     pub open_files_max: usize,
     /// An orderly stop leaves the logs that have changed since the last checkpoint to the next start if there are more of them.
     pub logs_at_stop_max: usize,
-    /// `producer.id.expiration.ms`: idle producers are forgotten after this.
-    pub producer_id_expiration_ms: i64,
     /// The directory has been that of a log: if there is none in it, it was lost, and is not begun anew.
     pub must_exist: bool,
     /// Tells the files of this start from those of others; best a random number.
@@ -124,7 +122,6 @@ impl StorageOptions {
             chunks_kept: 48,
             open_files_max: 1_536,
             logs_at_stop_max: 2_000,
-            producer_id_expiration_ms: chronik_state::partition::producers::DEFAULT_EXPIRATION_MS,
             must_exist: false,
             seed: 0,
             #[cfg(feature = "mutations")]

@@ -13,7 +13,7 @@
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::{
     BrokerLayers, ConfigDescription, ConfigMap, ConfigSource, ConfigSynonym, ConfigType, describe_broker,
-    describe_client_metrics, describe_group,
+    describe_client_metrics, describe_group, describe_listeners,
 };
 use chronik_state::metadata::topic_name;
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
@@ -52,7 +52,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
                 Ok(mut configs) => {
                     configs.extend(disk_reserve(request.node(), resource));
                     configs.extend(super::describe_open_ports::configs(request.node(), resource));
-                    described(&body, request.version(), resource, configs)
+                    let mut result = described(&body, request.version(), resource, configs);
+                    result.configs.extend(configs_of_listeners(&body, request.version(), &image, resource));
+                    result
                 }
                 Err(failure) => refused(resource, failure),
             });
@@ -102,6 +104,32 @@ fn configs_of_broker(node: &Node, image: &Image, name: &str) -> Result<Vec<Confi
         Ok(_) => refuse(format!("Unexpected broker id, expected {own} or empty string, but received {name}")),
         Err(_) => refuse(format!("Broker id must be an integer, but it is: {name}")),
     }
+}
+
+/// Describes the configs of a broker, or of all brokers, whose names begin with `listener.name.`.
+fn configs_of_listeners(
+    body: &DescribeConfigsRequest,
+    version: i16,
+    image: &Image,
+    asked: &DescribeConfigsResource,
+) -> Vec<DescribeConfigsResourceResult> {
+    if asked.resource_type != resource::BROKER {
+        return Vec::new();
+    }
+    let none = ConfigMap::new();
+    let broker = if asked.resource_name.is_empty() { &none } else { image.broker_configs(&asked.resource_name) };
+    let names = asked.configuration_keys.as_deref().filter(|names| !names.is_empty());
+    let mut configs = describe_listeners(BrokerLayers { broker, cluster: image.broker_configs(""), node: &none });
+    configs.retain(|(name, _)| names.is_none_or(|names| names.iter().any(|asked| asked.as_str() == name)));
+    let describe = |(name, config): (String, ConfigDescription)| {
+        let mut result = described_config(body, version, config);
+        result.name = name.into();
+        // The default has the name without the prefix.
+        let dynamic = result.synonyms.iter_mut().filter(|synonym| synonym.source != ConfigSource::Default.code());
+        dynamic.for_each(|synonym| synonym.name = result.name.clone());
+        result
+    };
+    configs.into_iter().map(describe).collect()
 }
 
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";

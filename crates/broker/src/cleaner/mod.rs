@@ -90,10 +90,12 @@ impl Rounds {
         let now = Instant::now();
         let has_ended = self.thread.take().map(JoinHandle::join).is_some();
         let has_changed = node.cleaner.has_changed.swap(false, Ordering::AcqRel);
-        let after_backoff = now.checked_add(node.settings.cleaner_backoff.max(BACKOFF_MIN));
+        let backoff = Duration::from_millis(node.dynamic.load().cleaner_backoff_ms);
+        let after_backoff = now.checked_add(backoff.max(BACKOFF_MIN));
         let after_backoff = after_backoff.filter(|_| node.settings.cleaner_enabled);
         if has_ended || has_changed {
-            self.next_at = self.next_at.or(after_backoff);
+            // The backoff may have been shortened.
+            self.next_at = self.next_at.into_iter().chain(after_backoff).min();
         }
         let commands = std::mem::take(&mut *node.cleaner.commands.lock());
         if commands.is_empty() && self.next_at.is_none_or(|next_at| now < next_at) {

@@ -18,6 +18,13 @@ pub(super) struct Pace {
 }
 
 impl Pace {
+    /// A changed rate ends the pause that the old one has asked for.
+    pub(super) fn set_rate(&mut self, bytes_per_second_max: Option<u64>, now: Instant) {
+        if std::mem::replace(&mut self.bytes_per_second_max, bytes_per_second_max) != bytes_per_second_max {
+            self.allowed_at = self.allowed_at.min(now);
+        }
+    }
+
     /// While producers write, a slow step is followed by a pause of the same length, in which their commits catch up.
     pub(super) fn after_step(&mut self, bytes: u64, lsn: Lsn, now: Instant) {
         let took = now.saturating_duration_since(self.allowed_at);

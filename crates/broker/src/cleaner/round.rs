@@ -97,7 +97,7 @@ impl Round<'_> {
             end_offset,
             shared_offset: self.replicas.shared_offset(partition.id),
             delete_retention_ms: partition.settings().compaction.delete_retention_ms,
-            index_bytes_max: self.node.settings.cleaner_buffer_bytes,
+            index_bytes_max: self.node.dynamic.load().cleaner_buffer_bytes as usize,
             now_ms: now_ms(),
         };
         // The log may have been truncated while the other replicas were asked.
@@ -105,7 +105,7 @@ impl Round<'_> {
             return Err(CompactError::Interrupted);
         }
         let began = Instant::now();
-        let bytes_per_second_max = self.node.settings.cleaner_bytes_per_second_max;
+        let bytes_per_second_max = self.node.dynamic.load().cleaner_bytes_per_second_max;
         let mut pace = Pace { bytes_per_second_max, allowed_at: began, lsn: self.node.storage.entries_lsn(false) };
         // A replica that is added meanwhile may copy a value whose tombstone this pass removes.
         let mut throttle = |bytes| self.throttle(partition, bytes, &mut pace) && replicas() == asked;
@@ -135,6 +135,7 @@ impl Round<'_> {
         self.node.upkeep.ring_if_needed(&self.node.storage);
         pace.after_step(bytes, self.node.storage.entries_lsn(false), Instant::now());
         while self.may_compact(partition) {
+            pace.set_rate(self.node.dynamic.load().cleaner_bytes_per_second_max, Instant::now());
             let Some(left) = pace.allowed_at.checked_duration_since(Instant::now()) else { return true };
             std::thread::sleep(left.min(SLEEP_MAX));
         }

@@ -32,7 +32,7 @@ impl Coordinator {
         let Producer { id, epoch } = producer;
         let shard = self.shard_of(reactor, &request.group_id).await?;
         let guard = shard.partition.begin_verification(id, epoch, NO_SEQUENCE, adds_partition).map_err(refused)?;
-        if guard.is_some() && (adds_partition || reactor.node.settings.transaction_partition_verification) {
+        if guard.is_some() && (adds_partition || reactor.node.dynamic.load().verifies_transactions) {
             let partition = [(OFFSETS.name.to_owned(), shard.partition.id.partition)];
             match add_or_verify(reactor, transactional_id, id, epoch, &partition, !adds_partition).await[0] {
                 ErrorCode::None => {}

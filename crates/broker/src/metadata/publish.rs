@@ -32,6 +32,7 @@ impl Metadata {
         node.replication.on_brokers(node.config.node_id, &image);
         node.replication.on_configs(&node.config, &image);
         crate::quota::on_image(node, &image);
+        apply_broker_configs(node, &image);
         let is_held = |id: &LogId| image.partition(id.topic, id.partition).is_some_and(|partition| partition.replicas.contains(&node.config.node_id));
         node.partitions.ids().iter().filter(|id| !is_held(id)).for_each(|id| remove_partition(node, id.topic, id.partition));
         // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
@@ -88,6 +89,9 @@ impl Metadata {
         }
         crate::quota::on_records(node, &image, records);
         crate::dispatch::authorize::follow_stored_acls(node, &image);
+        if records.iter().any(|record| matches!(record, Record::Config(config) if config.resource.kind == ConfigResourceKind::Broker)) {
+            apply_broker_configs(node, &image);
+        }
         let image = Arc::new(image);
         let before = self.image.swap(Arc::clone(&image));
         self.published.send_replace(());
@@ -103,6 +107,10 @@ impl Metadata {
         }
         cleaner::on_change(node);
     }
+}
+
+fn apply_broker_configs(node: &Node, image: &Image) {
+    node.dynamic.replace(node.live.load().layers(image, &node.config.node_id.to_string()));
 }
 
 /// What became of partitions that this node leads by now.

@@ -71,8 +71,6 @@ const STOP_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The first two bytes of a TLS ClientHello: a record of the handshake, of any version since SSL 3 (RFC 8446, 5.1).
 pub(super) const TLS_HANDSHAKE: i32 = 0x1603;
-/// A fatal alert: handshake_failure (RFC 8446, 6.2).
-const TLS_HANDSHAKE_FAILURE: [u8; 7] = [21, 3, 3, 0, 2, 2, 40];
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -124,9 +122,10 @@ pub(crate) async fn serve(reactor: Rc<Reactor>, accepted: Accepted) {
     let peer = accepted.peer;
     let node = Arc::clone(&reactor.node);
     let listener = &node.security.listeners[accepted.listener];
-    let Some(_counted) = listener.count_connection() else {
+    let limit = node.dynamic.connections_max_of(listener);
+    let Some(_counted) = listener.count_connection(limit) else {
         return tally::count(&node, Event::Refused, || {
-            let (listener, limit) = (&listener.config.name, listener.config.connections_max);
+            let listener = &listener.config.name;
             warn!(%peer, listener, limit, "connection refused: the limit of connections is reached");
         });
     };
@@ -271,16 +270,13 @@ impl<'a> Connection<'a> {
         self.flush().await
     }
 
-    /// Says in the client's own protocol that there is no TLS here: it fails at once, where it would try again after a mere close.
+    /// Closes without an answer, as Kafka does. After an alert a Java client would report failed authentication, and not retry.
     async fn refuse_tls(&mut self) {
         tally::count(&self.reactor.node, Event::Tls, || {
             warn!(peer = %self.context.peer,
                 "this looks like TLS, but this port does not support TLS. Fix: set `security.protocol={}` in the client", self.protocol().name());
         });
-        self.output.push(Run::Bytes(Bytes::from_static(&TLS_HANDSHAKE_FAILURE)));
-        if self.flush().await.is_ok() {
-            self.hang_up().await;
-        }
+        self.hang_up().await;
     }
 
     /// Ends this side of the connection, and hears nothing of what still comes until the peer ends his. Closed at once, the system would throw

@@ -106,7 +106,7 @@ fn next_reactor(node: &Node, turn: usize, count: usize) -> Option<usize> {
 fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {
     if !node.connection_begins() {
         tally::count(node, Event::Refused, || {
-            warn!(%peer, limit = node.live.load().connections_max, "connection refused: the limit of connections is reached");
+            warn!(%peer, limit = node.connections_max(), "connection refused: the limit of connections is reached");
         });
         return;
     }

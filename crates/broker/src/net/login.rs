@@ -45,9 +45,9 @@ impl Login<'_> {
     /// connection if its credentials are withdrawn.
     pub(super) async fn run(mut self, node: &Node) -> Result<Option<Admission<'_>>, Closed> {
         let listener = node.security.listener_of(self.context);
-        let of_node = node.live.load().connections_max.saturating_sub(node.connections.load(Relaxed));
+        let of_node = node.connections_max().saturating_sub(node.connections.load(Relaxed));
         let of_listener =
-            listener.config.connections_max.map(|max| max.saturating_sub(listener.connections.load(Relaxed)));
+            node.dynamic.connections_max_of(listener).map(|max| max.saturating_sub(listener.connections.load(Relaxed)));
         let mut pending = listener.pending.add(self.context.peer.ip(), of_node.min(of_listener.unwrap_or(usize::MAX)));
         let mut stopping = node.stopping();
         let result = tokio::select! {

@@ -46,7 +46,8 @@ pub(crate) async fn pace(node: &Node, listener: &Listener) {
         let (rules, now_ms) = (manager.rules.load(), steady_ms());
         let charge = |bucket: &mut Bucket, rate: u32| bucket.charge(1.0, rate.into(), rules.settings.burst_ms, now_ms);
         let of_node = charge(&mut manager.accepted.lock(), rules.settings.connections_per_second_max);
-        of_node.max(listener.config.connection_rate_max.map_or(0, |rate| charge(&mut listener.accepted.lock(), rate)))
+        let of_listener = node.dynamic.connection_rate_max_of(listener);
+        of_node.max(of_listener.map_or(0, |rate| charge(&mut listener.accepted.lock(), rate)))
     };
     if pause_ms > 0 {
         manager.metrics.throttled(QuotaKind::Connections, pause_ms);

@@ -117,9 +117,9 @@ impl Security {
 
 impl Listener {
     /// Returns none at the listener's limit.
-    pub(crate) fn count_connection(&self) -> Option<Counted<'_>> {
+    pub(crate) fn count_connection(&self, connections_max: Option<usize>) -> Option<Counted<'_>> {
         let before = self.connections.fetch_add(1, Relaxed);
-        Some(Counted(self)).filter(|_| self.config.connections_max.is_none_or(|max| before < max))
+        Some(Counted(self)).filter(|_| connections_max.is_none_or(|max| before < max))
     }
 }
 

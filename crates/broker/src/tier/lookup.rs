@@ -18,8 +18,8 @@ use crate::dispatch::errors;
 use crate::node::Node;
 use crate::partition::Partition;
 
-/// How long one request waits for the store. Clients give up after 30 s.
-const STORE_TIMEOUT: Duration = Duration::from_secs(15);
+/// A larger `remote.list.offsets.request.timeout.ms` could overflow the clock.
+const STORE_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 
 /// The record to find.
 #[derive(Clone, Copy)]
@@ -55,7 +55,8 @@ pub(crate) async fn find_by_time(
     let local_start = partition.log.log_start_offset();
     let Some(tiered) = partition.tiered() else { return Ok(on_disk) };
     let offsets = tiered.log.start_offset()..local_start.min(end_offset);
-    let lookup = Lookup { node, tiered: &tiered, offsets, deadline: began + STORE_TIMEOUT };
+    let timeout = Duration::from_millis(node.dynamic.load().tiered_lookup_timeout_ms).min(STORE_TIMEOUT_MAX);
+    let lookup = Lookup { node, tiered: &tiered, offsets, deadline: began + timeout };
     let in_store = match search {
         Search::Since(timestamp_ms) => lookup.since(timestamp_ms).await,
         Search::Newest => lookup.newest(on_disk.map_or(0, |record| record.timestamp_ms)).await,

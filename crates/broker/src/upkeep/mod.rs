@@ -202,7 +202,7 @@ impl Schedule {
         }
         if now >= self.producers {
             self.producers = now + node.settings.producer_id_expiration_check_interval;
-            node.storage.expire_producers(now_ms());
+            node.storage.expire_producers(now_ms(), node.dynamic.load().producer_id_expiration_ms);
         }
         node.metadata.snapshot_if_due(&node.metrics.snapshots);
         node.room.notify_waiters();

@@ -12,7 +12,6 @@ use crate::node;
 
 /// The beginning of a ClientHello: a record of 508 bytes, and in it a handshake message of type 1.
 const CLIENT_HELLO: [u8; 11] = [22, 3, 1, 1, 252, 1, 0, 1, 248, 3, 3];
-const FATAL_HANDSHAKE_FAILURE: [u8; 7] = [21, 3, 3, 0, 2, 2, 40];
 
 #[test]
 fn sasl() {
@@ -23,7 +22,7 @@ fn sasl() {
 }
 
 #[test]
-fn a_tls_client_is_told_at_once_that_its_handshake_failed() {
+fn a_tls_handshake_is_closed_without_an_answer() {
     let node = node::start();
     let mut client = TcpStream::connect(node.address).unwrap();
     client.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -31,5 +30,5 @@ fn a_tls_client_is_told_at_once_that_its_handshake_failed() {
     client.write_all(&[0; 502]).unwrap();
     let mut answer = Vec::new();
     client.read_to_end(&mut answer).expect("the node ends the connection");
-    assert_eq!(answer, FATAL_HANDSHAKE_FAILURE);
+    assert_eq!(answer, b"");
 }

@@ -21,6 +21,12 @@ pub(crate) struct Shares {
 }
 
 impl Shares {
+    /// Returns the most connections that leave the descriptors of segments and other files alone.
+    pub(crate) fn connections_ceiling(&self) -> usize {
+        let have = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        (have.saturating_sub(FOR_FILES + self.segments as u64) as usize).max(self.connections)
+    }
+
     /// Of `have` descriptors, where `connections` are asked for: those that took the last one would keep a node from opening its next file.
     fn of(have: u64, connections: u64) -> Self {
         let connections = have.saturating_sub(FOR_FILES).max(have / 2).min(connections);

@@ -68,6 +68,7 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
     }
     let shares = descriptors::raise_limit(&loaded.settings);
     config.connections_max = shares.connections;
+    config.connections_ceiling = shares.connections_ceiling();
     config.segment_descriptors_max = shares.segments;
     let mut ports = match http::Ports::take(&loaded.http, &mut config) {
         Ok(ports) => ports,

@@ -94,10 +94,10 @@ impl Storage {
         if short_of_space { done.and(Err(UpkeepError::Full)) } else { done }
     }
 
-    /// Forgets producers that have been idle for long.
-    pub fn expire_producers(&self, now_ms: TimestampMs) {
+    /// Forgets producers that have been idle for `expiration_ms`.
+    pub fn expire_producers(&self, now_ms: TimestampMs, expiration_ms: i64) {
         for log in self.log_list(self.log_ids()) {
-            log.expire_producers(now_ms, self.shared.options.producer_id_expiration_ms);
+            log.expire_producers(now_ms, expiration_ms);
         }
     }
 

@@ -11,7 +11,7 @@ use crate::access::quota::{QuotaSettings, is_connection_limit};
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
 use crate::metadata::configs::{
-    ConfigType, SyncPolicy, items_of, topic_config, validate_client_metrics,
+    ConfigType, DynamicSettings, SyncPolicy, broker_config, items_of, needs_level_6, topic_config, validate_client_metrics,
     validate_dynamic_broker_configs, validate_group_configs, validate_topic_configs,
 };
 use crate::metadata::elect::Edit;
@@ -243,6 +243,11 @@ impl Controller {
                     return Err(MetadataError::InvalidConfig(text.into()));
                 }
                 validate_dynamic_broker_configs(configs)?;
+                if let Some(key) = configs.keys().find(|key| !self.image.is_level_6() && needs_level_6(key)) {
+                    return Err(MetadataError::InvalidRequest(format!(
+                        "Changing {key} needs chronik.version 6. Upgrade all nodes and finalize the upgrade."
+                    )));
+                }
                 self.validate_connection_limits(name, configs)
             }
             ConfigResourceKind::ClientMetrics if name.is_empty() => {
@@ -265,6 +270,8 @@ impl Controller {
             "Dynamic connection limits need chronik.version 5. Upgrade all nodes and finalize the upgrade."
         } else if QuotaSettings::resolve(layers).refuses_all_addresses() {
             "No client could connect: max.connections.per.ip can be 0 only with max.connections.per.ip.overrides."
+        } else if DynamicSettings::resolve(layers).connections_max == Some(0) {
+            "No client could connect: max.connections must be at least 1."
         } else {
             return Ok(());
         };
@@ -319,14 +326,17 @@ fn changed_list(
     resource: &ConfigResource,
     change: &ConfigChange,
 ) -> Result<String, MetadataError> {
-    let key = topic_config(&change.name)
-        .filter(|key| resource.kind == ConfigResourceKind::Topic && key.config_type == ConfigType::List);
-    let Some(key) = key else {
+    let key = match resource.kind {
+        ConfigResourceKind::Topic => topic_config(&change.name).map(|key| (key.config_type, key.default)),
+        ConfigResourceKind::Broker => broker_config(&change.name).map(|key| (key.config_type, key.default)),
+        ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => None,
+    };
+    let Some((ConfigType::List, default)) = key else {
         let (operation, name) = (change.operation.name(), &change.name);
         let text = format!("Can't {operation} to key {name} because its type is not LIST.");
         return Err(MetadataError::InvalidConfig(text));
     };
-    let mut items: Vec<&str> = items_of(current.or(key.default).unwrap_or_default()).collect();
+    let mut items: Vec<&str> = items_of(current.or(default).unwrap_or_default()).collect();
     for item in items_of(change.value.as_deref().unwrap_or_default()) {
         match change.operation {
             ConfigOperation::Append if !items.contains(&item) => items.push(item),

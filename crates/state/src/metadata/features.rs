@@ -183,25 +183,32 @@ impl Controller {
     }
 
     /// Returns the reason if the cluster stores something that a program of a lower level would misread.
-    fn needs_more_than(&self, level: i16) -> Option<&'static str> {
+    fn needs_more_than(&self, level: i16) -> Option<String> {
         if level >= self.image.chronik_version() {
             return None;
         }
-        if self.image.topics().any(|topic| crate::tier::is_enabled(&topic.configs)) {
-            return Some("Topics use remote storage, which needs level 5. Switch it off or delete them first.");
+        if level < 5 && self.image.topics().any(|topic| crate::tier::is_enabled(&topic.configs)) {
+            return Some("Topics use remote storage, which needs level 5. Switch it off or delete them first.".into());
         }
         let topics = [topic_name::TRANSACTION_STATE, topic_name::SHARE_GROUP_STATE];
         if level < 4 && self.image.is_level_4() && topics.iter().any(|name| self.image.topic(name).is_some()) {
-            return Some("Clients have used transactions or share groups, whose records need level 4.");
+            return Some("Clients have used transactions or share groups, whose records need level 4.".into());
         }
         // Without tiered topics only the root of the store is left, which the downgrade drops.
         let mut records = self.image.to_records();
-        records.retain(|record| !matches!(record, Record::Tier(_)));
-        match records.iter().map(Record::level).max().filter(|needed| *needed > level)? {
-            5.. => Some("Delete all users, ACLs, quotas and dynamic connection limits, and the topics with tiered records or an unfinished restore first."),
-            4 => Some("Delete the configs of groups and client metrics, and raise the other features to their highest levels first."),
-            _ => Some("A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes."),
-        }
+        records.retain(|record| !matches!(record, Record::Tier(_)) && record.level() > level);
+        let broker_configs = records.iter().filter_map(|record| match record {
+            Record::Config(config) if super::version::is_broker_config_of_level_6(config) => Some(&*config.name),
+            _ => None,
+        });
+        let names = Vec::from_iter(broker_configs.collect::<BTreeSet<_>>()).join(", ");
+        Some(match records.iter().map(Record::level).max()? {
+            _ if !names.is_empty() => format!("Delete these dynamic broker configs first: {names}."),
+            6.. => "An election has not ended: wait until chronik-server cluster status reports HEALTHY.".into(),
+            5 => "Delete all users, ACLs, quotas and dynamic connection limits, and the topics with tiered records or an unfinished restore first.".into(),
+            4 => "Delete the configs of groups and client metrics, and raise the other features to their highest levels first.".into(),
+            _ => "A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes.".into(),
+        })
     }
 }
 

@@ -102,6 +102,7 @@ impl Record {
             Record::Config(config) if config.name == crate::backup::RESTORE_CONFIG => 5,
             Record::Quota(_) => 5,
             Record::Config(config) if crate::access::quota::is_connection_limit(&config.name) => 5,
+            Record::Config(config) if is_broker_config_of_level_6(config) => 6,
             Record::Config(config) => config.resource.kind.level(),
             Record::Cluster(_)
             | Record::FeatureLevel(_)
@@ -127,6 +128,10 @@ impl Record {
     pub fn of_version(level: i16) -> Record {
         Record::FeatureLevel(FeatureLevelRecord { name: CHRONIK_VERSION.into(), level })
     }
+}
+
+pub(super) fn is_broker_config_of_level_6(config: &super::record::ConfigRecord) -> bool {
+    config.resource.kind == super::record::ConfigResourceKind::Broker && super::configs::needs_level_6(&config.name)
 }
 
 impl Image {

@@ -1,7 +1,7 @@
 //! Fetch (key 1): gives record batches. Versions 4 to 18.
 //!
 //! Answers at once when there are `min_bytes`, an error, or more to read than a limit of the request lets through; else when that is
-//! so or `max_wait_ms` is over. Waiting costs nothing until a partition changes. Batches leave whole, as they were stored: the young from memory, the older by
+//! so or `max_wait_ms` is over. Waiting costs nothing until a partition changes. Batches leave whole, and those without records stay behind (ADR 0043): the young from memory, the older by
 //! `sendfile`. The first partition that has something gives at least one batch, however small the limits (KIP-74).
 //!
 //! KIP-74 (sizes), KIP-98 (read_committed ends at the last stable offset and lists the aborted transactions),
@@ -38,9 +38,6 @@ use sessions::{Exchange, Target};
 
 serves!(Fetch, InHandler);
 
-/// A fetch waits at least this long for tiered records, as with Kafka's `remote.fetch.max.wait.ms`.
-const TIERED_WAIT_MS: u64 = 500;
-
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: FetchRequest = request.decode_large().await?;
     let mut turns = Turns::default();
@@ -67,7 +64,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     drop(body);
     let mut round = reading.read(&mut turns).await;
     if round.bytes == 0 && round.partitions.iter().flatten().any(|given| given.is_loading) {
-        (wait_ms, reading.bytes_min) = (wait_ms.max(TIERED_WAIT_MS), reading.bytes_min.max(1));
+        let tiered_wait_ms = request.node().dynamic.load().tiered_fetch_wait_ms;
+        (wait_ms, reading.bytes_min) = (wait_ms.max(tiered_wait_ms), reading.bytes_min.max(1));
     }
     if !round.is_enough(&reading) && wait_ms > 0 && !reading.is_throttled {
         // Who has not been sent elsewhere by now is to stay.
@@ -90,11 +88,20 @@ fn count(request: &Request<'_>, targets: &[Target], round: &Round) {
     request.reactor.metrics().given(round.bytes as u64);
     for (target, result) in targets.iter().zip(&round.partitions) {
         match (&target.partition, result) {
-            (Ok(partition), Ok(given)) if given.bytes > 0 => partition.traffic().bytes_out.add(given.bytes as u64),
+            (Ok(partition), Ok(given)) if given.bytes > 0 => {
+                partition.traffic().bytes_out.add(given.bytes as u64);
+                if is_tiered(partition, target.wanted.offset) {
+                    request.node().dynamic.charge_tiered(given.bytes);
+                }
+            }
             (Ok(_), Ok(_)) => {}
             _ => request.connection.note_failure(),
         }
     }
+}
+
+fn is_tiered(partition: &Partition, offset: Offset) -> bool {
+    offset < partition.log.log_start_offset()
 }
 
 /// The version from which a refusal says who leads instead.
@@ -192,14 +199,20 @@ impl Reading<'_> {
         round
     }
 
+    /// Above `remote.log.manager.fetch.max.bytes.per.second` a fetch gets no tiered records, and waits as at the end of the log.
+    fn exceeds_tiered_rate(&self, partition: &Partition, offset: Offset) -> bool {
+        is_tiered(partition, offset) && self.node.dynamic.charge_tiered(0)
+    }
+
     fn read_one(&self, target: &Target, bytes_left: usize, must_advance: bool, now_ms: i64) -> Result<Given, ErrorCode> {
         let partition = target.partition.as_ref().map_err(|error| *error)?;
         let preferred = self.elsewhere.as_ref().and_then(|elsewhere| elsewhere.nearer(partition, target.wanted.offset));
         // Who is sent elsewhere gets nothing here.
-        let bytes_max = if preferred.is_some() { 0 } else { target.wanted.bytes_max.min(bytes_left) };
+        let is_withheld = preferred.is_some() || self.exceeds_tiered_rate(partition, target.wanted.offset);
+        let bytes_max = if is_withheld { 0 } else { target.wanted.bytes_max.min(bytes_left) };
         let wanted = Wanted { bytes_max, ..target.wanted };
-        let given = partition.read(wanted, must_advance && preferred.is_none(), now_ms);
-        given.map(|given| Given { preferred, ..given }).map_err(|error| {
+        let given = partition.read(wanted, must_advance && !is_withheld, now_ms);
+        given.map(|given| Given { preferred, is_limited: given.is_limited && !is_withheld, ..given }).map_err(|error| {
             if let NotGiven::Log(error @ (chronik_log::ReadError::Corrupt { .. } | chronik_log::ReadError::Io { .. })) = &error {
                 tracing::error!(partition = %partition.id, offset = wanted.offset, "records cannot be read for a fetch request: {error}");
             }

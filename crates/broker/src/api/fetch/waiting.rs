@@ -54,6 +54,9 @@ impl Reading<'_> {
     fn is_enough_with(&self, number: usize, readable: &mut Readable) -> bool {
         let target = &self.targets[number];
         let Ok(partition) = &target.partition else { return true };
+        if self.exceeds_tiered_rate(partition, target.wanted.offset) {
+            return false;
+        }
         let part = readable.parts.entry(number).or_insert(Part { next_offset: target.wanted.offset, bytes: 0 });
         let bytes_max =
             target.wanted.bytes_max.saturating_sub(part.bytes).min(self.bytes_max.saturating_sub(readable.bytes));

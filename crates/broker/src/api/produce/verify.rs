@@ -50,7 +50,7 @@ impl Verified {
         let named =
             guarded.filter_map(|(id, _)| Some((*id, (image.topic_by_id(id.topic)?.name.to_string(), id.partition))));
         let (ids, names): (Vec<_>, Vec<_>) = named.unzip();
-        let must_ask = !ids.is_empty() && (adds || reactor.node.settings.transaction_partition_verification);
+        let must_ask = !ids.is_empty() && (adds || reactor.node.dynamic.load().verifies_transactions);
         if let Some((producer_id, producer_epoch)) = verified.producer.filter(|_| must_ask) {
             let codes = add_or_verify(reactor, transactional_id, producer_id, producer_epoch, &names, !adds).await;
             let refused = ids.into_iter().zip(codes).filter(|(_, code)| *code != ErrorCode::None);

@@ -1,5 +1,5 @@
 //! The broker configs that mean something here: Kafka's names for what this node does, with the defaults of Apache Kafka
-//! 4.3. What topics inherit can be changed while the node runs, everything else is read at its start.
+//! 4.3. Those that Kafka changes while it runs are dynamic here too, with or without an effect; the others are read at the start.
 
 use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
 use Rule::{Any, AtLeast, Between, Fraction, GzipLevel, ListOf, OneOf};
@@ -20,6 +20,8 @@ pub struct BrokerConfig {
     pub rule: Rule,
     /// True if it can be changed while the node runs.
     pub dynamic: bool,
+    /// Only from `chronik.version` 6 on.
+    pub needs_level_6: bool,
     /// Empty if the documentation is that of the topic config which inherits it.
     pub documentation: &'static str,
 }
@@ -64,28 +66,41 @@ const fn node(
     rule: Rule,
     documentation: &'static str,
 ) -> BrokerConfig {
-    BrokerConfig { name, config_type, default: Some(default), rule, dynamic: false, documentation }
+    BrokerConfig { name, config_type, default: Some(default), rule, dynamic: false, needs_level_6: false, documentation }
 }
 
 /// What the node is told at its start and has no default.
 const fn unset(name: &'static str, config_type: ConfigType, rule: Rule, documentation: &'static str) -> BrokerConfig {
-    BrokerConfig { name, config_type, default: None, rule, dynamic: false, documentation }
+    BrokerConfig { name, config_type, default: None, rule, dynamic: false, needs_level_6: false, documentation }
 }
 
 /// What topics inherit.
 const fn topic(name: &'static str, config_type: ConfigType, default: &'static str, rule: Rule) -> BrokerConfig {
-    BrokerConfig { name, config_type, default: Some(default), rule, dynamic: true, documentation: "" }
+    BrokerConfig { name, config_type, default: Some(default), rule, dynamic: true, needs_level_6: false, documentation: "" }
 }
 
 /// What topics inherit unless a weaker name says otherwise.
 const fn topic_unset(name: &'static str, config_type: ConfigType, rule: Rule) -> BrokerConfig {
-    BrokerConfig { name, config_type, default: None, rule, dynamic: true, documentation: "" }
+    BrokerConfig { name, config_type, default: None, rule, dynamic: true, needs_level_6: false, documentation: "" }
 }
 
 /// What a running node can be told and topics do not inherit.
 const fn dynamic(name: &'static str, config_type: ConfigType, default: &'static str, rule: Rule, documentation: &'static str) -> BrokerConfig {
-    BrokerConfig { name, config_type, default: Some(default), rule, dynamic: true, documentation }
+    BrokerConfig { name, config_type, default: Some(default), rule, dynamic: true, needs_level_6: false, documentation }
 }
+
+/// The same from `chronik.version` 6 on.
+const fn dynamic_6(name: &'static str, config_type: ConfigType, default: &'static str, rule: Rule, documentation: &'static str) -> BrokerConfig {
+    BrokerConfig { needs_level_6: true, ..dynamic(name, config_type, default, rule, documentation) }
+}
+
+const NO_THREAD_POOLS: &str = "Has no effect: the node has no such pool. `threads` in [limits] sets the threads that serve clients.";
+const NO_TIER_POOLS: &str = "Has no effect: the keys of [tier] configure the use of the object store.";
+const NO_CLEANER_BUFFER: &str = "Has no effect: compaction sizes its buffers itself, within `log.cleaner.dedupe.buffer.size`.";
+const NO_COORDINATOR_BUFFER: &str = "Has no effect: coordinators keep no buffer between two writes.";
+const NO_JAVA: &str = "Has no effect: the node runs no Java classes.";
+const NO_KERBEROS: &str = "Has no effect: the node does not support Kerberos.";
+const NO_BROKER_LOGIN: &str = "Has no effect: nodes authenticate to each other with certificates and the cluster secret.";
 
 /// By ascending name.
 #[rustfmt::skip]
@@ -94,6 +109,7 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("allow.everyone.if.no.acl.found", Boolean, "false", Any, "Whether every client may use a resource that has no ACL."),
     unset("authorizer.class.name", String, Any, "The name of Kafka's StandardAuthorizer if ACLs are enabled."),
     node("auto.create.topics.enable", Boolean, "true", Any, "Whether a metadata request for an unknown topic creates the topic."),
+    dynamic_6("background.threads", Int, "10", AtLeast(1), NO_THREAD_POOLS),
     unset("broker.id", Int, AtLeast(0), "ID of the node. Former name of node.id."),
     unset("broker.rack", String, Any, "Rack or zone of the node. Replicas of a partition are distributed over racks."),
     unset("chronik.program", String, Any, "Version of the program that the node runs."),
@@ -102,13 +118,16 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     topic("compression.lz4.level", Int, "9", Between(1, 17)),
     topic("compression.type", String, "producer", OneOf(COMPRESSION_TYPES)),
     topic("compression.zstd.level", Int, "3", Between(-131_072, 22)),
+    dynamic_6("config.providers", List, "", Any, NO_JAVA),
     node("connections.max.idle.ms", Long, "600000", Any, "Time after which an idle connection is closed."),
     node("connections.max.reauth.ms", Long, "0", Any, "Time after which a SASL client must log in again; 0 for never."),
     node("controller.quota.window.num", Int, "11", AtLeast(1), "Number of windows whose quota of partition mutations a client may use at once."),
     node("controller.quota.window.size.seconds", Int, "1", AtLeast(1), "Length of a window of the quota of partition mutations."),
+    dynamic_6("cordoned.log.dirs", List, "", Any, "Has no effect: a node has one data directory. `chronik-server cluster remove-node` moves the replicas off a node."),
     node("default.replication.factor", Int, "1", AtLeast(1), "Number of replicas of topics that are created without a replication factor."),
     node("delete.topic.enable", Boolean, "true", Any, "Whether topics can be deleted."),
     node("fetch.max.bytes", Int, "57671680", AtLeast(1024), "Maximum size of a fetch response. Clients can request less, but not more."),
+    dynamic_6("follower.fetch.last.tiered.offset.enable", Boolean, "false", Any, "Has no effect: a follower that is far behind copies from the object store what local retention keeps."),
     dynamic("follower.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), "Maximum rate at which throttled followers receive records, in bytes per second. Has no effect: replication is throttled on the leader, see leader.replication.throttled.rate."),
     dynamic("group.consumer.assignment.interval.ms", Int, "1000", AtLeast(0), "Minimum time between two assignments of a KIP-848 consumer group. Group config: `consumer.assignment.interval.ms`."),
     node("group.consumer.assignors", List, "uniform,range", ListOf(&["uniform", "range"]), "Assignors that the members of a KIP-848 consumer group can choose. The first is the default."),
@@ -122,6 +141,7 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("group.consumer.min.heartbeat.interval.ms", Int, "5000", AtLeast(1), "Minimum of the group config `consumer.heartbeat.interval.ms`."),
     node("group.consumer.min.session.timeout.ms", Int, "45000", AtLeast(1), "Minimum of the group config `consumer.session.timeout.ms`."),
     node("group.consumer.session.timeout.ms", Int, "45000", AtLeast(1), "Time without a heartbeat after which a member is removed from a KIP-848 consumer group. Group config: `consumer.session.timeout.ms`."),
+    dynamic_6("group.coordinator.cached.buffer.max.bytes", Int, "1048588", AtLeast(524_288), NO_COORDINATOR_BUFFER),
     node("group.initial.rebalance.delay.ms", Int, "3000", AtLeast(0), "Time that a new group waits for further members before its first rebalance."),
     node("group.max.session.timeout.ms", Int, "1800000", AtLeast(0), "Maximum session timeout that a group member can request."),
     node("group.max.size", Int, "2147483647", AtLeast(1), "Maximum number of members in a group."),
@@ -162,14 +182,17 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     unset("inter.broker.listener.name", String, Any, "Listener for connections between nodes."),
     dynamic("leader.replication.throttled.rate", Long, "9223372036854775807", AtLeast(0), "Maximum rate at which the node sends records to followers outside the in-sync set, in bytes per second. Applies to the partitions in leader.replication.throttled.replicas."),
     unset("listeners", List, Any, "Addresses on which the node listens for clients."),
-    node("log.cleaner.backoff.ms", Long, "15000", AtLeast(0), "Interval between checks for partitions that need compaction."),
-    node("log.cleaner.dedupe.buffer.size", Long, "134217728", AtLeast(1024), "Maximum memory for the keys of one compaction pass. A partition with more keys takes several passes."),
+    dynamic_6("log.cleaner.backoff.ms", Long, "15000", AtLeast(0), "Interval between checks for partitions that need compaction."),
+    dynamic_6("log.cleaner.dedupe.buffer.size", Long, "134217728", AtLeast(1024), "Maximum memory for the keys of one compaction pass. A partition with more keys takes several passes."),
     topic("log.cleaner.delete.retention.ms", Long, "86400000", AtLeast(0)),
     node("log.cleaner.enable", Boolean, "true", Any, "Whether the node compacts topics in the background."),
-    node("log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308", AtLeast(1), "Maximum rate at which compaction reads and writes, in bytes per second. The default means unlimited."),
+    dynamic_6("log.cleaner.io.buffer.load.factor", Double, "0.9", Any, NO_CLEANER_BUFFER),
+    dynamic_6("log.cleaner.io.buffer.size", Int, "524288", AtLeast(0), NO_CLEANER_BUFFER),
+    dynamic_6("log.cleaner.io.max.bytes.per.second", Double, "1.7976931348623157E308", AtLeast(1), "Maximum rate at which compaction reads and writes, in bytes per second. The default means unlimited."),
     topic("log.cleaner.max.compaction.lag.ms", Long, "9223372036854775807", AtLeast(1)),
     topic("log.cleaner.min.cleanable.ratio", Double, "0.5", Fraction),
     topic("log.cleaner.min.compaction.lag.ms", Long, "0", AtLeast(0)),
+    dynamic_6("log.cleaner.threads", Int, "1", AtLeast(1), "Has no effect: one thread compacts, at the rate of `log.cleaner.io.max.bytes.per.second`."),
     topic("log.cleanup.policy", List, "delete", ListOf(CLEANUP_POLICIES)),
     unset("log.dirs", List, Any, "Data directory of the node."),
     topic("log.flush.interval.messages", Long, "9223372036854775807", AtLeast(1)),
@@ -197,15 +220,20 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     topic("log.segment.bytes", Int, "1073741824", AtLeast(1_048_576)),
     topic("log.segment.delete.delay.ms", Long, "60000", AtLeast(0)),
     dynamic("max.connection.creation.rate", Int, "2147483647", AtLeast(1), "Maximum number of client connections that the node accepts per second. Further connections wait."),
-    node("max.connections", Int, "2147483647", AtLeast(0), "Maximum number of client connections to the node."),
+    dynamic_6("max.connections", Int, "2147483647", AtLeast(0), "Maximum number of client connections to the node."),
     dynamic("max.connections.per.ip", Int, "2147483647", AtLeast(0), "Maximum number of client connections from one IP address."),
     BrokerConfig { dynamic: true, ..unset("max.connections.per.ip.overrides", String, Rule::AddressLimits, "Limits of single IP addresses in the place of `max.connections.per.ip`, such as `10.0.0.7:500,10.0.0.8:0`.") },
     topic("max.decompressed.message.bytes", Int, "2147483639", Between(1, 2_147_483_639)),
     node("max.incremental.fetch.session.cache.slots", Int, "1000", AtLeast(0), "Maximum number of incremental fetch sessions."),
     topic("message.max.bytes", Int, "1048588", AtLeast(0)),
+    dynamic_6("metric.reporters", List, "", Any, NO_JAVA),
     topic("min.insync.replicas", Int, "1", AtLeast(1)),
     unset("node.id", Int, AtLeast(0), "ID of the node."),
+    dynamic_6("num.io.threads", Int, "8", AtLeast(1), NO_THREAD_POOLS),
+    dynamic_6("num.network.threads", Int, "3", AtLeast(1), NO_THREAD_POOLS),
     node("num.partitions", Int, "1", AtLeast(1), "Number of partitions of topics that are created without a number of partitions."),
+    dynamic_6("num.recovery.threads.per.data.dir", Int, "2", AtLeast(1), NO_THREAD_POOLS),
+    dynamic_6("num.replica.fetchers", Int, "1", AtLeast(1), "Has no effect: leaders send records to their followers, which do not fetch."),
     node("offset.metadata.max.bytes", Int, "4096", AtLeast(0), "Maximum size of the metadata that a consumer can commit with an offset."),
     node("offsets.retention.check.interval.ms", Long, "600000", AtLeast(1), "Interval between checks for expired offsets."),
     node("offsets.retention.minutes", Int, "10080", AtLeast(1), "Time for which the committed offsets of a group without members are kept."),
@@ -213,19 +241,45 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("offsets.topic.replication.factor", Short, "3", AtLeast(1), "Number of replicas of the topic with the committed offsets. With fewer nodes, each node has a replica."),
     node("offsets.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__consumer_offsets`."),
     unset("process.roles", List, ListOf(&["broker", "controller"]), "Roles of the node. Every node is both broker and controller."),
-    node("producer.id.expiration.ms", Int, "86400000", AtLeast(1), "Time after which the state of an inactive idempotent producer is deleted."),
+    dynamic_6("producer.id.expiration.ms", Int, "86400000", AtLeast(1), "Time after which the state of an inactive idempotent producer is deleted."),
     node("quota.window.num", Int, "11", AtLeast(1), "Number of windows whose quota of bytes, request time or connections a client may use at once."),
     node("quota.window.size.seconds", Int, "1", AtLeast(1), "Length of a quota window, and the longest throttle time for request time."),
+    dynamic_6("remote.fetch.max.wait.ms", Int, "500", AtLeast(1), "Minimum time that a fetch waits for records which are being loaded from the object store."),
+    dynamic_6("remote.list.offsets.request.timeout.ms", Long, "15000", AtLeast(1), "Time that a search by timestamp waits for the object store. The default is below the request timeout of clients."),
+    dynamic_6("remote.log.index.file.cache.total.size.bytes", Long, "1073741824", AtLeast(1), NO_TIER_POOLS),
+    dynamic_6("remote.log.manager.copier.thread.pool.size", Int, "10", AtLeast(1), NO_TIER_POOLS),
     dynamic("remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", AtLeast(1), "Maximum rate at which a node uploads segments of tiered topics."),
+    dynamic_6("remote.log.manager.expiration.thread.pool.size", Int, "10", AtLeast(1), NO_TIER_POOLS),
+    dynamic_6("remote.log.manager.fetch.max.bytes.per.second", Long, "9223372036854775807", AtLeast(1), "Maximum rate at which the fetch requests of a node get records that are only in the object store."),
+    dynamic_6("remote.log.manager.follower.thread.pool.size", Int, "2", AtLeast(1), NO_TIER_POOLS),
+    dynamic_6("remote.log.reader.threads", Int, "10", AtLeast(1), NO_TIER_POOLS),
     node("remote.log.storage.system.enable", Boolean, "false", Any, "Whether the node has an object store for tiered topics."),
+    dynamic_6("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807", AtLeast(0), "Has no effect: a node has one data directory."),
     node("replica.lag.time.max.ms", Long, "30000", AtLeast(1), "Time after which a follower that has not caught up with its leader leaves the in-sync set."),
     node("request.timeout.ms", Int, "30000", AtLeast(1), "Timeout of requests to other nodes."),
+    dynamic_6("sasl.kerberos.kinit.cmd", String, "/usr/bin/kinit", Any, NO_KERBEROS),
+    dynamic_6("sasl.kerberos.min.time.before.relogin", Long, "60000", Any, NO_KERBEROS),
+    dynamic_6("sasl.kerberos.principal.to.local.rules", List, "DEFAULT", Any, NO_KERBEROS),
+    dynamic_6("sasl.kerberos.service.name", String, "", Any, NO_KERBEROS),
+    dynamic_6("sasl.kerberos.ticket.renew.jitter", Double, "0.05", Any, NO_KERBEROS),
+    dynamic_6("sasl.kerberos.ticket.renew.window.factor", Double, "0.8", Any, NO_KERBEROS),
+    dynamic_6("sasl.login.refresh.buffer.seconds", Short, "300", Any, NO_BROKER_LOGIN),
+    dynamic_6("sasl.login.refresh.min.period.seconds", Short, "60", Any, NO_BROKER_LOGIN),
+    dynamic_6("sasl.login.refresh.window.factor", Double, "0.8", Any, NO_BROKER_LOGIN),
+    dynamic_6("sasl.login.refresh.window.jitter", Double, "0.05", Any, NO_BROKER_LOGIN),
+    dynamic_6("sasl.mechanism.inter.broker.protocol", String, "GSSAPI", Any, NO_BROKER_LOGIN),
+    dynamic_6("share.coordinator.cached.buffer.max.bytes", Int, "1048588", AtLeast(524_288), NO_COORDINATOR_BUFFER),
     node("share.coordinator.state.topic.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__share_group_state`. Fixed when that topic is created."),
     node("share.coordinator.state.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__share_group_state`. Applies when that topic is created."),
     node("socket.request.max.bytes", Int, "104857600", AtLeast(1), "Maximum size of a request."),
+    dynamic_6("ssl.engine.factory.class", String, "", Any, NO_JAVA),
+    dynamic_6("ssl.keymanager.algorithm", String, "SunX509", Any, NO_JAVA),
+    dynamic_6("ssl.provider", String, "", Any, NO_JAVA),
+    dynamic_6("ssl.secure.random.implementation", String, "", Any, NO_JAVA),
+    dynamic_6("ssl.trustmanager.algorithm", String, "PKIX", Any, NO_JAVA),
     unset("super.users", String, Any, "Principals that may do everything, separated by semicolons."),
     node("transaction.max.timeout.ms", Int, "900000", AtLeast(1), "Maximum transaction timeout that a producer can request."),
-    node("transaction.partition.verification.enable", Boolean, "true", Any, "Whether a leader checks with the coordinator that a partition is part of a transaction before it appends the first batch (KIP-890)."),
+    dynamic_6("transaction.partition.verification.enable", Boolean, "true", Any, "Whether a leader checks with the coordinator that a partition is part of a transaction before it appends the first batch (KIP-890)."),
     node("transaction.remove.expired.transaction.cleanup.interval.ms", Int, "3600000", AtLeast(1), "Interval between checks for expired transactional IDs."),
     node("transaction.state.log.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__transaction_state`. Fixed when that topic is created."),
     node("transaction.state.log.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__transaction_state`. Applies when that topic is created."),

@@ -131,7 +131,15 @@ const fn own(
     rule: Rule,
     documentation: &'static str,
 ) -> GroupConfigKey {
-    let base = BrokerConfig { name, config_type, default: Some(default), rule, dynamic: true, documentation };
+    let base = BrokerConfig {
+        name,
+        config_type,
+        default: Some(default),
+        rule,
+        dynamic: true,
+        needs_level_6: false,
+        documentation,
+    };
     GroupConfigKey { name, base, min: None, max: None }
 }
 

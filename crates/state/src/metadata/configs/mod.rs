@@ -7,6 +7,7 @@
 mod broker;
 mod client_metrics;
 mod describe;
+mod dynamic;
 mod group;
 mod group_settings;
 mod offset_reset;
@@ -24,6 +25,8 @@ pub use broker::{BROKER_CONFIGS, BrokerConfig, broker_config, known_broker_confi
 pub(crate) use client_metrics::validate_client_metrics;
 pub use client_metrics::{RequestedMetrics, TelemetryClient, describe_client_metrics, validate_client_match};
 pub use describe::{ConfigDescription, ConfigSource, ConfigSynonym, describe_broker, describe_topic};
+pub(crate) use dynamic::needs_level_6;
+pub use dynamic::{DynamicSettings, describe_listeners};
 pub(crate) use group::validate_group_configs;
 pub use group::{GROUP_CONFIGS, GroupConfigKey, HEARTBEATS_AND_SESSIONS, describe_group};
 pub use group_settings::{ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings};
@@ -86,7 +89,7 @@ impl<'a> BrokerLayers<'a> {
 pub fn without_effect(of_topic: bool, name: &str) -> Option<&'static str> {
     let documentation = match of_topic {
         true => topic_config(name)?.documentation,
-        false => broker_config(name)?.documentation(),
+        false => dynamic_config(name)?.documentation(),
     };
     documentation.contains(broker::WITHOUT_EFFECT).then_some(documentation)
 }
@@ -115,7 +118,10 @@ pub fn validate_node_configs(configs: &ConfigMap) -> Vec<(String, String)> {
 /// May these configs of a broker be changed while it runs?
 pub(crate) fn validate_dynamic_broker_configs(configs: &ConfigMap) -> Result<(), MetadataError> {
     for name in configs.keys() {
-        if broker_config(name).is_none() {
+        if let Some(reason) = dynamic::belongs_to_file(name) {
+            return Err(MetadataError::InvalidRequest(reason));
+        }
+        if dynamic_config(name).is_none() {
             let known = BROKER_CONFIGS.iter().map(|key| key.name);
             return Err(MetadataError::InvalidConfig(unknown_name("broker", name, known)));
         }
@@ -128,9 +134,15 @@ pub(crate) fn validate_dynamic_broker_configs(configs: &ConfigMap) -> Result<(),
     }
     check_lengths(configs).map_err(MetadataError::InvalidConfig)?;
     for (name, value) in configs {
-        check_broker_config(name, value).map_err(MetadataError::InvalidRequest)?;
+        let checked = dynamic_config(name).map_or(Ok(()), |key| key.rule.check(name, key.config_type, value));
+        checked.map_err(MetadataError::InvalidRequest)?;
     }
     Ok(())
+}
+
+/// Looks up a config of a broker, or of one of its listeners.
+fn dynamic_config(name: &str) -> Option<&'static BrokerConfig> {
+    broker_config(name).or_else(|| dynamic::listener_config(name))
 }
 
 /// Splits the value of a list config.

@@ -1,0 +1,134 @@
+"""Broker configs that change while a node runs, and the order of quotas in responses."""
+
+from harness import transactions, wire
+from harness.cluster import tolerant
+from harness.context import equal, eventually
+from harness.messages import Caller
+from harness.records import produce_all
+from harness.registry import case
+from harness.store import S3
+from harness.tiering import FIRST_MS, SETTINGS, TieredTopic, single_node
+
+BROKER, SET, DELETE = 4, 0, 1
+DYNAMIC_BROKER = 2
+SLOW_CLEANER = {"log.cleaner.backoff.ms": "3600000", "log.cleaner.io.max.bytes.per.second": "1"}
+
+
+@case(fresh=True, only_chronik=True, settings=SLOW_CLEANER)
+def the_cleaner_follows_its_configs(cx):
+    topic = cx.topic(configs={"cleanup.policy": "compact", "max.compaction.lag.ms": "1"})
+    produce_all(cx.producer(), topic, [("key", "old"), ("key", "new")])
+    change(cx.broker, {"log.cleaner.backoff.ms": "50"})
+    change(cx.broker, {"log.cleaner.io.max.bytes.per.second": "1e9"}, broker="")
+    transactions.shows(cx, topic, [b"new"])
+    # They are read from the metadata again.
+    cx.broker.stop()
+    cx.broker.start()
+    produce_all(cx.producer(), topic, [("key", "newer")])
+    transactions.shows(cx, topic, [b"newer"])
+
+
+@case(fresh=True, only_chronik=True, settings={"producer.id.expiration.check.interval.ms": "20"})
+def producers_follow_their_configs(cx):
+    topic = cx.topic()
+    produce_all(cx.producer(enable_idempotence=True), topic, [("key", "value")])
+
+    def producers():
+        found = call(cx.broker, "DescribeProducers", {"Topics": [{"Name": topic, "PartitionIndexes": [0]}]})
+        return found["Topics"][0]["Partitions"][0]["ActiveProducers"]
+
+    equal(len(producers()), 1)
+    change(cx.broker, {"producer.id.expiration.ms": "1"})
+    eventually(lambda: not producers(), "the producer expires")
+
+    def produce_outside_a_transaction():
+        batch = wire.batch([b"value"], producer_id=999, producer_epoch=0, base_sequence=0, attributes=transactions.TRANSACTIONAL)
+        with wire.Connection(cx.port) as connection:
+            return wire.produce_error(connection.request(wire.PRODUCE, 3, wire.string("id") + wire.produce_body(topic, 0, batch)[2:]))[0]
+
+    assert produce_outside_a_transaction() != 0
+    change(cx.broker, {"transaction.partition.verification.enable": "false"})
+    equal(produce_outside_a_transaction(), 0)
+
+
+@case(fresh=True, only_chronik=True)
+def connections_follow_their_configs(cx):
+    node = cx.new_broker("node", limits={"max_connections": 2}).start()
+
+    def is_served():
+        with wire.Connection(node.port) as connection:
+            return Caller(connection)
+
+    is_served = tolerant(is_served)
+    with wire.Connection(node.port) as first, wire.Connection(node.port) as second:
+        caller = Caller(first)
+        Caller(second)
+        assert not is_served()
+        change(caller, {"max.connections": "50"})
+        assert is_served()
+        for name in ("max.connections", "listener.name.plaintext.max.connections"):
+            change(caller, {name: "1"})
+            assert not is_served(), name
+            asked = {"ResourceType": BROKER, "ResourceName": "1", "ConfigurationKeys": [name]}
+            (found,) = caller.call("DescribeConfigs", {"Resources": [asked]})["Results"][0]["Configs"]
+            equal((found["Value"], found["ConfigSource"], found["ReadOnly"]), ("1", DYNAMIC_BROKER, False))
+            change(caller, {name: "50"})
+            assert is_served(), name
+        change(caller, {"num.io.threads": "16"})
+    assert "without effect" in node.log_path.read_text(), node.log_tail()
+
+
+@case(fresh=True, only_chronik=True, settings=SETTINGS, timeout_s=200)
+def tiered_reads_follow_their_configs(cx):
+    store = S3(cx)
+    node = single_node(cx, store)
+    topic = TieredTopic(cx, store)
+    topic.fill(150)
+    store.fail("slow", methods=("GET",), path="/tiered/", delay_s=100)
+    change(node, {"remote.list.offsets.request.timeout.ms": "1", "remote.fetch.max.wait.ms": "100000"})
+    with wire.Connection(node.port, timeout_s=100) as waiting:
+        waiting.send_request(wire.FETCH, 4, wire.fetch_body(topic.name, 0, 0))
+        assert topic.lookup(FIRST_MS)[0] != 0, "the search waits for the store"
+        store.heal()
+        assert len(waiting.answer()) > 10_000, "the fetch waits for the store"
+
+    def fetched_bytes(offset):
+        return len(wire.fetch_from_replica(node.port, topic.name, 0, offset, 1)[2])
+
+    change(node, {"remote.log.manager.fetch.max.bytes.per.second": "1"})
+    assert fetched_bytes(0) and not fetched_bytes(0) and fetched_bytes(149)
+    change(node, {"remote.log.manager.fetch.max.bytes.per.second": None})
+    assert fetched_bytes(0)
+
+
+@case(fresh=True)
+def quotas_are_listed_in_the_order_of_kafka(cx):
+    three = ["consumer_byte_rate", "request_percentage", "producer_byte_rate"]
+    four = ["producer_byte_rate", "consumer_byte_rate", "controller_mutation_rate", "request_percentage"]
+    for user, keys in (("three", three), ("four", four)):
+        entity = [{"EntityType": "user", "EntityName": user}, {"EntityType": "client-id", "EntityName": "app"}]
+        entry = {"Entity": entity, "Ops": [{"Key": key, "Value": 100.0} for key in sorted(keys)]}
+        equal(call(cx.broker, "AlterClientQuotas", {"Entries": [entry]})["Entries"][0]["Entity"], entity[::-1])
+        asked = {"Components": [{"EntityType": "user", "MatchType": 0, "Match": user}]}
+        (found,) = eventually(lambda asked=asked: call(cx.broker, "DescribeClientQuotas", asked)["Entries"], "the quotas are known")
+        equal((found["Entity"], [value["Key"] for value in found["Values"]]), (entity[::-1], keys))
+
+
+def call(node, api, body, version=None):
+    """Sends one request to a node, or through a `Caller`."""
+    if isinstance(node, Caller):
+        return node.call(api, body, version)
+    with wire.Connection(node.port) as connection:
+        return Caller(connection).call(api, body, version)
+
+
+def try_change(node, configs, broker="1"):
+    """Sets configs of a broker, or deletes those whose value is `None`. Returns the error message, if any."""
+    changes = [{"Name": name, "ConfigOperation": DELETE if value is None else SET, "Value": value} for name, value in configs.items()]
+    resource = {"ResourceType": BROKER, "ResourceName": broker, "Configs": changes}
+    (response,) = call(node, "IncrementalAlterConfigs", {"Resources": [resource]})["Responses"]
+    return response["ErrorCode"] and (response["ErrorMessage"] or f"error {response['ErrorCode']}")
+
+
+def change(node, configs, broker="1"):
+    equal(try_change(node, configs, broker), 0)
