@@ -1,4 +1,4 @@
-"""The released version and this one: nodes of both in one cluster, and data that the released one wrote."""
+"""Version 0.1 and this one: nodes of both in one cluster, and data that the released one wrote."""
 
 import hashlib
 import json
@@ -23,7 +23,7 @@ from harness.registry import case
 from harness.stage import with_flow
 
 FEATURE = "chronik.version"
-LEVEL = 5
+LEVEL = 6
 MEMBERS_LEVEL = 3
 FINALIZE = "chronik-server cluster upgrade"
 FINALIZE_AFTER_S = 2
@@ -294,7 +294,7 @@ def level_by_tool(cx):
 
 def digest(cx):
     """Of every record, of what a compacted topic comes to, and of a group's offsets."""
-    consumer = cx.consumer("billing")
+    consumer = cx.consumer("billing", fetch_wait_max_ms=10, fetch_queue_backoff_ms=10)
     digest, latest = hashlib.sha256(), {}
     for topic, partitions in ("orders", 3), ("state", 2), ("rolls", 1):
         for number in range(partitions):

@@ -204,7 +204,7 @@ impl Controller {
         let names = Vec::from_iter(broker_configs.collect::<BTreeSet<_>>()).join(", ");
         Some(match records.iter().map(Record::level).max()? {
             _ if !names.is_empty() => format!("Delete these dynamic broker configs first: {names}."),
-            6.. => "An election has not ended: wait until chronik-server cluster status reports HEALTHY.".into(),
+            6.. => "A change that needs level 6 has not ended: wait until chronik-server cluster status reports HEALTHY.".into(),
             5 => "Delete all users, ACLs, quotas and dynamic connection limits, and the topics with tiered records or an unfinished restore first.".into(),
             4 => "Delete the configs of groups and client metrics, and raise the other features to their highest levels first.".into(),
             _ => "A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes.".into(),
