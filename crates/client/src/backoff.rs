@@ -27,6 +27,16 @@ impl Backoff {
         now - since
     }
 
+    /// Notes that an attempt has been unanswered since `since`, so that this time counts when it fails.
+    pub(crate) fn backdate(&mut self, since: Instant) {
+        self.0.get_or_insert(Failing { since, retry_at: since, pause: PAUSE_MIN / 2 });
+    }
+
+    /// Returns how much of `limit` the failures have left.
+    pub(crate) fn time_left(&self, now: Instant, limit: Duration) -> Duration {
+        self.0.map_or(limit, |failing| limit.saturating_sub(now - failing.since))
+    }
+
     pub(crate) fn succeed(&mut self) {
         self.0 = None;
     }
@@ -44,6 +54,16 @@ impl Backoff {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_wait_for_the_first_failure_counts() {
+        let (mut backoff, start, second) = (Backoff::default(), Instant::now(), Duration::from_secs(1));
+        backoff.backdate(start);
+        assert_eq!(backoff.fail(start + 4 * second), 4 * second);
+        assert_eq!(backoff.retry_at(), Some(start + 4 * second + PAUSE_MIN));
+        backoff.backdate(start + 5 * second);
+        assert_eq!(backoff.time_left(start + 6 * second, 8 * second), 2 * second);
+    }
 
     #[test]
     fn pauses_grow_up_to_a_limit() {

@@ -40,6 +40,11 @@ impl<P: Eq + Hash> Leaders<P> {
         self.of_partition.get(partition)
     }
 
+    /// Whether the leader of a partition is known, and its connection is in use.
+    pub(crate) fn is_busy(&self, partition: &P) -> bool {
+        self.get(partition).is_some_and(|leader| self.busy.contains(&leader.id))
+    }
+
     /// Takes the connection to a broker. None while it is in use.
     pub(crate) fn take(&mut self, broker: &Broker) -> Option<Line> {
         let is_free = self.busy.insert(broker.id);
@@ -58,7 +63,10 @@ impl Line {
     pub(crate) async fn node(&mut self, settings: &Settings) -> Result<NodeClient, ClusterError> {
         let address = self.broker.address();
         match self.node.take().filter(|node| node.address() == address) {
-            Some(node) => Ok(node),
+            Some(mut node) => {
+                node.connection().set_timeout(settings.request_timeout);
+                Ok(node)
+            }
             None => NodeClient::connect(&address, settings).await.map_err(|source| ClusterError::Advertised {
                 broker_id: self.broker.id,
                 address,

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use crate::Security;
 
+/// The last attempt before a timeout still has time for an answer.
+pub(crate) const ATTEMPT_MIN: Duration = Duration::from_millis(500);
+
 /// Addresses, names and patience of a [`Cluster`](crate::Cluster) client. Kafka's name of each setting is given with it.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -32,6 +35,17 @@ impl Settings {
             request_timeout: Duration::from_secs(30),
             connect_timeout: Duration::from_secs(10),
             security: Security::default(),
+        }
+    }
+
+    /// Returns the settings for one attempt of a producer or consumer that has `time_left` of its total timeout. An
+    /// attempt gets half of the total at most, so that a new leader is tried after one that hangs.
+    pub(crate) fn for_attempt(&self, time_left: Duration) -> Settings {
+        let limit = time_left.min(self.total_timeout / 2).max(ATTEMPT_MIN.min(self.total_timeout));
+        Settings {
+            request_timeout: self.request_timeout.min(limit),
+            connect_timeout: self.connect_timeout.min(limit),
+            ..self.clone()
         }
     }
 }

@@ -25,6 +25,9 @@ struct World {
     told: AtomicI32,
     real: AtomicI32,
     questions: AtomicUsize,
+    metadata_requests: AtomicUsize,
+    /// Partitions of `t` beyond the first two.
+    more_partitions: AtomicI32,
 }
 
 async fn world(controller: i32) -> Arc<World> {
@@ -99,6 +102,7 @@ impl World {
     }
 
     fn metadata(&self) -> MetadataResponse {
+        self.metadata_requests.fetch_add(1, Ordering::Relaxed);
         let brokers = self.addresses.get().expect("they listen").iter().zip(1..).map(|(address, node_id)| {
             message!(metadata_response::MetadataResponseBroker {
                 node_id,
@@ -109,9 +113,10 @@ impl World {
         let partition = |partition_index, leader_id| {
             message!(metadata_response::MetadataResponsePartition { partition_index, leader_id })
         };
+        let more = (0..self.more_partitions.load(Ordering::Relaxed)).map(|index| partition(2 + index, 1));
         let topic = message!(metadata_response::MetadataResponseTopic {
             name: Some("t".into()),
-            partitions: vec![partition(1, 2), partition(0, 1)],
+            partitions: [partition(1, 2), partition(0, 1)].into_iter().chain(more).collect(),
         });
         message!(MetadataResponse {
             brokers: brokers.collect(),
@@ -187,6 +192,41 @@ async fn offsets_come_from_each_leader() {
     assert_eq!((offset("t", 0).expect("told"), offset("t", 1).expect("told")), (Some(0), Some(10)));
     assert!(matches!(offset("t", 7), Err(ClusterError::UnknownPartition { partition: 7, .. })));
     assert!(matches!(offset("u", 0), Err(ClusterError::UnknownTopic(_))));
+}
+
+/// Work that grows with the square of these partitions would take many minutes.
+#[tokio::test]
+async fn the_offsets_of_wide_topics_need_one_metadata_request() {
+    const PARTITIONS: i32 = 50_000;
+    let world = world(1).await;
+    world.more_partitions.store(PARTITIONS - 2, Ordering::Relaxed);
+    let settings = Settings { total_timeout: Duration::from_secs(300), ..world.settings() };
+    let cluster = Cluster::connect(settings).await.expect("answers");
+    let wanted = (0..PARTITIONS).map(|index| ("t", index)).chain((0..10).map(|index| ("deleted", index)));
+    let found =
+        cluster.offsets(wanted.map(|(topic, index)| ((topic.to_owned(), index), OffsetQuery::LATEST)).collect()).await;
+    assert_eq!(found.values().filter(|found| found.is_ok()).count(), PARTITIONS as usize);
+    assert_eq!(world.metadata_requests.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn a_deadline_is_shared_by_all_questions() {
+    let (world, hour) = (world(1).await, Duration::from_secs(3600));
+    let cluster = Cluster::connect(world.settings()).await.expect("answers");
+    cluster.with_total_timeout(Duration::from_millis(200)).set_deadline(tokio::time::Instant::now());
+    let (patient, request) = (cluster.with_total_timeout(hour), HeartbeatRequest::default());
+    for _ in 0..2 {
+        let answer =
+            patient.ask(To::Coordinator("g"), &request, Versions::new(0, 4), |response| response.error_code).await;
+        assert!(matches!(answer, Err(ClusterError::TimedOut { .. })), "{answer:?}");
+    }
+    cluster.lift_deadline();
+    assert_eq!(patient.time_left(), hour);
+}
+
+#[test]
+fn a_time_before_1970_is_no_special_query() {
+    assert_eq!([-1, -2, -3].map(OffsetQuery::at), [OffsetQuery::at(0); 3]);
 }
 
 #[tokio::test]

@@ -17,9 +17,8 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    pub(super) fn new(total_timeout: Duration) -> Attempts {
-        let start = Instant::now();
-        Attempts { start, deadline: start + total_timeout, pause: BACKOFF_MIN, last: None }
+    pub(super) fn new(start: Instant, deadline: Instant) -> Attempts {
+        Attempts { start, deadline, pause: BACKOFF_MIN, last: None }
     }
 
     /// Runs one attempt. Returns what came of the question, or none after a pause if it is to be tried again.

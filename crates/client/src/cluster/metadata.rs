@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use chronik_wire::messages::{MetadataResponse, metadata_response};
 use chronik_wire::{ErrorCode, Uuid};
 
+use crate::ClusterError;
+
 /// A broker, at the address that it advertises.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
@@ -31,6 +33,21 @@ pub struct Topic {
     /// One of the cluster's own, like `__consumer_offsets`.
     pub is_internal: bool,
     pub partitions: Vec<Partition>,
+}
+
+impl Topic {
+    /// Returns the partition with this index, by a binary search.
+    pub fn partition(&self, index: i32) -> Option<&Partition> {
+        let position = self.partitions.binary_search_by_key(&index, |partition| partition.index).ok()?;
+        Some(&self.partitions[position])
+    }
+
+    pub(super) fn leader_of(&self, partition: i32) -> Result<i32, ClusterError> {
+        let topic = || self.name.clone();
+        let found = self.partition(partition);
+        let found = found.ok_or_else(|| ClusterError::UnknownPartition { topic: topic(), partition })?;
+        found.leader.ok_or_else(|| ClusterError::NoLeader { topic: topic(), partition })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

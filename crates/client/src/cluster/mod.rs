@@ -8,6 +8,7 @@
 
 mod attempts;
 mod coordinator;
+mod deadline;
 mod metadata;
 mod offsets;
 mod pool;
@@ -18,7 +19,7 @@ use std::time::Duration;
 use chronik_wire::messages::{MetadataRequest, RequestResponsePair, metadata_request};
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 
-use attempts::{Attempts, BACKOFF_MAX, BACKOFF_MIN};
+use attempts::{BACKOFF_MAX, BACKOFF_MIN};
 pub use metadata::{Broker, Metadata, Partition, Topic};
 pub use offsets::{ListedOffset, OffsetQuery};
 
@@ -48,6 +49,7 @@ struct Shared {
 struct Known {
     metadata: Metadata,
     coordinators: std::collections::HashMap<String, i32>,
+    deadline: Option<deadline::Deadline>,
 }
 
 /// The broker that a request is meant for.
@@ -103,7 +105,7 @@ impl Cluster {
         versions: Versions,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClusterError> {
-        let mut attempts = Attempts::new(self.settings.total_timeout);
+        let mut attempts = self.attempts();
         loop {
             if let Some(result) = attempts.run(self.ask_once(to, request, versions, &code)).await {
                 return result;
@@ -115,7 +117,7 @@ impl Cluster {
     /// A connection of its own to the broker in charge: for many requests in flight, or requests that wait long. The
     /// caller handles errors and leader changes; [`forget`](Cluster::forget) makes the next call look anew.
     pub async fn open(&self, to: To<'_>) -> Result<NodeClient, ClusterError> {
-        let mut attempts = Attempts::new(self.settings.total_timeout);
+        let mut attempts = self.attempts();
         loop {
             if let Some(result) = attempts.run(self.reach(to)).await {
                 return result;
@@ -146,7 +148,7 @@ impl Cluster {
 
     /// Brokers, controller and these topics, as the cluster has them now. Never creates a topic.
     pub async fn metadata(&self, topics: Topics<'_>) -> Result<Metadata, ClusterError> {
-        let mut attempts = Attempts::new(self.settings.total_timeout);
+        let mut attempts = self.attempts();
         loop {
             if let Some(result) = attempts.run(self.fetch_metadata(topics)).await {
                 return result;
@@ -233,18 +235,16 @@ impl Cluster {
     }
 
     async fn leader(&self, topic: &str, partition: i32) -> Result<i32, ClusterError> {
-        let known = self.known().metadata.topics.get(topic).cloned();
-        let found = match known {
-            Some(found) => found,
-            None => {
-                let mut metadata = self.fetch_metadata(Topics::Named(&[topic])).await?;
-                metadata.topics.remove(topic).ok_or_else(|| refused_topic(topic, &metadata))?
-            }
-        };
-        let topic = || topic.to_owned();
-        let found = found.partitions.iter().find(|found| found.index == partition);
-        let found = found.ok_or_else(|| ClusterError::UnknownPartition { topic: topic(), partition })?;
-        found.leader.ok_or_else(|| ClusterError::NoLeader { topic: topic(), partition })
+        if let Some(leader) = self.known_leader(topic, partition) {
+            return leader;
+        }
+        let metadata = self.fetch_metadata(Topics::Named(&[topic])).await?;
+        metadata.topics.get(topic).ok_or_else(|| refused_topic(topic, &metadata))?.leader_of(partition)
+    }
+
+    /// Returns none if no earlier answer has described the topic.
+    fn known_leader(&self, topic: &str, partition: i32) -> Option<Result<i32, ClusterError>> {
+        Some(self.known().metadata.topics.get(topic)?.leader_of(partition))
     }
 
     /// Asks once, and keeps the answer for later questions.

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse, list_offsets_request};
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
-use super::{BACKOFF_MAX, BACKOFF_MIN, Cluster, To, Topics};
+use super::{BACKOFF_MAX, BACKOFF_MIN, Cluster, Metadata, To, Topics, refused_topic};
 use crate::ClusterError;
 
 /// Version 7 brought [`OffsetQuery::MAX_TIMESTAMP`].
@@ -27,7 +27,8 @@ impl OffsetQuery {
 
     /// The first record with this timestamp, in ms, or a later one.
     pub const fn at(timestamp_ms: i64) -> OffsetQuery {
-        OffsetQuery(timestamp_ms)
+        // Negative numbers are the special queries above.
+        OffsetQuery(if timestamp_ms < 0 { 0 } else { timestamp_ms })
     }
 }
 
@@ -44,11 +45,11 @@ impl Cluster {
     /// Looks up an offset in each of these partitions, named by topic and index. An error concerns its partition alone;
     /// partitions without a leader are asked for until the total timeout.
     pub async fn offsets(&self, wanted: BTreeMap<(String, i32), OffsetQuery>) -> Offsets {
-        let deadline = Instant::now() + self.settings.total_timeout;
+        let deadline = Instant::now() + self.time_left();
         let (mut open, mut found) = (wanted, Offsets::new());
         let mut pause = BACKOFF_MIN;
         loop {
-            let answers = self.offsets_once(&open).await;
+            let answers = self.offsets_once(&open, deadline).await;
             let is_over = Instant::now() + pause >= deadline;
             for (partition, answer) in answers {
                 match &answer {
@@ -70,12 +71,21 @@ impl Cluster {
     }
 
     /// Asks each leader once, all at the same time. Has an answer for every partition.
-    async fn offsets_once(&self, wanted: &BTreeMap<(String, i32), OffsetQuery>) -> Offsets {
+    async fn offsets_once(&self, wanted: &BTreeMap<(String, i32), OffsetQuery>, deadline: Instant) -> Offsets {
         let mut found = Offsets::new();
-        self.learn_leaders(wanted.keys().map(|(topic, _)| topic.as_str())).await;
+        let learning = self.learn_leaders(wanted.keys().map(|(topic, _)| topic.as_str()));
+        let learned = timeout_at(deadline, learning).await.unwrap_or(Err(ClusterError::Silent));
+        let leader = |(topic, index): &(String, i32)| {
+            self.known_leader(topic, *index).unwrap_or_else(|| match &learned {
+                Ok(metadata) if metadata.refused.contains_key(topic) => Err(refused_topic(topic, metadata)),
+                // Another question has made the client forget the topic since.
+                Ok(_) => Err(ClusterError::NoLeader { topic: topic.clone(), partition: *index }),
+                Err(error) => Err(error.clone()),
+            })
+        };
         let mut by_leader: BTreeMap<i32, BTreeMap<(String, i32), OffsetQuery>> = BTreeMap::new();
         for (partition, query) in wanted {
-            match self.leader(&partition.0, partition.1).await {
+            match leader(partition) {
                 Ok(leader) => drop(by_leader.entry(leader).or_default().insert(partition.clone(), *query)),
                 Err(error) => drop(found.insert(partition.clone(), Err(error))),
             }
@@ -83,7 +93,7 @@ impl Cluster {
         let mut questions = JoinSet::new();
         for (leader, wanted) in by_leader {
             let cluster = self.clone();
-            questions.spawn(async move { cluster.offsets_at(leader, wanted).await });
+            questions.spawn(async move { cluster.offsets_at(leader, wanted, deadline).await });
         }
         for answers in questions.join_all().await {
             found.extend(answers);
@@ -92,20 +102,29 @@ impl Cluster {
     }
 
     /// One request for the topics that are not known, instead of one for each.
-    async fn learn_leaders<'a>(&self, topics: impl Iterator<Item = &'a str>) {
+    async fn learn_leaders<'a>(&self, topics: impl Iterator<Item = &'a str>) -> Result<Metadata, ClusterError> {
         let mut unknown: Vec<&str> = {
             let known = self.known();
             topics.filter(|topic| !known.metadata.topics.contains_key(*topic)).collect()
         };
         unknown.dedup();
-        if !unknown.is_empty() {
-            // An error is told by the look-up of each leader.
-            let _ = self.fetch_metadata(Topics::Named(&unknown)).await;
+        if unknown.is_empty() {
+            return Ok(Metadata::default());
         }
+        let mut metadata = self.fetch_metadata(Topics::Named(&unknown)).await?;
+        for name in unknown.into_iter().filter(|name| !metadata.topics.contains_key(*name)) {
+            metadata.refused.entry(name.to_owned()).or_insert(ErrorCode::UnknownTopicOrPartition.code());
+        }
+        Ok(metadata)
     }
 
-    async fn offsets_at(&self, leader: i32, wanted: BTreeMap<(String, i32), OffsetQuery>) -> Offsets {
-        match self.ask_offsets(leader, &wanted).await {
+    async fn offsets_at(
+        &self,
+        leader: i32,
+        wanted: BTreeMap<(String, i32), OffsetQuery>,
+        deadline: Instant,
+    ) -> Offsets {
+        match timeout_at(deadline, self.ask_offsets(leader, &wanted)).await.unwrap_or(Err(ClusterError::Silent)) {
             Ok((address, response)) => answers(&address, &response, wanted),
             Err(error) => failed(&error, wanted),
         }

@@ -91,6 +91,16 @@ impl Cursor {
         }
     }
 
+    /// Counts the failures from the time at which the failed request was sent.
+    pub(super) fn backdate(&mut self, sent_at: Instant) {
+        self.backoff.backdate(sent_at);
+    }
+
+    /// Returns how much of `limit` the failures have left.
+    pub(super) fn time_left(&self, now: Instant, limit: Duration) -> Duration {
+        self.backoff.time_left(now, limit)
+    }
+
     pub(super) fn end_exchange(&mut self) {
         self.is_in_flight = false;
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use chronik_wire::messages::{FetchRequest, fetch_request, fetch_response::PartitionData};
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
@@ -39,28 +40,31 @@ pub(super) struct Done {
     /// None after the connection failed.
     pub(super) node: Option<NodeClient>,
     pub(super) answers: Vec<(usize, Result<PartitionData, ClusterError>)>,
+    /// The time from the request to its answer or failure.
+    pub(super) waited: Duration,
 }
 
 impl Exchange {
     pub(super) async fn run(mut self, settings: Settings) -> Done {
-        let leader = self.line.broker.id;
+        let (leader, began) = (self.line.broker.id, Instant::now());
         match self.ask(&settings).await {
             Ok((node, mut found)) => {
                 let answers = self.wanted.into_iter().map(|wanted| {
                     let answer = found.remove(&(wanted.topic, wanted.partition));
                     (wanted.index, answer.unwrap_or(Err(ClusterError::Silent)))
                 });
-                Done { leader, answers: answers.collect(), node: Some(node) }
+                Done { leader, answers: answers.collect(), node: Some(node), waited: began.elapsed() }
             }
             Err(error) => {
                 let answers = self.wanted.into_iter().map(|wanted| (wanted.index, Err(error.clone())));
-                Done { leader, node: None, answers: answers.collect() }
+                Done { leader, node: None, answers: answers.collect(), waited: began.elapsed() }
             }
         }
     }
 
     async fn ask(&mut self, settings: &Settings) -> Result<(NodeClient, Found), ClusterError> {
         let mut node = self.line.node(settings).await?;
+        node.connection().set_timeout(settings.request_timeout + Duration::from_millis(WAIT_MS_MAX as u64));
         let response = node.ask(&self.request(), FETCH).await?;
         let refused = |code: i16| ClusterError::Refused {
             api: ApiKey::Fetch,

@@ -12,6 +12,7 @@ mod fetched;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use chronik_wire::ErrorCode;
 use tokio::task::JoinSet;
@@ -21,6 +22,7 @@ pub use cursor::Cursor;
 pub use fetched::Fetched;
 
 use crate::leaders::Leaders;
+use crate::settings::ATTEMPT_MIN;
 use crate::{Broker, Cluster, ClusterError, OffsetQuery, Topics};
 use cursor::Answer;
 use exchange::{Done, Exchange};
@@ -65,6 +67,8 @@ pub struct Consumer {
     events: VecDeque<Event>,
     /// Cursors whose offset the leader does not have.
     out_of_range: Vec<usize>,
+    /// Whether an exchange has ended since the cursors were last searched for new requests.
+    may_start: bool,
 }
 
 impl Consumer {
@@ -77,6 +81,7 @@ impl Consumer {
             exchanges: JoinSet::new(),
             events: VecDeque::new(),
             out_of_range: Vec::new(),
+            may_start: false,
         }
     }
 
@@ -87,7 +92,11 @@ impl Consumer {
                 self.move_into_range(index).await?;
                 self.out_of_range.pop();
             }
-            self.start().await?;
+            // One answer has an event for each partition, and each start looks at all partitions.
+            if self.may_start || self.events.is_empty() {
+                self.start().await?;
+                self.may_start = false;
+            }
             if let Some(event) = self.events.pop_front() {
                 return Ok(Some(event));
             }
@@ -128,14 +137,22 @@ impl Consumer {
             let Some(line) = self.leaders.take(&leader) else { continue };
             // A broker fills its answer in the order of the request: those that got records last are asked last.
             cursors.sort_by_key(|index| self.cursors[*index].served_at());
+            let settings = self.cluster.settings().for_attempt(self.time_left(cursors.iter().copied()));
             let wanted = cursors.into_iter().map(|index| self.cursors[index].begin(index)).collect();
             let exchange = Exchange { line, isolation: self.isolation, wanted };
-            self.exchanges.spawn(exchange.run(self.cluster.settings().clone()));
+            self.exchanges.spawn(exchange.run(settings));
         }
         Ok(())
     }
 
+    /// Returns the time until the first of these cursors has failed for the total timeout.
+    fn time_left(&self, cursors: impl Iterator<Item = usize>) -> Duration {
+        let (now, limit) = (Instant::now(), self.cluster.settings().total_timeout);
+        cursors.map(|index| self.cursors[index].time_left(now, limit)).min().unwrap_or(limit)
+    }
+
     fn settle(&mut self, done: Done) -> Result<(), ClusterError> {
+        self.may_start = true;
         self.leaders.put(done.leader, done.node);
         let limit = self.cluster.settings().total_timeout;
         for (index, answer) in done.answers {
@@ -145,6 +162,7 @@ impl Consumer {
                 Answer::OutOfRange => self.out_of_range.push(index),
                 Answer::Failed(error) if is_final(&error) => return Err(error),
                 Answer::Failed(error) => {
+                    cursor.backdate(Instant::now() - done.waited);
                     cursor.fail(Instant::now(), limit, error)?;
                     self.leaders.forget(&cursor.key());
                 }
@@ -173,11 +191,17 @@ impl Consumer {
     async fn learn_leaders(&mut self) -> Result<(), ClusterError> {
         let mut topics: Vec<&str> = self.cursors.iter().map(|cursor| &*cursor.topic).collect();
         topics.dedup();
-        let metadata = self.cluster.metadata(Topics::Named(&topics)).await?;
+        let cluster = self.cluster.with_total_timeout(self.time_left(0..self.cursors.len()).max(ATTEMPT_MIN));
+        let metadata = cluster.metadata(Topics::Named(&topics)).await.map_err(|error| match error {
+            // The failures before this question count too.
+            ClusterError::TimedOut { last, .. } => {
+                ClusterError::TimedOut { waited: self.cluster.settings().total_timeout, last }
+            }
+            error => error,
+        })?;
         for cursor in &self.cursors {
             let topic = metadata.topics.get(&*cursor.topic);
-            let partition =
-                topic.and_then(|topic| topic.partitions.iter().find(|found| found.index == cursor.partition));
+            let partition = topic.and_then(|topic| topic.partition(cursor.partition));
             let leader = partition.and_then(|partition| metadata.brokers.get(&partition.leader?));
             if let Some(leader) = leader {
                 self.leaders.learn(cursor.key(), leader.clone());

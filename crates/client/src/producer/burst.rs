@@ -1,6 +1,7 @@
 //! Several Produce requests to one leader in a row, then their answers.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chronik_wire::messages::{
@@ -30,6 +31,8 @@ pub(super) struct Done {
     /// None after a connection failed.
     pub(super) node: Option<NodeClient>,
     pub(super) answers: BTreeMap<i32, Vec<Answer>>,
+    /// The longest time for which a failed batch can have waited for its answer.
+    pub(super) waited: Duration,
 }
 
 /// The offset of the first record, where the broker tells it.
@@ -47,6 +50,7 @@ pub(super) enum Failure {
 
 impl Burst {
     pub(super) async fn send(mut self, settings: Settings, topic: String) -> Done {
+        let began = Instant::now();
         let mut answers = self.batches.keys().map(|partition| (*partition, Vec::new())).collect();
         let node = match self.exchange(&settings, &topic, &mut answers).await {
             Ok(node) => Some(node),
@@ -60,7 +64,7 @@ impl Burst {
                 None
             }
         };
-        Done { leader: self.line.broker.id, node, answers }
+        Done { leader: self.line.broker.id, node, answers, waited: began.elapsed().min(settings.request_timeout) }
     }
 
     /// Returns the connection if it is still good.

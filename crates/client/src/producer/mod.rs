@@ -11,7 +11,8 @@
 mod burst;
 mod queue;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use chronik_wire::messages::InitProducerIdRequest;
 use chronik_wire::{ErrorCode, Versions, message};
@@ -21,6 +22,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::leaders::Leaders;
 use crate::records::SealedBatch;
+use crate::settings::ATTEMPT_MIN;
 use crate::{Broker, Cluster, ClusterError, To, Topics, code_text};
 use burst::{Burst, Done};
 use queue::{Queue, Waiting};
@@ -81,6 +83,11 @@ pub struct Producer {
     identity: Option<(i64, i16)>,
     leaders: Leaders<i32>,
     queues: BTreeMap<i32, Queue>,
+    /// The partitions whose queues have batches, and the bytes of all these.
+    waiting: BTreeSet<i32>,
+    waiting_bytes: usize,
+    /// Whether a burst may have become possible. Most batches only join the queue of a busy leader.
+    may_start: bool,
     acknowledged: BTreeMap<i32, Acknowledged>,
     handed_over: u64,
 }
@@ -96,6 +103,9 @@ impl Producer {
             identity,
             leaders: Leaders::default(),
             queues: BTreeMap::new(),
+            waiting: BTreeSet::new(),
+            waiting_bytes: 0,
+            may_start: false,
             acknowledged: BTreeMap::new(),
             handed_over: 0,
         })
@@ -107,25 +117,30 @@ impl Producer {
     /// [`resume_at`](Producer::resume_at) say how far it came.
     pub async fn run(&mut self, input: &mut Receiver<Outgoing>) -> Result<(), ProduceError> {
         let mut bursts = JoinSet::new();
-        let mut is_open = true;
+        let (mut is_open, mut retry_at) = (true, None);
         loop {
             while self.has_room()
                 && let Ok(outgoing) = input.try_recv()
             {
                 self.accept(outgoing);
             }
-            self.start(&mut bursts).await?;
-            if !is_open && self.queues.values().all(Queue::is_empty) {
+            if std::mem::take(&mut self.may_start) {
+                let now = Instant::now();
+                self.start(now, &mut bursts).await?;
+                // A partition that is due already waits for the burst of its leader to end.
+                let later = self.waiting.iter().filter_map(|partition| self.queues[partition].retry_at());
+                retry_at = later.filter(|at| *at > now).min();
+            }
+            if !is_open && self.waiting.is_empty() {
                 return Ok(());
             }
-            let retry_at = self.queues.values().filter_map(Queue::retry_at).min();
             tokio::select! {
                 outgoing = input.recv(), if is_open && self.has_room() => match outgoing {
                     Some(outgoing) => self.accept(outgoing),
                     None => is_open = false,
                 },
                 Some(done) = bursts.join_next() => self.settle(done.expect("a burst does not panic"))?,
-                () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
+                () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => self.may_start = true,
             }
         }
     }
@@ -146,7 +161,7 @@ impl Producer {
     }
 
     fn has_room(&self) -> bool {
-        self.queues.values().map(Queue::bytes).sum::<usize>() < WAITING_BYTES_MAX
+        self.waiting_bytes < WAITING_BYTES_MAX
     }
 
     fn accept(&mut self, outgoing: Outgoing) {
@@ -157,17 +172,30 @@ impl Producer {
             Some((id, epoch)) => batch.finish(id, epoch, queue.take_sequence(records)),
             None => batch.finish(-1, -1, -1),
         };
+        self.waiting_bytes += bytes.len();
+        self.waiting.insert(partition);
+        self.may_start |= !self.leaders.is_busy(&partition);
         queue.push(Waiting { bytes: bytes.into(), records, first_place });
         self.handed_over = handed_over;
     }
 
     /// Begins a burst at every leader that has none and has something to get.
-    async fn start(&mut self, bursts: &mut JoinSet<Done>) -> Result<(), ProduceError> {
-        let now = Instant::now();
+    async fn start(&mut self, now: Instant, bursts: &mut JoinSet<Done>) -> Result<(), ProduceError> {
         let due: Vec<i32> =
-            self.queues.iter().filter(|(_, queue)| queue.is_due(now)).map(|(partition, _)| *partition).collect();
+            self.waiting.iter().copied().filter(|partition| self.queues[partition].is_due(now)).collect();
         if due.iter().any(|partition| self.leaders.get(partition).is_none()) {
-            self.learn_leaders().await?;
+            match self.learn_leaders(self.time_left(&due)).await {
+                Err(ClusterError::TimedOut { last, .. }) => {
+                    let seconds = self.cluster.settings().total_timeout.as_secs();
+                    let partition = due.iter().copied().find(|partition| self.leaders.get(partition).is_none());
+                    return Err(ProduceError::TimedOut {
+                        partition: partition.unwrap_or(due[0]),
+                        seconds,
+                        last: *last,
+                    });
+                }
+                learned => learned?,
+            }
         }
         let mut by_leader: BTreeMap<i32, (Broker, Vec<i32>)> = BTreeMap::new();
         for partition in due {
@@ -180,17 +208,25 @@ impl Producer {
         }
         for (leader, partitions) in by_leader.into_values() {
             let Some(line) = self.leaders.take(&leader) else { continue };
+            let settings = self.cluster.settings().for_attempt(self.time_left(&partitions));
             let batches = partitions.into_iter().map(|partition| {
                 let queue = self.queues.get_mut(&partition).expect("it is due");
                 (partition, queue.begin(self.identity.is_some()))
             });
             let burst = Burst { line, batches: batches.collect(), acks: self.acks };
-            bursts.spawn(burst.send(self.cluster.settings().clone(), self.topic.clone()));
+            bursts.spawn(burst.send(settings, self.topic.clone()));
         }
         Ok(())
     }
 
+    /// Returns the time until the first of these partitions has failed for the total timeout.
+    fn time_left(&self, partitions: &[i32]) -> Duration {
+        let (now, limit) = (Instant::now(), self.cluster.settings().total_timeout);
+        partitions.iter().map(|partition| self.queues[partition].time_left(now, limit)).min().unwrap_or(limit)
+    }
+
     fn settle(&mut self, done: Done) -> Result<(), ProduceError> {
+        self.may_start = true;
         self.leaders.put(done.leader, done.node);
         for (partition, answers) in done.answers {
             self.queues.get_mut(&partition).expect("it was sent").end();
@@ -204,6 +240,7 @@ impl Producer {
                     Err(burst::Failure::Retry(error)) if error.is_locked_out() => return Err(error.into()),
                     Err(burst::Failure::Retry(error)) => {
                         self.leaders.forget(&partition);
+                        self.queues.get_mut(&partition).expect("it was sent").backdate(Instant::now() - done.waited);
                         self.postpone(partition, error)?;
                     }
                 }
@@ -213,7 +250,13 @@ impl Producer {
     }
 
     fn acknowledge(&mut self, partition: i32, base_offset: Option<i64>) {
-        let records = self.queues.get_mut(&partition).expect("it was sent").acknowledge();
+        let queue = self.queues.get_mut(&partition).expect("it was sent");
+        let bytes_before = queue.bytes();
+        let records = queue.acknowledge();
+        self.waiting_bytes -= bytes_before - queue.bytes();
+        if queue.is_empty() {
+            self.waiting.remove(&partition);
+        }
         let acknowledged = self.acknowledged.entry(partition).or_default();
         acknowledged.records += records as u64;
         acknowledged.first_offset = acknowledged.first_offset.or(base_offset);
@@ -231,8 +274,9 @@ impl Producer {
         }
     }
 
-    async fn learn_leaders(&mut self) -> Result<(), ClusterError> {
-        let metadata = self.cluster.metadata(Topics::Named(&[&self.topic])).await?;
+    async fn learn_leaders(&mut self, time_left: Duration) -> Result<(), ClusterError> {
+        let cluster = self.cluster.with_total_timeout(time_left.max(ATTEMPT_MIN));
+        let metadata = cluster.metadata(Topics::Named(&[&self.topic])).await?;
         for partition in metadata.topics.values().flat_map(|topic| &topic.partitions) {
             if let Some(leader) = partition.leader.and_then(|leader| metadata.brokers.get(&leader)) {
                 self.leaders.learn(partition.index, leader.clone());

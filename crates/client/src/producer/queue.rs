@@ -88,6 +88,16 @@ impl Queue {
         batch.records
     }
 
+    /// Counts the failures from the time at which the failed batch was sent.
+    pub(super) fn backdate(&mut self, sent_at: Instant) {
+        self.backoff.backdate(sent_at);
+    }
+
+    /// Returns how much of `limit` the failures have left.
+    pub(super) fn time_left(&self, now: Instant, limit: Duration) -> Duration {
+        self.backoff.time_left(now, limit)
+    }
+
     /// Decides when the first batch is sent again. False once failures have gone on for longer than `limit`.
     pub(super) fn fail(&mut self, now: Instant, limit: Duration) -> bool {
         self.is_proven = false;

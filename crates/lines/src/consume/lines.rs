@@ -1,6 +1,6 @@
 //! Chooses records and turns them into bytes.
 
-use std::collections::VecDeque;
+use std::collections::{BinaryHeap, VecDeque};
 use std::ops::ControlFlow;
 
 use chronik_client::consumer::Fetched;
@@ -63,13 +63,15 @@ pub fn keep_last(records: &mut VecDeque<Kept>, count: usize) {
 
 /// Takes the latest records from the ends of the partitions, so that the order within each stays as it is.
 pub fn merge(mut partitions: Vec<VecDeque<Kept>>, count: usize) -> Vec<Vec<u8>> {
+    let end = |records: &VecDeque<Kept>, index: usize| records.back().map(|(timestamp_ms, _)| (*timestamp_ms, index));
+    let mut ends: BinaryHeap<_> =
+        partitions.iter().zip(0..).filter_map(|(records, index)| end(records, index)).collect();
     let mut latest = Vec::new();
-    while latest.len() < count {
-        let ends = partitions.iter_mut().filter(|records| !records.is_empty());
-        let Some(records) = ends.max_by_key(|records| records.back().map(|(timestamp_ms, _)| *timestamp_ms)) else {
-            break;
-        };
-        latest.extend(records.pop_back().map(|(_, line)| line));
+    while latest.len() < count
+        && let Some((_, index)) = ends.pop()
+    {
+        latest.extend(partitions[index].pop_back().map(|(_, line)| line));
+        ends.extend(end(&partitions[index], index));
     }
     latest.reverse();
     latest

@@ -1,5 +1,6 @@
 //! Puts records into batches: by the partition of their key, up to a size, and no longer than a moment.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use chronik_client::producer::Outgoing;
@@ -19,6 +20,8 @@ pub(super) struct Closed;
 
 pub struct Batches {
     partitions: Vec<Unfinished>,
+    /// The place of the first record and the partition of each batch that has records.
+    begun: BTreeSet<(u64, usize)>,
     compression: Compression,
     bytes_max: usize,
     /// The partition for records without a key, until its batch is full.
@@ -53,6 +56,7 @@ impl Batches {
     ) -> Batches {
         Batches {
             partitions: (0..partitions).map(|_| Unfinished::default()).collect(),
+            begun: BTreeSet::new(),
             compression,
             bytes_max,
             sticky: sticky % partitions,
@@ -76,6 +80,7 @@ impl Batches {
         let unfinished = &mut self.partitions[partition];
         if unfinished.builder.is_empty() {
             unfinished.first_place = place;
+            self.begun.insert((place, partition));
         }
         let before = unfinished.builder.bytes();
         unfinished.builder.push(record);
@@ -86,10 +91,8 @@ impl Batches {
 
     /// Sends everything; the next record will stand at `next_place`.
     pub(super) fn flush(&mut self, next_place: u64) -> Result<(), Closed> {
-        for partition in 0..self.partitions.len() {
-            if !self.partitions[partition].builder.is_empty() {
-                self.seal(partition, next_place)?;
-            }
+        while let Some(&(_, partition)) = self.begun.first() {
+            self.seal(partition, next_place)?;
         }
         Ok(())
     }
@@ -107,8 +110,8 @@ impl Batches {
         if partition == self.sticky {
             self.sticky = (partition + 1) % self.partitions.len();
         }
-        let others = self.partitions.iter().filter(|unfinished| !unfinished.builder.is_empty());
-        let first_of_others = others.map(|unfinished| unfinished.first_place).min();
+        self.begun.remove(&(first_place, partition));
+        let first_of_others = self.begun.first().map(|(place, _)| *place);
         if first_of_others.is_none() {
             self.oldest = None;
         }
@@ -171,6 +174,19 @@ mod tests {
         batches.flush(200).unwrap();
         assert_eq!(batches.unfinished_bytes, 0);
         assert_eq!(sent(&mut receiver).iter().map(|batch| batch.1).sum::<i32>(), 200);
+    }
+
+    /// Work that grows with the square of these partitions would take many minutes.
+    #[test]
+    fn a_wide_topic_is_flushed_in_the_order_of_the_input() {
+        const PARTITIONS: usize = 100_000;
+        let (sender, mut receiver) = channel(PARTITIONS);
+        let mut batches = Batches::new(PARTITIONS, Compression::None, 400, 0, sender);
+        for place in 0..PARTITIONS {
+            batches.add(&record(None, b"v"), Some(PARTITIONS - 1 - place), place as u64).unwrap();
+        }
+        batches.flush(PARTITIONS as u64).unwrap();
+        assert!(sent(&mut receiver).iter().map(|batch| batch.3).eq(1..=PARTITIONS as u64));
     }
 
     #[test]
