@@ -5,7 +5,40 @@ use toml::value::{Datetime, Offset};
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
 /// Reads a date (its midnight) or a date with a time. Without a zone it is UTC.
+///
+/// Beside RFC 3339 it reads ISO 8601 without separators (`20261220T101538Z`), and the zones and fractions of Java and
+/// `date`: `+0200`, `+02`, ` UTC`, `,250`.
 pub fn parse(text: &str) -> Option<i64> {
+    parse_rfc3339(text).or_else(|| parse_rfc3339(&with_separators(text)?))
+}
+
+fn with_separators(text: &str) -> Option<String> {
+    let text = Some(text.trim()).filter(|text| text.is_ascii())?;
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let (date, rest) = match text.get(..8).filter(|date| is_digits(date)) {
+        Some(date) => (format!("{}-{}-{}", &date[..4], &date[4..6], &date[6..]), &text[8..]),
+        None => (text.get(..10)?.to_owned(), &text[10..]),
+    };
+    if rest.is_empty() {
+        return Some(date);
+    }
+    let rest = rest.strip_prefix(['T', 't', ' '])?;
+    let (time, zone) = rest.split_at(rest.find(['+', '-', 'Z', 'z', ' ']).unwrap_or(rest.len()));
+    let (clock, fraction) = time.split_at(time.find(['.', ',']).unwrap_or(time.len()));
+    let paired = |digits: &str| match digits.len() {
+        2 if is_digits(digits) => format!("{digits}:00"),
+        4 if is_digits(digits) => format!("{}:{}", &digits[..2], &digits[2..]),
+        6 if is_digits(digits) => format!("{}:{}:{}", &digits[..2], &digits[2..4], &digits[4..]),
+        _ => digits.to_owned(),
+    };
+    let zone = match zone.trim() {
+        "" | "Z" | "z" | "UTC" | "GMT" => "Z".to_owned(),
+        zone => format!("{}{}", &zone[..1], paired(&zone[1..])),
+    };
+    Some(format!("{date}T{}{}{zone}", paired(clock), fraction.replace(',', ".")))
+}
+
+fn parse_rfc3339(text: &str) -> Option<i64> {
     let Datetime { date: Some(date), time, offset } = text.parse().ok()? else { return None };
     let time_ms = time.map_or(0, |time| {
         let seconds = i64::from(time.hour) * 3600 + i64::from(time.minute) * 60 + i64::from(time.second.unwrap_or(0));
@@ -70,10 +103,25 @@ mod tests {
             ("2026-12-20T12:15:38+02:00", 1_797_761_738_000),
             ("2026-12-20T05:45:38-04:30", 1_797_761_738_000),
             ("2026-12-20 10:15:38", 1_797_761_738_000),
+            ("2026-12-20 10:15:38 UTC", 1_797_761_738_000),
+            ("2026-12-20 12:15:38,250 +0200", 1_797_761_738_250),
+            ("2026-12-20T12:15:38.000+02", 1_797_761_738_000),
+            ("20261220T101538Z", 1_797_761_738_000),
+            ("20240229", 1_709_164_800_000),
         ] {
             assert_eq!(parse(text), Some(expected), "{text}");
         }
-        for text in ["", "10:00:00", "2026-02-30", "2026-13-01", "2026-12-20T25:00:00Z", "yesterday"] {
+        for text in [
+            "",
+            "10:00:00",
+            "2026-02-30",
+            "2026-13-01",
+            "2026-12-20T25:00:00Z",
+            "yesterday",
+            "2026-12-20 10:15 CET",
+            "2026-12-20 10:15 PM",
+            "01/02/2026",
+        ] {
             assert_eq!(parse(text), None, "{text}");
         }
     }

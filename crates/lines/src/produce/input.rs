@@ -35,6 +35,8 @@ pub enum InputError {
     Io { name: String, source: io::Error },
     #[error("{name} is UTF-16")]
     Utf16 { name: String },
+    #[error("{name} has carriage returns and no line feed, so it would be one record")]
+    CarriageReturns { name: String },
     #[error("{name} has a record of more than {} MiB", RECORD_BYTES_MAX >> 20)]
     TooLong { name: String },
 }
@@ -51,6 +53,7 @@ pub(super) struct Input {
     /// Bytes of `unread` in which no delimiter begins.
     searched: usize,
     is_at_start: bool,
+    has_records: bool,
     is_over: bool,
 }
 
@@ -81,6 +84,7 @@ impl Input {
             unread: 0..0,
             searched: 0,
             is_at_start: true,
+            has_records: false,
             is_over: false,
         }
     }
@@ -104,6 +108,7 @@ impl Input {
         };
         let start = self.unread.start;
         (self.unread.start, self.searched, self.is_at_start) = (start + skipped, 0, false);
+        self.has_records = true;
         let record = &self.buffer[start..start + record];
         Some(match self.split {
             Split::Lines => record.strip_suffix(b"\r").unwrap_or(record),
@@ -130,6 +135,10 @@ impl Input {
         self.is_over = read == 0;
         if self.is_at_start && self.split == Split::Lines {
             self.skip_mark()?;
+        }
+        let before_last = self.buffer[self.unread.clone()].split_last().map_or(&[][..], |(_, before)| before);
+        if self.is_over && !self.has_records && self.split == Split::Lines && before_last.contains(&b'\r') {
+            return Err(InputError::CarriageReturns { name: self.name.clone() });
         }
         Ok(())
     }
@@ -163,7 +172,13 @@ impl Input {
     /// Skips the byte order mark with which some editors begin a file: it would become part of the first record.
     fn skip_mark(&mut self) -> Result<(), InputError> {
         let unread = &self.buffer[self.unread.clone()];
-        if UTF_16_MARKS.iter().any(|mark| unread.starts_with(mark)) {
+        // Without a mark, UTF-16 shows by a zero beside each ASCII character.
+        let has_zeros = matches!(
+            unread,
+            [b' '..=b'~', 0, b'\t'..=b'~', 0, b'\t'..=b'~', 0, ..]
+                | [0, b' '..=b'~', 0, b'\t'..=b'~', 0, b'\t'..=b'~', ..]
+        );
+        if has_zeros || UTF_16_MARKS.iter().any(|mark| unread.starts_with(mark)) {
             return Err(InputError::Utf16 { name: self.name.clone() });
         }
         if unread.starts_with(BOM) {
@@ -222,6 +237,14 @@ mod tests {
             assert_eq!(texts(content, &Split::Lines), expected, "{content:?}");
         }
         assert!(records(b"\xff\xfea\0\n\0", &Split::Lines).unwrap_err().to_string().contains("UTF-16"));
+    }
+
+    #[test]
+    fn a_file_that_would_be_misread_is_refused() {
+        let error = |content: &[u8]| records(content, &Split::Lines).unwrap_err().to_string();
+        assert!(error(b"a\rb\r").contains("carriage returns and no line feed"));
+        assert!(error(b"a\0b\0\n\0").contains("UTF-16") && error(b"\0a\0b\0\n").contains("UTF-16"));
+        assert_eq!(texts("a\r", &Split::Lines), ["a"]);
     }
 
     #[test]

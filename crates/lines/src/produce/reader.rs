@@ -107,6 +107,8 @@ impl Reader {
     fn line(&mut self, line: &[u8], place: Place, now_ms: i64, format: Format) -> Result<(), Stop> {
         let refuse = |what| Stop::Error(ReadError::Line { place, what });
         match format {
+            // With keys, an empty line cannot be a record.
+            Format::Text if line.is_empty() && self.shape.key_separator.is_some() => Ok(()),
             Format::Text => {
                 let record = self.shape.record(line, now_ms).map_err(refuse)?;
                 Ok(self.sink.add(&record, self.partition, place)?)

@@ -11,6 +11,9 @@ use crate::timestamp;
 const FIELDS: [&str; 8] =
     ["topic", "partition", "offset", "timestamp", "key", "value", "headers", "key_base64 or value_base64"];
 
+/// Numbers of 8 to 12 digits: seconds, or dates without separators. `consume` writes such times as text.
+const NOT_MILLISECONDS: std::ops::Range<i64> = 10_000_000..1_000_000_000_000;
+
 /// The fields of a document that make a record; topic and offset are left to the new place.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Document {
@@ -33,6 +36,7 @@ impl Document {
         let Json::Object(mut fields) = document else {
             return Err("a JSON document, but not an object like {\"key\":\"k\",\"value\":\"v\"}".to_owned());
         };
+        let has_value = fields.contains_key("value") || fields.contains_key("value_base64");
         fields.remove("topic");
         fields.remove("offset");
         let document = Document {
@@ -44,7 +48,9 @@ impl Document {
         };
         match fields.keys().next() {
             Some(unknown) => Err(explain_unknown(unknown)),
-            None => Ok(document),
+            None if has_value => Ok(document),
+            // A null value deletes the key from a compacted topic.
+            None => Err("`value` is missing; for a tombstone, write \"value\":null".to_owned()),
         }
     }
 
@@ -77,6 +83,11 @@ fn timestamp(field: Json) -> Result<i64, String> {
         Json::String(text) => timestamp::parse(text),
         field => field.as_i64(),
     };
+    if field.is_number() && found.is_some_and(|number| NOT_MILLISECONDS.contains(&number)) {
+        return Err(format!(
+            "`timestamp` is {field}, which looks like seconds or a date; write milliseconds, or \"2026-12-20T10:00:00Z\""
+        ));
+    }
     found.ok_or_else(|| format!("`timestamp` is {field}, not a time like \"2026-12-20T10:00:00Z\" or milliseconds"))
 }
 
@@ -127,7 +138,7 @@ mod tests {
     fn a_line_by_hand_needs_no_more_than_a_value() {
         let document = Document::read(br#"{"value":"v"}"#).unwrap();
         assert_eq!(document.record(5), Record { timestamp_ms: 5, value: Some(b"v"), ..Record::default() });
-        let document = Document::read(br#"{"key":"k","timestamp":17,"partition":null}"#).unwrap();
+        let document = Document::read(br#"{"key":"k","value":null,"timestamp":17,"partition":null}"#).unwrap();
         assert_eq!(document.record(5), Record { timestamp_ms: 17, key: Some(b"k"), ..Record::default() });
     }
 
@@ -135,6 +146,9 @@ mod tests {
     fn an_error_names_the_field() {
         for (line, expected) in [
             (r#"{"valeu":"v"}"#, "did you mean `value`?"),
+            (r#"{"key":"k"}"#, "`value` is missing"),
+            ("{}", "`value` is missing"),
+            (r#"{"value":"v","timestamp":1797761738}"#, "looks like seconds"),
             (r#"{"payload":"v"}"#, "`payload` is not a field of a record; there are topic"),
             (r#"{"value":{"a":1}}"#, "`value` is not a string; to send JSON"),
             (r#"{"value":"v","value_base64":"dg=="}"#, "exclude each other"),
