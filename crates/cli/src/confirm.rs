@@ -15,7 +15,7 @@ pub(crate) async fn confirm(cluster: &Cluster, change: &str, is_confirmed: bool)
     if is_confirmed {
         return Ok(());
     }
-    confirm_in(&place(cluster).await?, change)
+    confirm_in(&place(cluster).await?, change).inspect(|()| cluster.restart_deadline())
 }
 
 /// The same for any place, such as "directory certs".
@@ -33,7 +33,7 @@ pub(crate) fn confirm_in(place: &str, change: &str) -> Result<(), Failure> {
 pub(crate) async fn confirm_by_word(cluster: &Cluster, change: &str, word: &str) -> Result<(), Failure> {
     let place = capitalised(&place(cluster).await?);
     let question = format!("{place}\n{change}? Records are lost for good. Type `{word}` to continue: ");
-    ask(&question, &|answer| answer.trim() == word)
+    ask(&question, &|answer| answer.trim() == word).inspect(|()| cluster.restart_deadline())
 }
 
 /// Returns whether a question can be shown and answered.

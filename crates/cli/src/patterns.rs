@@ -1,5 +1,10 @@
 //! Names of topics and groups as arguments: whole names, and patterns with `*` and `?`.
 
+use std::collections::BTreeSet;
+
+/// Missing names that get a suggestion. Each is compared with all existing names.
+pub(crate) const SUGGESTIONS_MAX: usize = 10;
+
 /// Names and patterns that were given.
 #[derive(Clone, Debug)]
 pub(crate) struct Patterns<'a>(&'a [String]);
@@ -31,22 +36,24 @@ impl<'a> Patterns<'a> {
     /// Chooses from `names`, in their order: all where no argument was given. `is_hidden` names are chosen only by a
     /// whole name.
     pub(crate) fn choose(&self, names: impl Iterator<Item = String>, is_hidden: impl Fn(&str) -> bool) -> Chosen<'a> {
-        let mut has_match = vec![false; self.0.len()];
+        let mut unmatched: BTreeSet<&str> = self.0.iter().map(String::as_str).collect();
+        let patterns: Vec<&str> = unmatched.iter().copied().filter(|argument| is_pattern(argument)).collect();
+        let arguments = unmatched.clone();
         let mut chosen = Vec::new();
         for name in names {
             let is_visible = !is_hidden(&name);
             let mut is_chosen = self.0.is_empty() && is_visible;
-            for (argument, has_match) in self.0.iter().zip(&mut has_match) {
-                if *argument == name || (is_visible && is_pattern(argument) && matches(argument, &name)) {
-                    (is_chosen, *has_match) = (true, true);
-                }
+            let matching = patterns.iter().filter(|pattern| is_visible && matches(pattern, &name));
+            for argument in matching.chain(arguments.get(name.as_str())) {
+                unmatched.remove(argument);
+                is_chosen = true;
             }
             if is_chosen {
                 chosen.push(name);
             }
         }
-        let without_match = self.0.iter().zip(has_match).filter(|(_, has_match)| !has_match);
-        Chosen { names: chosen, without_match: without_match.map(|(argument, _)| argument.as_str()).collect() }
+        let without_match = self.0.iter().map(String::as_str).filter(|argument| unmatched.contains(argument));
+        Chosen { names: chosen, without_match: without_match.collect() }
     }
 }
 

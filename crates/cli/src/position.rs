@@ -22,6 +22,8 @@ pub(crate) const ACCEPTED: &str = "start, end, an offset (100), +10 (from the st
 const AGO: Kind = Kind::Duration { min_ms: 0, max_ms: 100 * 365 * 24 * 3600 * 1000 };
 /// Digits of a number of seconds since 1970, from 2001 to 2286. As milliseconds it would be a time in early 1970.
 const SECONDS: RangeInclusive<i64> = 1_000_000_000..=9_999_999_999;
+/// Milliseconds since 1970, from 2001 to 2286.
+const MILLISECONDS: RangeInclusive<i64> = 1_000_000_000_000..=9_999_999_999_999;
 
 /// A position in the log of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,8 +141,14 @@ fn split(text: &str, now_ms: i64) -> (&str, Option<&str>) {
 
 /// Reads a time without the @, as an argument that is nothing else. Returns milliseconds since 1970.
 pub(crate) fn time(text: &str) -> Result<i64, String> {
-    parse_time(text.strip_prefix('@').unwrap_or(text), now_ms())
-        .ok_or_else(|| "a time is wanted: 2026-12-20, 2026-12-20T10:00:00Z, milliseconds, or -48h (ago)".to_owned())
+    let time = text.strip_prefix('@').unwrap_or(text);
+    let forms = "a time is wanted: 2026-12-20, 2026-12-20T10:00:00Z, milliseconds, or -48h (ago)";
+    parse_time(time, now_ms()).ok_or_else(|| explain_number(time).unwrap_or_else(|| forms.to_owned()))
+}
+
+/// Whether an offset has as many digits as a time in seconds, milliseconds or a finer unit.
+pub(crate) fn is_like_time(offset: i64) -> bool {
+    offset >= *SECONDS.start()
 }
 
 fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
@@ -148,11 +156,31 @@ fn parse_time(text: &str, now_ms: i64) -> Option<i64> {
         let Ok(Value::Duration { ms }) = AGO.parse(ago, false) else { return None };
         return now_ms.checked_sub(i64::try_from(ms).ok()?);
     }
-    match digits(text) {
-        Some(seconds) if SECONDS.contains(&seconds) => Some(seconds * 1000),
-        Some(timestamp_ms) => Some(timestamp_ms),
-        None => timestamp::parse(text),
+    let Some(number) = digits(text) else {
+        return text.strip_suffix("ms").map_or_else(|| timestamp::parse(text), digits);
+    };
+    let as_date = match text.split_at_checked(8) {
+        Some((date, "")) => timestamp::parse(date),
+        Some((date, time)) => timestamp::parse(&format!("{date}T{time}")),
+        None => None,
+    };
+    match (number, as_date.filter(|_| text.starts_with("20"))) {
+        (0, _) => Some(0),
+        // 2026122010 is an hour in 2026, or a second in 2034.
+        (seconds, Some(_)) if SECONDS.contains(&seconds) && seconds * 1000 > now_ms => None,
+        (seconds, _) if SECONDS.contains(&seconds) => Some(seconds * 1000),
+        (timestamp_ms, _) if MILLISECONDS.contains(&timestamp_ms) => Some(timestamp_ms),
+        (_, as_date) => as_date,
     }
+}
+
+/// Returns the error for a number that is not clearly a time.
+fn explain_number(text: &str) -> Option<String> {
+    let as_milliseconds = timestamp::rfc3339(digits(text)?);
+    Some(format!(
+        "{text} is ambiguous as a time: write 2026-12-20T10:00:00Z, 20261220, seconds (10 digits) or milliseconds \
+         (13 digits); for {as_milliseconds}, write {text}ms"
+    ))
 }
 
 /// A number without a sign.
@@ -161,6 +189,9 @@ fn digits(text: &str) -> Option<i64> {
 }
 
 fn explain(text: &str) -> String {
+    if let Some(explanation) = text.strip_prefix('@').and_then(explain_number) {
+        return explanation;
+    }
     let forgot_at = !text.starts_with('@') && parse_time(text, 0).is_some();
     match forgot_at {
         true => format!("`{text}` is a time, which begins with @: write @{text}"),
@@ -200,6 +231,18 @@ mod tests {
             ("@-30m", Time { timestamp_ms: NOW_MS - HOUR_MS / 2 }),
         ] {
             assert_eq!(Position::parse(text, NOW_MS), Some(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_number_is_a_time_only_if_its_unit_is_clear() {
+        for (text, expected) in [("@20261220", DAY), ("@202612201000", TEN), ("@20261220100000", TEN)] {
+            assert_eq!(Position::parse(text, NOW_MS), Some(expected), "{text}");
+        }
+        assert_eq!(Position::parse("@2026ms", NOW_MS), Some(Time { timestamp_ms: 2026 }));
+        for text in ["@2026", "@261220", "@20122026", "@20261320", "@2026122010", "@1797785738000000"] {
+            assert_eq!(Position::parse(text, NOW_MS), None, "{text}");
+            assert!(explain(text).contains("is ambiguous as a time"), "{text}");
         }
     }
 

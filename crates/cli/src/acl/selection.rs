@@ -75,6 +75,10 @@ impl Selection {
             let fix = "for a prefix, leave out the * and give --prefixed; for all names, give '*' without --prefixed";
             return Err(usage(format!("the * in `{}` would not be a wildcard", escaped(name)), fix.into()));
         }
+        if resource_type == ResourceType::Topic && name.contains([',', ' ']) {
+            let what = format!("no topic can have the name `{}`", escaped(name));
+            return Err(usage(what, "for several topics, repeat --topic".into()));
+        }
         let (operations, known) = (self.operations(resource_type), resource_type.operations());
         let what = match operations.iter().find(|given| **given != Operation::All && !known.contains(given)) {
             Some(operation) => format!("a {resource_type} has no operation {operation}"),

@@ -49,7 +49,8 @@ pub(crate) fn run(command: &BackupCommand, old: &OldFlags) -> Exit {
             if let Some(Location::Directory(path)) = common.store.as_ref().filter(|_| !*dry_run) {
                 crate::private::close_if_empty(path);
             }
-            let exit = connection.run(old, async |session| create::run(arguments, &session.cluster, &repository).await);
+            let exit =
+                connection.transfer(old, async |session| create::run(arguments, &session.cluster, &repository).await);
             if let Some(path) = created.filter(|_| *dry_run) {
                 let _ = std::fs::remove_dir(path);
             }
@@ -59,7 +60,7 @@ pub(crate) fn run(command: &BackupCommand, old: &OldFlags) -> Exit {
             arguments
                 .transfer
                 .connection
-                .run(old, async |session| restore::run(arguments, &session.cluster, &repository).await)
+                .transfer(old, async |session| restore::run(arguments, &session.cluster, &repository).await)
         }),
         BackupCommand::List(arguments) => {
             offline(&arguments.offline).map(|repository| block_on(Box::pin(catalogue::list(arguments, &repository))))

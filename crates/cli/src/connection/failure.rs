@@ -80,7 +80,13 @@ fn explain(error: &ClusterError) -> Failure {
                 .fix("name a listener for clients: --bootstrap-server HOST:PORT"),
             Exit::Failed,
         ),
-        ClusterError::Request { .. } | ClusterError::Silent => {
+        ClusterError::Silent => Failure::new(
+            problem(Code::Unreachable)
+                .why("a broker hangs, or waits for other nodes; a change that was sent may still take effect")
+                .fix("look at the cluster: chronik-server cluster status; to wait longer: --timeout 2m"),
+            Exit::Unreachable,
+        ),
+        ClusterError::Request { .. } => {
             Failure::new(problem(Code::Unreachable).fix("look at the broker's log"), Exit::Unreachable)
         }
         ClusterError::Version { .. } => Failure::new(

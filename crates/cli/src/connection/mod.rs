@@ -5,6 +5,7 @@
 //! ```
 
 mod access;
+mod brokers;
 mod dev;
 pub(crate) mod failure;
 pub(crate) mod jaas;
@@ -12,6 +13,7 @@ pub(crate) mod node_login;
 pub(crate) mod properties;
 pub(crate) mod security;
 mod settings;
+mod spelling;
 pub(crate) mod targets;
 pub(crate) mod tls;
 
@@ -56,7 +58,8 @@ pub(crate) struct BrokerArguments {
     /// One client property, for example client.id=tool (repeatable). It overrides the file
     #[arg(short = 'X', value_name = "NAME=VALUE")]
     pub(crate) property: Vec<String>,
-    /// Timeout of a request to the cluster, including all retries [default: 30s]
+    /// Longest time for the command; for produce, consume, backup and bench, the longest time without progress
+    /// [default: 30s for each request with its retries]
     #[arg(long, value_name = "TIME", value_parser = settings::time)]
     pub(crate) timeout: Option<Duration>,
 }
@@ -77,6 +80,14 @@ impl ConnectionArguments {
     /// Connects, and runs `work` to its end. Errors are printed here.
     pub(crate) fn run(&self, old: &OldFlags, work: impl AsyncFnOnce(Session) -> Result<Exit, Failure>) -> Exit {
         self.brokers.run(self.config.as_ref(), old, work)
+    }
+
+    /// The same for work whose duration depends on the amount of data: `--timeout` applies to each of its requests.
+    pub(crate) fn transfer(&self, old: &OldFlags, work: impl AsyncFnOnce(Session) -> Result<Exit, Failure>) -> Exit {
+        self.run(old, async |session| {
+            session.cluster.lift_deadline();
+            work(session).await
+        })
     }
 }
 
@@ -101,7 +112,11 @@ impl BrokerArguments {
         };
         // Boxed, so that the runtime's loop is compiled once for all commands.
         let command: Pin<Box<dyn Future<Output = Result<Exit, Failure>>>> = Box::pin(async {
+            let began = tokio::time::Instant::now();
             let cluster = Cluster::connect(settings).await?;
+            if self.timeout.is_some() {
+                cluster.set_deadline(began);
+            }
             work(Session { cluster, properties }).await
         });
         runtime.block_on(command).unwrap_or_else(|failure| failure.print())
@@ -127,8 +142,10 @@ impl BrokerArguments {
         let file = self.client_config.clone().or(from_environment);
         let mut properties = Properties::read(file.as_deref(), &self.property)?;
         print::problems(&security::warnings(&properties, file.as_deref()));
+        print::problems(&spelling::warnings(&properties));
+        print::problems(spelling::empty_file(&properties, file.as_deref()).as_slice());
         let given = match self.bootstrap_server.is_empty() {
-            true => properties.list("bootstrap.servers"),
+            true => brokers::of(&properties).map_err(|problem| vec![problem])?,
             false => self.bootstrap_server.clone(),
         };
         let (targets, node) = targets::of(&given, config, old)?;
@@ -142,6 +159,7 @@ impl BrokerArguments {
         settings.bootstrap_servers = targets.iter().map(|target| target.address.clone()).collect();
         settings.total_timeout = self.timeout.unwrap_or(settings.total_timeout);
         settings.connect_timeout = settings.connect_timeout.min(settings.total_timeout);
+        settings.request_timeout = settings.request_timeout.min(settings.total_timeout);
         Ok((targets, settings, properties))
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use clap::ValueEnum;
 
-use super::Failure;
+use super::{Failure, spelling};
 use crate::config::file::encoding;
 use crate::config::problem::{Code, Place, Problem};
 use crate::exit::Exit;
@@ -18,6 +18,10 @@ pub(crate) struct Properties(BTreeMap<String, Given>);
 struct Given {
     value: String,
     place: Place,
+    /// An earlier line of the file that gives the property another value.
+    replaces: Option<Place>,
+    /// Whether the line has a backslash that Java drops and librdkafka keeps.
+    has_stray_backslash: bool,
 }
 
 impl Properties {
@@ -34,7 +38,7 @@ impl Properties {
                     .fix("write it as NAME=VALUE, e.g. -X client.id=tool");
                 return Err(vec![problem]);
             };
-            properties.set(name.trim(), value.trim(), Place::flag("-X", name.trim()));
+            properties.set(spelling::canonical(name.trim()), value.trim(), Place::flag("-X", name.trim()));
         }
         Ok(properties)
     }
@@ -60,7 +64,19 @@ impl Properties {
     }
 
     pub(super) fn set(&mut self, name: &str, value: &str, place: Place) {
-        self.0.insert(name.to_owned(), Given { value: value.to_owned(), place });
+        self.0.insert(
+            name.to_owned(),
+            Given { value: value.to_owned(), place, replaces: None, has_stray_backslash: false },
+        );
+    }
+
+    /// Returns an earlier line of the file that gives the property another value.
+    pub(super) fn replaced(&self, name: &str) -> Option<&Place> {
+        self.0.get(name)?.replaces.as_ref()
+    }
+
+    pub(super) fn has_stray_backslash(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|given| given.has_stray_backslash)
     }
 
     /// Adds the place of a property to a problem.
@@ -100,11 +116,21 @@ impl Properties {
         };
         let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string(), "check the path"))?;
         let text = encoding::decode(bytes).map_err(|error| unreadable(error.why, error.fix))?;
-        let given = parse(&text).into_iter().map(|(line, name, value)| {
-            let place = Place::Given(format!("{}:{line}: {name}", path.display()));
-            (name, Given { value, place })
-        });
-        Ok(Properties(given.collect()))
+        Ok(Properties::of_text(&text, path))
+    }
+
+    pub(super) fn of_text(text: &str, path: &Path) -> Properties {
+        let mut properties: BTreeMap<String, Given> = BTreeMap::new();
+        for (line, written, escaped) in parse(text) {
+            let place = Place::Given(format!("{}:{line}: {}", path.display(), crate::text::escaped(&written)));
+            let (name, value) = (spelling::canonical(&written), unescape(&escaped).trim().to_owned());
+            let earlier = properties.remove(name);
+            let replaces =
+                earlier.and_then(|earlier| if earlier.value == value { earlier.replaces } else { Some(earlier.place) });
+            let has_stray_backslash = has_stray_backslash(&escaped);
+            properties.insert(name.to_owned(), Given { value, place, replaces, has_stray_backslash });
+        }
+        Properties(properties)
     }
 }
 
@@ -120,7 +146,7 @@ pub(crate) fn text(properties: &[(&str, &str)]) -> String {
     properties.iter().map(|(name, value)| format!("{name}={}\n", escaped(value))).collect()
 }
 
-/// Line, name and value of each property, in the syntax of `java.util.Properties`.
+/// Line, name and escaped value of each property, in the syntax of `java.util.Properties`.
 fn parse(text: &str) -> Vec<(usize, String, String)> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut lines = text.lines().enumerate();
@@ -140,7 +166,7 @@ fn parse(text: &str) -> Vec<(usize, String, String)> {
             }
         }
         let (name, value) = split(&whole);
-        found.push((index + 1, unescape(name), unescape(value).trim().to_owned()));
+        found.push((index + 1, unescape(name), value.to_owned()));
     }
     found
 }
@@ -161,6 +187,17 @@ fn split(line: &str) -> (&str, &str) {
     let Some((end, _)) = end else { return (line, "") };
     let rest = line[end..].trim_start();
     (&line[..end], rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start())
+}
+
+/// Whether a backslash stands before a character that needs none.
+fn has_stray_backslash(escaped: &str) -> bool {
+    let mut letters = escaped.chars();
+    while letters.any(|letter| letter == '\\') {
+        if letters.next().is_some_and(|next| !"\\tnrfu:=#! \"'".contains(next)) {
+            return true;
+        }
+    }
+    false
 }
 
 fn unescape(text: &str) -> String {
@@ -193,7 +230,7 @@ mod tests {
     use super::*;
 
     fn pairs(text: &str) -> Vec<(String, String)> {
-        parse(text).into_iter().map(|(_, name, value)| (name, value)).collect()
+        parse(text).into_iter().map(|(_, name, value)| (name, unescape(&value).trim().to_owned())).collect()
     }
 
     fn pair(name: &str, value: &str) -> (String, String) {

@@ -73,6 +73,14 @@ pub(crate) enum RecordOutput {
     Json,
 }
 
+/// The values of Kafka's `isolation.level`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "snake_case")]
+pub(super) enum IsolationLevel {
+    ReadCommitted,
+    ReadUncommitted,
+}
+
 impl ConsumeArguments {
     /// Returns the filter and the format that the arguments ask for.
     pub(super) fn lines(&self, is_terminal: bool) -> Lines {

@@ -8,7 +8,7 @@ use chronik_client::consumer::{Consumer, Cursor, Isolation};
 use chronik_client::group::{HEARTBEAT, Member, Membership};
 use chronik_client::{Cluster, Topic};
 use chronik_lines::consume::printer::Ended;
-use tokio::time::interval;
+use tokio::time::{interval, timeout};
 
 use super::arguments::ConsumeArguments;
 use super::output::{Copied, Output};
@@ -22,6 +22,8 @@ use crate::interrupt::interrupted;
 const COMMIT: Duration = Duration::from_secs(1);
 /// How long a full pipe may hold up a member that is to finish.
 const FINISH: Duration = Duration::from_secs(20);
+/// How long a member tries to commit and leave after `--timeout` has passed.
+const LEAVE_AFTER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Joins the group, prints what its partitions hold, and leaves it in the end, whatever the reason.
 pub(super) async fn consume(
@@ -43,7 +45,12 @@ pub(super) async fn consume(
         outcome = reader.read() => outcome,
         _ = interrupted() => Ok(None),
     };
-    let is_left = reader.leave().await;
+    let is_left = match &outcome {
+        Err(failure) if matches!(failure.exit, Exit::Unreachable | Exit::Unhealthy) => {
+            timeout(LEAVE_AFTER_TIMEOUT, reader.leave()).await.unwrap_or(Ok(()))
+        }
+        _ => reader.leave().await,
+    };
     match outcome? {
         Some(ended) => failure::of_end(ended, !reader.short.is_empty()).and_then(|exit| is_left.map(|()| exit)),
         None => is_left.map(|()| Exit::Interrupted),

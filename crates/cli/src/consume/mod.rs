@@ -22,10 +22,10 @@ use crate::arguments::OldFlags;
 use crate::connection::{Failure, Session};
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
-use crate::position::Position;
+use crate::position::{Position, is_like_time};
 use crate::print;
 use crate::text::escaped;
-use arguments::ConsumeArguments;
+use arguments::{ConsumeArguments, IsolationLevel};
 use output::{Copied, Output};
 use range::{Partition, Range, Wanted};
 
@@ -43,7 +43,8 @@ async fn consume(arguments: &ConsumeArguments, session: &Session) -> Result<Exit
     let cluster = &session.cluster;
     let topics = topics::find(cluster, &arguments.topic).await?;
     let partitions = topics::partitions(&topics, &arguments.partition)?;
-    let isolation = isolation(arguments, session);
+    let isolation = isolation(arguments, session)?;
+    cluster.lift_deadline();
     match (&arguments.group, arguments.last) {
         (Some(group), _) => group::consume(arguments, cluster, group, &topics, isolation).await,
         (None, Some(count)) => print_last(arguments, cluster, &partitions, isolation, count).await,
@@ -85,7 +86,12 @@ fn warn((topic, partition): &Partition, range: &Range) {
     let Range { from, until, missed, short_of } = *range;
     // Where reading begins at the end of the log, the second warning says it all.
     if let Some(missed) = missed.filter(|_| short_of.is_none() || until != Some(from)) {
-        print::remark(&format!("warning: {name} does not hold offset {missed}; reading begins at {from}"));
+        let hint = if missed > from && is_like_time(missed) {
+            format!(". A time begins with @: @{missed}")
+        } else {
+            String::new()
+        };
+        print::remark(&format!("warning: {name} does not hold offset {missed}; reading begins at {from}{hint}"));
     }
     if let (Some(end), Some(wanted)) = (until, short_of) {
         print::remark(&format!(
@@ -101,7 +107,10 @@ fn cursors(ranges: BTreeMap<Partition, Range>) -> Vec<Cursor> {
     ranges.into_iter().map(cursor).collect()
 }
 
-fn isolation(arguments: &ConsumeArguments, session: &Session) -> Isolation {
-    let is_uncommitted = session.properties.value("isolation.level") == Some("read_uncommitted");
-    if arguments.uncommitted || is_uncommitted { Isolation::Uncommitted } else { Isolation::Committed }
+fn isolation(arguments: &ConsumeArguments, session: &Session) -> Result<Isolation, Failure> {
+    let option = arguments.uncommitted.then_some(IsolationLevel::ReadUncommitted);
+    Ok(match session.properties.choice(option, "isolation.level")? {
+        Some(IsolationLevel::ReadUncommitted) => Isolation::Uncommitted,
+        Some(IsolationLevel::ReadCommitted) | None => Isolation::Committed,
+    })
 }

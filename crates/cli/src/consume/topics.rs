@@ -1,5 +1,7 @@
 //! The topics that are read, and their partitions.
 
+use std::collections::BTreeSet;
+
 use chronik_client::{Cluster, Topic, Topics};
 
 use super::range::Partition;
@@ -35,13 +37,13 @@ pub(super) async fn find(cluster: &Cluster, given: &[String]) -> Result<Vec<Topi
 /// The partitions of these topics, or those of them that are wanted.
 pub(super) fn partitions(topics: &[Topic], wanted: &[i32]) -> Result<Vec<Partition>, Failure> {
     for topic in topics {
-        let has = |index: &i32| topic.partitions.iter().any(|partition| partition.index == *index);
-        if let Some(missing) = wanted.iter().find(|index| !has(index)) {
+        if let Some(missing) = wanted.iter().find(|index| topic.partition(**index).is_none()) {
             let what = format!("topic `{}` has no partition {missing}", escaped(&topic.name));
             let fix = format!("it has {}, the first is 0", counted(topic.partitions.len(), "partition"));
             return Err(Failure::new(Problem::error(Code::NoTopic, what).fix(fix), Exit::NotFound));
         }
     }
+    let wanted = BTreeSet::from_iter(wanted);
     let all =
         topics.iter().flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.clone(), partition.index)));
     Ok(all.filter(|(_, index)| wanted.is_empty() || wanted.contains(index)).collect())

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::patterns::{Patterns, is_pattern};
+use crate::patterns::{Patterns, SUGGESTIONS_MAX, is_pattern};
 use crate::print;
 use crate::text::escaped;
 
@@ -49,7 +49,8 @@ impl Catalogue {
         let brokers = cluster.metadata(Topics::None).await?.brokers;
         let mut questions = JoinSet::new();
         for id in brokers.into_keys() {
-            let cluster = cluster.clone();
+            // A broker that hangs leaves time for the groups of the others.
+            let cluster = cluster.with_total_timeout(cluster.time_left() * 3 / 4);
             questions.spawn(async move {
                 let request = message!(ListGroupsRequest {});
                 (id, cluster.ask(To::Broker(id), &request, LIST, |response| response.error_code).await)
@@ -92,7 +93,9 @@ impl Catalogue {
 
     pub(super) fn select(&self, given: &[String]) -> Selected {
         let chosen = Patterns::new(given).choose(self.groups.keys().cloned(), |_| false);
-        let missing = chosen.without_match.iter().map(|name| ((*name).to_owned(), self.unknown(name)));
+        let missing = chosen.without_match.iter().enumerate();
+        let missing =
+            missing.map(|(position, name)| ((*name).to_owned(), self.unknown(name, position < SUGGESTIONS_MAX)));
         Selected {
             missing: missing.collect(),
             groups: chosen.names.iter().map(|name| self.groups[name].clone()).collect(),
@@ -116,12 +119,12 @@ impl Catalogue {
         Ok(selected)
     }
 
-    fn unknown(&self, name: &str) -> Failure {
+    fn unknown(&self, name: &str, suggests: bool) -> Failure {
         let what = match is_pattern(name) {
             true => format!("no group matches `{}`", escaped(name)),
             false => format!("group `{}` does not exist", escaped(name)),
         };
-        let fix = match closest(name, self.groups.keys().map(String::as_str)) {
+        let fix = match suggests.then(|| closest(name, self.groups.keys().map(String::as_str))).flatten() {
             Some(nearest) if !is_pattern(name) => format!("did you mean `{}`?", escaped(nearest)),
             _ => "list the groups: chronik-server group list".to_owned(),
         };

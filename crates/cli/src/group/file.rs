@@ -1,10 +1,11 @@
-//! Offsets from a file: what `group describe -o json` prints, or lines with commas as Kafka's own tool reads and writes them.
+//! Offsets from a file: what `group describe -o json` prints, or a table as Kafka's tools and spreadsheets write it.
 
 use std::path::Path;
 
 use serde_json::Value as Json;
 
 use super::committed::Offsets;
+use super::table;
 use crate::config::file::encoding;
 use crate::config::problem::{Code, Place, Problem};
 use crate::connection::Failure;
@@ -22,7 +23,7 @@ pub(super) fn read(path: &Path, group: &str) -> Result<Offsets, Failure> {
     let text = encoding::decode(bytes).map_err(|error| unreadable(error.why, error.fix))?;
     let offsets = parse(&text, group).map_err(|what| {
         let fix = "use the output of `group describe -o json`, or lines of TOPIC,PARTITION,OFFSET";
-        fail(Code::Argument, what, String::new(), fix)
+        fail(Code::Argument, crate::text::escaped(&what), String::new(), fix)
     })?;
     match offsets.is_empty() {
         true => Err(fail(
@@ -36,10 +37,10 @@ pub(super) fn read(path: &Path, group: &str) -> Result<Offsets, Failure> {
 }
 
 fn parse(text: &str, group: &str) -> Result<Offsets, String> {
-    let text = text.trim_start_matches('\u{feff}').trim();
-    match text.starts_with(['{', '[']) {
+    let text = text.trim_start_matches('\u{feff}');
+    match text.trim_start().starts_with(['{', '[']) {
         true => parse_json(text, group),
-        false => parse_lines(text, group),
+        false => table::parse(text, group),
     }
 }
 
@@ -54,38 +55,20 @@ fn parse_json(text: &str, group: &str) -> Result<Offsets, String> {
     let entry = groups.iter().find(is_own).or(if groups.len() == 1 { groups.first() } else { None });
     let offsets = entry.and_then(|entry| entry["offsets"].as_array()).map(Vec::as_slice).unwrap_or_default();
     // Partitions that are assigned and have no offset are not reset.
-    let committed = offsets.iter().filter(|offset| !offset["committed_offset"].is_null());
-    committed.map(|offset| offset_of(offset).ok_or_else(|| format!("`{offset}` is not an offset"))).collect()
+    let committed = offsets.iter().filter(|offset| offset.get("committed_offset") != Some(&Json::Null));
+    let mut found = Offsets::new();
+    for entry in committed {
+        let wrong = || format!("`{entry}` needs `topic`, and `partition` and `committed_offset` as whole numbers");
+        let (partition, offset) = offset_of(entry).ok_or_else(wrong)?;
+        table::insert(&mut found, partition, offset)?;
+    }
+    Ok(found)
 }
 
 fn offset_of(offset: &Json) -> Option<((String, i32), i64)> {
     let partition = i32::try_from(offset["partition"].as_i64()?).ok()?;
     let committed = offset["committed_offset"].as_i64().filter(|offset| *offset >= 0)?;
     Some(((offset["topic"].as_str()?.to_owned(), partition), committed))
-}
-
-/// `TOPIC,PARTITION,OFFSET`, or with the group before it. A first line with names is skipped.
-fn parse_lines(text: &str, group: &str) -> Result<Offsets, String> {
-    let mut offsets = Offsets::new();
-    for (index, line) in text.lines().enumerate() {
-        let cells: Vec<&str> = line.split(',').map(|cell| cell.trim().trim_matches('"')).collect();
-        let (of_group, cells) = match cells.as_slice() {
-            [""] => continue,
-            [topic, partition, offset] => (group, [topic, partition, offset]),
-            [group, topic, partition, offset] => (*group, [topic, partition, offset]),
-            _ => return Err(format!("line {} has {} cells: `{}`", index + 1, cells.len(), line.escape_debug())),
-        };
-        match (cells[1].parse::<i32>(), cells[2].parse::<i64>()) {
-            (Ok(partition), Ok(offset)) if partition >= 0 && offset >= 0 => {
-                if of_group == group {
-                    offsets.insert(((*cells[0]).to_owned(), partition), offset);
-                }
-            }
-            (Err(_), Err(_)) if index == 0 => {}
-            _ => return Err(format!("line {} has no partition and offset: `{}`", index + 1, line.escape_debug())),
-        }
-    }
-    Ok(offsets)
 }
 
 #[cfg(test)]
@@ -106,6 +89,8 @@ mod tests {
         let two = format!(r#"[{{"group": "g", {offsets}}}, {{"group": "h", "offsets": []}}]"#);
         assert_eq!(parse(&two, "g"), Ok(expected()));
         assert_eq!(parse(&two, "copy"), Ok(Offsets::new()));
+        let misspelled = one.replacen("committed_offset", "commited_offset", 1);
+        assert!(parse(&misspelled, "g").expect_err("no offset").contains("`committed_offset`"));
         assert!(parse("[{", "g").expect_err("cut").contains("not JSON"));
     }
 

@@ -14,6 +14,7 @@ mod reset;
 mod scope;
 mod share;
 mod streams;
+mod table;
 
 use crate::arguments::OldFlags;
 use crate::exit::Exit;

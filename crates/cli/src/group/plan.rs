@@ -9,7 +9,7 @@ use super::scope::Partitions;
 use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::position::Position;
+use crate::position::{Position, is_like_time};
 use crate::text::escaped;
 
 /// Where a group is to go on.
@@ -29,6 +29,8 @@ pub(super) struct Step {
     pub(super) before: Option<i64>,
     pub(super) after: i64,
     pub(super) end: i64,
+    /// The requested offset, if the log does not hold it.
+    pub(super) missed: Option<i64>,
 }
 
 type Answers = BTreeMap<(String, i32), Result<ListedOffset, ClusterError>>;
@@ -40,6 +42,12 @@ struct Log {
     end: i64,
     /// The first offset at the wanted time.
     at_time: Option<i64>,
+}
+
+impl Log {
+    fn nearest(self, offset: i64) -> i64 {
+        offset.min(self.end).max(self.start)
+    }
 }
 
 /// Looks up the logs of these partitions and decides on an offset within each.
@@ -72,8 +80,13 @@ pub(super) async fn plan(
             at_time: told(&mut at_time, partition)?,
         };
         let before = committed.get(partition).copied();
-        let after = decide(target, partition, before, log).ok_or_else(|| without_offset(partition))?;
-        steps.push(Step { topic: partition.0.clone(), index: partition.1, before, after, end: log.end });
+        let wanted = decide(target, partition, before, log).ok_or_else(|| without_offset(target, partition))?;
+        if wanted > log.end && is_like_time(wanted) && matches!(target, Target::To(Position::Offset(_))) {
+            return Err(time_without_at(wanted, partition, log));
+        }
+        let after = log.nearest(wanted);
+        let missed = (after != wanted).then_some(wanted);
+        steps.push(Step { topic: partition.0.clone(), index: partition.1, before, after, end: log.end, missed });
     }
     Ok(steps)
 }
@@ -83,17 +96,32 @@ fn told(answers: &mut Answers, partition: &(String, i32)) -> Result<Option<i64>,
     answers.remove(partition).map_or(Ok(None), |answer| Ok(answer?.offset))
 }
 
-/// The offset to commit, within the log. None where it depends on a committed offset that is missing.
+/// The requested offset, which the log may not hold. None where it depends on a committed offset that is missing.
 fn decide(target: &Target, partition: &(String, i32), before: Option<i64>, log: Log) -> Option<i64> {
-    let wanted = match target {
+    Some(match target {
         Target::To(position) => position.offset(log.start, log.end, log.at_time),
         Target::ShiftBy(count) => before?.saturating_add(*count),
         Target::Offsets(offsets) => *offsets.get(partition)?,
-    };
-    Some(wanted.min(log.end).max(log.start))
+    })
 }
 
-fn without_offset((topic, partition): &(String, i32)) -> Failure {
+fn time_without_at(offset: i64, (topic, partition): &(String, i32), log: Log) -> Failure {
+    let problem = Problem::error(Code::Argument, format!("{offset} looks like a time; nothing was changed"))
+        .why(format!(
+            "as an offset it is far behind the end of partition {partition} of topic `{}`, {}",
+            escaped(topic),
+            log.end
+        ))
+        .fix(format!("for a time, write --to @{offset}; for the end of the partitions, --to end"));
+    Failure::new(problem, Exit::Usage)
+}
+
+fn without_offset(target: &Target, (topic, partition): &(String, i32)) -> Failure {
+    if let Target::Offsets(_) = target {
+        let what = format!("the file has no offset for partition {partition} of topic `{}`", escaped(topic));
+        let problem = Problem::error(Code::NoTopic, what).fix("name only partitions of the file: --topic TOPIC:0,2");
+        return Failure::new(problem, Exit::NotFound);
+    }
     let what = format!("partition {partition} of topic `{}` has no committed offset to start from", escaped(topic));
     let problem = Problem::error(Code::NoTopic, what).fix("name a position: --to start, --to end, --to @-2h");
     Failure::new(problem, Exit::NotFound)
@@ -107,7 +135,8 @@ mod tests {
     fn offsets_stay_within_the_log() {
         let partition = ("t".to_owned(), 0);
         let log = Log { start: 10, end: 20, at_time: Some(15) };
-        let decided = |target: Target, before| decide(&target, &partition, before, log);
+        let decided =
+            |target: Target, before| decide(&target, &partition, before, log).map(|offset| log.nearest(offset));
         assert_eq!(decided(Target::To(Position::Start), None), Some(10));
         assert_eq!(decided(Target::To(Position::Offset(500)), None), Some(20));
         assert_eq!(decided(Target::To(Position::Offset(0)), None), Some(10));

@@ -44,9 +44,10 @@ pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result
         (_, true) => scope::existing(cluster, &committed).await?,
     };
     if partitions.is_empty() {
-        return Err(nothing_to_reset(&arguments.group));
+        return Err(nothing_to_reset(arguments));
     }
     let steps = plan(cluster, &partitions, &committed, &target).await?;
+    warn_of_missed(&steps);
     let refused = match arguments.dry_run {
         true => BTreeMap::new(),
         false if is_share => share::alter(cluster, &arguments.group, &steps).await?,
@@ -57,6 +58,19 @@ pub(super) async fn run(arguments: &ResetArguments, cluster: &Cluster) -> Result
         output => print::document(&json_of(arguments, &steps, &refused), output),
     }
     Ok(conclude(arguments, &steps, &refused))
+}
+
+fn warn_of_missed(steps: &[Step]) {
+    let mut missed = steps.iter().filter_map(|step| Some((step, step.missed?)));
+    let Some((Step { topic, index, after, .. }, wanted)) = missed.next() else { return };
+    let others = match missed.count() {
+        0 => String::new(),
+        count => format!("; the same applies to {}", counted(count, "more partition")),
+    };
+    print::remark(&format!(
+        "warning: partition {index} of topic `{}` does not hold offset {wanted}, and gets the nearest one, {after}{others}",
+        escaped(topic)
+    ));
 }
 
 fn target(arguments: &ResetArguments) -> Result<Target, Failure> {
@@ -97,8 +111,12 @@ fn check_empty(group: &Group) -> Result<(), Failure> {
     Err(Failure::new(problem, Exit::Refused))
 }
 
-fn nothing_to_reset(group: &str) -> Failure {
-    let what = format!("group `{}` has no committed offsets", escaped(group));
+fn nothing_to_reset(arguments: &ResetArguments) -> Failure {
+    if arguments.from_file.is_some() {
+        let problem = Problem::error(Code::NoTopic, "none of the topics in the file exists");
+        return Failure::new(problem.fix("list the topics: chronik-server topic list"), Exit::NotFound);
+    }
+    let what = format!("group `{}` has no committed offsets", escaped(&arguments.group));
     let problem = Problem::error(Code::NoTopic, what).fix("name the topics: --topic TOPIC");
     Failure::new(problem, Exit::NotFound)
 }

@@ -36,7 +36,7 @@ pub(super) async fn existing(cluster: &Cluster, offsets: &Offsets) -> Result<Par
     let names: Vec<&str> = topics.into_iter().map(String::as_str).collect();
     let found = cluster.metadata(chronik_client::Topics::Named(&names)).await?.topics;
     for name in names.iter().filter(|name| !found.contains_key(**name)) {
-        print::remark(&format!("topic `{}` does not exist any more; its offsets are left as they are", escaped(name)));
+        print::remark(&format!("warning: topic `{}` does not exist; its offsets are left as they are", escaped(name)));
     }
     Ok(offsets.keys().filter(|(topic, _)| found.contains_key(topic)).cloned().collect())
 }

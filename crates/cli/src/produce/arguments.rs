@@ -29,8 +29,8 @@ pub(crate) struct ProduceArguments {
     #[arg(short = 'K', long, value_name = "TEXT", value_parser = unescape, conflicts_with = "json")]
     pub(crate) key_separator: Option<Bytes>,
     /// Header of every record (repeatable); NAME alone has a null value
-    #[arg(short = 'H', long, value_name = "NAME=VALUE", conflicts_with = "json")]
-    pub(crate) header: Vec<String>,
+    #[arg(short = 'H', long, value_name = "NAME=VALUE", value_parser = header, conflicts_with = "json")]
+    pub(crate) header: Vec<(String, Option<String>)>,
     /// Partition of every record [default: chosen by the key, as Kafka's Java client does]. With --json, `any` ignores the
     /// partitions that the documents name
     #[arg(short, long, value_name = "N", value_parser = partition)]
@@ -85,6 +85,15 @@ pub(crate) type Bytes = std::sync::Arc<[u8]>;
 pub(crate) enum Partition {
     Any,
     Number(i32),
+}
+
+fn header(text: &str) -> Result<(String, Option<String>), &'static str> {
+    match text.split_once('=') {
+        Some((name, value)) => Ok((name.to_owned(), Some(value.to_owned()))),
+        // The form of HTTP and of Kafka's console producer would be a name without a value.
+        None if text.contains(':') => Err("write NAME=VALUE, with = between name and value"),
+        None => Ok((text.to_owned(), None)),
+    }
 }
 
 fn partition(text: &str) -> Result<Partition, String> {

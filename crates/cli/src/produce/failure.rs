@@ -24,6 +24,9 @@ pub(super) fn of_input(error: &ReadError, files: &[PathBuf]) -> Failure {
                 InputError::Utf16 { .. } => {
                     "convert it first: iconv -f UTF-16 -t UTF-8 FILE | chronik-server produce TOPIC"
                 }
+                InputError::CarriageReturns { .. } => {
+                    r"to split it at them: --delimiter '\r'; to keep it whole: --whole"
+                }
                 InputError::TooLong { .. } => "name what is between records: --delimiter TEXT",
             },
         ),

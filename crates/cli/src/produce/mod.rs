@@ -42,6 +42,7 @@ async fn produce(arguments: &ProduceArguments, session: Session) -> Result<Exit,
     let partition = plan.partition(&topic)?;
     let topic_bytes_max = topic::batch_bytes_max(cluster, &topic.name).await;
     let mut producer = Producer::new(cluster, &topic.name, plan.acks).await?;
+    cluster.lift_deadline();
     // Compression may add a little to what cannot be compressed.
     let batch_bytes_max = topic_bytes_max.map_or(BATCH_BYTES_MAX, |limit| (limit / 100 * 98).min(BATCH_BYTES_MAX));
     let (sender, mut receiver) = mpsc::channel(BATCHES_AHEAD);

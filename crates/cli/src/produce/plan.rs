@@ -33,7 +33,7 @@ impl Plan {
             source: source(arguments),
             shape: Shape {
                 key: arguments.key.clone().map(String::into_bytes),
-                headers: arguments.header.iter().map(|text| header(text)).collect(),
+                headers: arguments.header.clone(),
                 timestamp_ms: arguments.timestamp,
                 key_separator: bytes(&arguments.key_separator),
                 empty_is_null: arguments.empty_as_null,
@@ -83,11 +83,4 @@ fn source(arguments: &ProduceArguments) -> Source {
     };
     let format = if arguments.json { Format::Json } else { Format::Text };
     Source::Files { paths: input::paths(&arguments.files), split, format }
-}
-
-fn header(text: &str) -> (String, Option<String>) {
-    match text.split_once('=') {
-        Some((name, value)) => (name.to_owned(), Some(value.to_owned())),
-        None => (text.to_owned(), None),
-    }
 }

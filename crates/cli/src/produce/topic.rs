@@ -31,7 +31,7 @@ pub(super) async fn find_or_create(cluster: &Cluster, name: &str) -> Result<Topi
         Err(ClusterError::UnknownTopic(_)) => {}
         found => return Ok(found?),
     }
-    let deadline = Instant::now() + CREATION;
+    let deadline = Instant::now() + CREATION.min(cluster.time_left() * 3 / 4);
     while Instant::now() < deadline {
         ask_for_creation(cluster, name).await?;
         match cluster.topic(name).await {

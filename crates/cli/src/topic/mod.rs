@@ -44,7 +44,7 @@ pub(crate) fn run(command: &TopicCommand, old: &OldFlags) -> Exit {
     }
 }
 
-/// How long a broker may take for a change: as long as the command.
-fn timeout_ms(cluster: &Cluster) -> i32 {
-    i32::try_from(cluster.settings().total_timeout.as_millis()).unwrap_or(i32::MAX)
+/// How long a broker may take for a change: a little less than the command, so that its answer arrives.
+pub(crate) fn timeout_ms(cluster: &Cluster) -> i32 {
+    i32::try_from(cluster.time_left().as_millis() * 9 / 10).unwrap_or(i32::MAX)
 }

@@ -17,13 +17,13 @@ pub(super) async fn wait(cluster: &Cluster, topics: &[String]) -> Result<(), Fai
         return Ok(());
     }
     let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-    let deadline = Instant::now() + cluster.settings().total_timeout;
+    let deadline = Instant::now() + cluster.time_left();
     loop {
         let metadata = cluster.metadata(Topics::Named(&names)).await?;
         if has_leaders(&metadata, topics.len()) {
             return leaders_answer(cluster, &metadata).await;
         }
-        if Instant::now() + PAUSE >= deadline {
+        if Instant::now() + 2 * PAUSE >= deadline {
             return Err(not_ready("the cluster has not elected a leader for every partition"));
         }
         sleep(PAUSE).await;

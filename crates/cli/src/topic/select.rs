@@ -7,7 +7,7 @@ use chronik_state::metadata::configs::TOPIC_CONFIGS;
 use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
-use crate::patterns::Patterns;
+use crate::patterns::{Patterns, SUGGESTIONS_MAX};
 use crate::text::escaped;
 
 /// Topics by name, and an error for each argument that names none.
@@ -30,20 +30,26 @@ pub(crate) async fn select(cluster: &Cluster, given: &[String]) -> Result<Select
     }
     let is_internal = |name: &str| metadata.topics.get(name).is_some_and(|topic| topic.is_internal);
     let chosen = Patterns::new(given).choose(metadata.topics.keys().cloned(), is_internal);
-    let missing = chosen.without_match.iter().map(|name| {
+    let missing = chosen.without_match.iter().enumerate().map(|(position, name)| {
         let refused = refused.get(*name).filter(|code| !is_unknown(code));
-        ((*name).to_owned(), refused.map_or_else(|| unknown(name, &metadata), |code| refused_topic(name, *code)))
+        (
+            (*name).to_owned(),
+            refused.map_or_else(
+                || unknown(name, &metadata, position < SUGGESTIONS_MAX),
+                |code| refused_topic(name, *code),
+            ),
+        )
     });
     let missing = missing.collect();
     Ok(Selected { topics: chosen.names.iter().filter_map(|name| metadata.topics.remove(name)).collect(), missing })
 }
 
-fn unknown(name: &str, metadata: &Metadata) -> Failure {
+fn unknown(name: &str, metadata: &Metadata, suggests: bool) -> Failure {
     if crate::patterns::is_pattern(name) {
         let problem = Problem::error(Code::NoTopic, format!("no topic matches `{}`", escaped(name)));
         return Failure::new(problem.fix("list the topics: chronik-server topic list"), Exit::NotFound);
     }
-    let fix = match closest(name, metadata.topics.keys().map(String::as_str)) {
+    let fix = match suggests.then(|| closest(name, metadata.topics.keys().map(String::as_str))).flatten() {
         Some(nearest) => format!("did you mean `{}`?", escaped(nearest)),
         None => "list the topics: chronik-server topic list".to_owned(),
     };

@@ -56,6 +56,7 @@ async fn add(user: &PasswordArguments, may_exist: bool, session: &Session) -> Re
 async fn set_password(user: &PasswordArguments, old: &[(Hash, u32)], session: &Session) -> Result<Exit, Failure> {
     user.write_client_config.iter().try_for_each(|path| client_config::check(path, user.overwrite))?;
     let (new, password) = (new_credentials(user, old), password::read(&escaped(&user.name))?);
+    session.cluster.restart_deadline();
     credentials::replace(&session.cluster, &user.name, old, &new, &password).await?;
     let exit = report(user, if old.is_empty() { "created" } else { "password changed" });
     // The listener is known to offer the mechanism of this session.

@@ -32,8 +32,10 @@ pub(super) struct MemberClient {
 
 impl MemberClient {
     pub(super) async fn new(cluster: &Cluster, advice: Advice) -> Result<MemberClient, Failure> {
+        // With equal timeouts, a node that waits for a metadata leader would be reported as unreachable.
+        let request_timeout = cluster.settings().request_timeout + RETRY_AFTER;
         Ok(MemberClient {
-            settings: Settings { connect_timeout: GREET_WITHIN, ..cluster.settings().clone() },
+            settings: Settings { connect_timeout: GREET_WITHIN, request_timeout, ..cluster.settings().clone() },
             addresses: cluster.settings().bootstrap_servers.iter().cloned().collect(),
             connection: Some(cluster.open(To::Any).await?),
             cluster_id: None,
@@ -50,7 +52,8 @@ impl MemberClient {
     pub(super) async fn send(&mut self, command: &MemberCommand) -> Result<MemberReport, Failure> {
         let (began, mut is_any_reached) = (Instant::now(), false);
         loop {
-            match self.attempt(command).await {
+            let time_left = self.settings.total_timeout.saturating_sub(began.elapsed()).max(RETRY_AFTER);
+            match tokio::time::timeout(time_left, self.attempt(command)).await.unwrap_or_else(|_| Err(no_leader())) {
                 Ok(report) => return Ok(report),
                 Err(failure) if !matches!(failure.exit, Exit::Unreachable | Exit::Unhealthy) => return Err(failure),
                 Err(failure) => {
@@ -172,6 +175,6 @@ fn no_leader() -> Failure {
 fn unsupported(address: &str) -> Failure {
     let problem = Problem::error(Code::Refused, format!("the broker at {address} does not support this command"))
         .why("it is not Chronik, or it or its metadata leader runs an older version; nothing was changed")
-        .fix("upgrade all nodes of a Chronik cluster; with Apache Kafka use kafka-reassign-partitions.sh");
+        .fix("upgrade all nodes of a Chronik cluster; with Apache Kafka use `chronik-server cluster move`");
     Failure::new(problem, Exit::Failed)
 }

@@ -14,7 +14,7 @@ mod follow;
 mod node_file;
 mod nodes;
 mod plan;
-mod progress;
+pub(super) mod progress;
 mod summary;
 
 use chronik_client::Cluster;
@@ -92,7 +92,8 @@ async fn run(change: &Change<'_>, cluster: &Cluster, mut client: MemberClient) -
     }
     let (has_changed, mut exit) = (report.has_changed, Exit::Done);
     if !options.dry_run && !options.no_wait {
-        exit = follow::follow(&mut client, &command, &mut report, options.connection.brokers.timeout).await?;
+        let time_left = options.connection.brokers.timeout.map(|_| cluster.time_left());
+        exit = follow::follow(&mut client, &command, &mut report, time_left).await?;
     }
     let phase = if options.dry_run { None } else { follow::phase(&command, &report)? };
     match (options.output.output, &phase) {
