@@ -17,7 +17,10 @@ use crate::complete::NamesArguments;
 use crate::exit;
 use crate::produce::arguments::ProduceArguments;
 use crate::group::arguments::GroupCommand;
+use crate::quota::arguments::QuotaCommand;
+use crate::setting::arguments::SettingCommand;
 use crate::topic::arguments::TopicCommand;
+use crate::transaction::arguments::TransactionCommand;
 use crate::user::arguments::UserCommand;
 
 /// A Kafka-compatible event-streaming server.
@@ -39,7 +42,8 @@ pub(crate) enum Command {
     /// Start a single node, or a node of a cluster. Without arguments: a single node on port 9092 with its data in
     /// ./data
     Start(StartArguments),
-    /// Show the status of a cluster or single node; add, remove and replace nodes; rebalance partitions
+    /// Show the status of a cluster or single node; add, remove and replace nodes; move partitions, elect leaders,
+    /// finalize upgrades
     Cluster(ClusterArguments),
     /// List topics, describe, create, change and delete them
     #[command(subcommand, visible_alias = "topics")]
@@ -50,6 +54,15 @@ pub(crate) enum Command {
     /// List, add and remove ACLs: the operations that users may perform
     #[command(subcommand, visible_alias = "acls")]
     Acl(AclCommand),
+    /// List, set and delete the quotas of users, client ids and addresses
+    #[command(subcommand, visible_alias = "quotas")]
+    Quota(QuotaCommand),
+    /// List and change the settings of the running cluster, of a node or of a group
+    #[command(subcommand, visible_alias = "settings")]
+    Setting(SettingCommand),
+    /// List, describe and abort transactions, also hanging ones
+    #[command(subcommand, visible_alias = "transactions")]
+    Transaction(TransactionCommand),
     /// Write records to a topic: lines, files or JSON, from files or standard input
     Produce(Box<ProduceArguments>),
     /// Read records of topics, from any position, alone or as a member of a group
@@ -312,6 +325,9 @@ impl Command {
             Command::Acl(command) => command.complete(before),
             Command::Topic(command) => command.complete(before),
             Command::Group(command) => command.complete(before),
+            Command::Quota(command) => command.complete(before),
+            Command::Setting(command) => command.complete(before),
+            Command::Transaction(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),
             Command::Backup(command) => command.complete(before),
             Command::Compact(arguments) => {

@@ -17,18 +17,23 @@ mod exit;
 mod files;
 mod group;
 mod interrupt;
+mod listing;
 mod nearest;
 mod outcome;
+mod partitions;
 mod patterns;
 mod position;
 mod print;
 mod private;
 mod produce;
+mod quota;
 mod refuse;
+mod setting;
 mod start;
 mod store;
 mod text;
 mod topic;
+mod transaction;
 mod user;
 mod version;
 
@@ -36,6 +41,7 @@ use std::process::ExitCode;
 
 use arguments::{Arguments, Command, ConfigCommand, NodeArguments, OldFlags};
 use cluster::arguments::{ClusterArguments, ClusterCommand};
+use cluster::level::Direction;
 use exit::Exit;
 use start::Mode;
 
@@ -68,6 +74,9 @@ pub fn main() -> ExitCode {
         Command::Acl(command) => acl::run(&command, &old),
         Command::Topic(command) => topic::run(&command, &old),
         Command::Group(command) => group::run(&command, &old),
+        Command::Quota(command) => quota::run(&command, &old),
+        Command::Setting(command) => setting::run(&command, &old),
+        Command::Transaction(command) => transaction::run(&command, &old),
         Command::Produce(arguments) => produce::run(&arguments, &old),
         Command::Consume(arguments) => consume::run(&arguments, &old),
         Command::Backup(command) => backup::run(&command, &old),
@@ -77,6 +86,10 @@ pub fn main() -> ExitCode {
         Command::CompleteNames(arguments) => complete::names(&arguments, &old),
         Command::Cluster(ClusterArguments { command: Some(command), .. }) => match command {
             ClusterCommand::Status(arguments) => cluster::status(&arguments, &old),
+            ClusterCommand::Upgrade(arguments) => cluster::level::run(&arguments, Direction::Upgrade, &old),
+            ClusterCommand::Downgrade(arguments) => cluster::level::run(&arguments, Direction::Downgrade, &old),
+            ClusterCommand::Elect(arguments) => cluster::elect::run(&arguments, &old),
+            ClusterCommand::Move(arguments) => cluster::reassign::run(&arguments, &old),
             ClusterCommand::Recover(arguments) => cluster::recover::run(&arguments),
             ClusterCommand::ListNodes(arguments) => cluster::members::list(&arguments, &old),
             ClusterCommand::AddNode(arguments) => cluster::members::change(&arguments.to_change(), &old),

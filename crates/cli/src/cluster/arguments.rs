@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use super::level::{DOWNGRADE_EXAMPLES, LevelArguments, UPGRADE_EXAMPLES};
 use super::members::arguments::{AddArguments, ListArguments, RebalanceArguments, RemoveArguments, ReplaceArguments};
 use crate::arguments::{NodeArguments, Output};
 use crate::connection::ConnectionArguments;
@@ -31,6 +32,16 @@ pub(crate) enum ClusterCommand {
     ReplaceNode(ReplaceArguments),
     /// Distribute replicas, leaders and disk use evenly over the nodes
     Rebalance(RebalanceArguments),
+    /// Move partitions to chosen nodes; list and cancel moves
+    Move(Box<super::reassign::arguments::MoveArguments>),
+    /// Elect the preferred leaders of partitions, or leaders that may lack records
+    Elect(super::elect::ElectArguments),
+    /// Finalize the formats of a new version, after all nodes run it
+    #[command(after_help = UPGRADE_EXAMPLES)]
+    Upgrade(LevelArguments),
+    /// Return to the formats of an earlier version, before the nodes run that version again
+    #[command(after_help = DOWNGRADE_EXAMPLES, mut_arg("level", |level| level.required(true).help("The new level")))]
+    Downgrade(LevelArguments),
     /// Create the cluster anew from the data directories of stopped nodes, after a majority of the voters has lost its disks
     Recover(super::recover::RecoverArguments),
 }
@@ -45,6 +56,11 @@ impl ClusterCommand {
             ClusterCommand::RemoveNode(RemoveArguments { change, .. })
             | ClusterCommand::ReplaceNode(ReplaceArguments { change, .. })
             | ClusterCommand::Rebalance(RebalanceArguments { change, .. }) => change.connection.complete(before),
+            ClusterCommand::Move(arguments) => arguments.connection.complete(before),
+            ClusterCommand::Elect(arguments) => arguments.connection.complete(before),
+            ClusterCommand::Upgrade(arguments) | ClusterCommand::Downgrade(arguments) => {
+                arguments.connection.complete(before)
+            }
             ClusterCommand::Recover(_) => {}
         }
     }

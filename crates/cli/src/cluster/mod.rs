@@ -2,11 +2,14 @@
 
 mod advice;
 pub(crate) mod arguments;
+pub(crate) mod elect;
 mod examine;
 mod gather;
+pub(crate) mod level;
 pub(crate) mod members;
 mod moving;
 mod open_ports;
+pub(crate) mod reassign;
 pub(crate) mod recover;
 mod report;
 mod speaker;

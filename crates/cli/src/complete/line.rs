@@ -137,6 +137,8 @@ mod tests {
             ("chronik-server consume orders ", Some(Names::Topics)),
             ("chronik-server consume orders --group ", Some(Names::Groups)),
             ("chronik-server bench consume --topic ", Some(Names::Topics)),
+            ("chronik-server cluster move --topic ", Some(Names::Topics)),
+            ("chronik-server setting set --group ", Some(Names::Groups)),
             ("chronik-server topic ", None),
             ("chronik-server ", None),
         ] {

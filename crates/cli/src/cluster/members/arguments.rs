@@ -9,7 +9,7 @@ use crate::arguments::OutputArgument;
 use crate::config::value::{self, Kind, Mismatch, Value};
 use crate::connection::ConnectionArguments;
 
-const TIMEOUT_HELP: &str = "Stop waiting after this time, with exit code 9; the cluster continues the work \
+pub(crate) const TIMEOUT_HELP: &str = "Stop waiting after this time, with exit code 9; the cluster continues the work \
                             [default: wait until the work ends, or no metadata leader has answered for 30s]";
 
 #[derive(Debug, Args)]
@@ -203,7 +203,7 @@ fn address(text: &str) -> Result<Address, String> {
     Ok(Address { host, port: port.into() })
 }
 
-fn rate(text: &str) -> Result<u64, String> {
+pub(crate) fn rate(text: &str) -> Result<u64, String> {
     let size = text.strip_suffix("/s").unwrap_or(text);
     match (Kind::Bytes { min: 1, max: 1 << 40 }).parse(size, false).map_err(explain)? {
         Value::Bytes(bytes) => Ok(bytes),

@@ -20,7 +20,7 @@ const ERASE_LINE: &str = "\r\u{1b}[K";
 const WRAP_OFF: &str = "\u{1b}[?7l";
 const WRAP_ON: &str = "\u{1b}[?7h";
 
-pub(super) struct Progress {
+pub(crate) struct Progress {
     is_terminal: bool,
     /// The bytes that were left at each report, oldest first.
     samples: VecDeque<(Instant, u64)>,
@@ -31,7 +31,7 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new() -> Progress {
+    pub(crate) fn new() -> Progress {
         Progress {
             is_terminal: std::io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|name| name != "dumb"),
             samples: VecDeque::new(),
@@ -42,7 +42,7 @@ impl Progress {
         }
     }
 
-    pub(super) fn show(&mut self, phase: &str, report: &MemberReport) {
+    pub(crate) fn show(&mut self, phase: &str, report: &MemberReport) {
         let now = Instant::now();
         self.erase();
         for obstacle in report.obstacles.iter().filter(|obstacle| !self.obstacles.contains(obstacle)) {

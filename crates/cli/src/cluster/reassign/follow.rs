@@ -1,0 +1,80 @@
+//! Waits for moves, and shows their progress. The cluster does the work whether or not a command follows it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use chronik_client::members::MemberReport;
+use chronik_client::{Cluster, Topics};
+use tokio::time::{Instant, sleep};
+
+use super::plan::Plan;
+use super::requests;
+use crate::cluster::members::progress::Progress;
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::interrupt::interrupted;
+use crate::partitions::{self, PartitionId};
+
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// A node's metadata may be this much behind the list of moves, which comes from the metadata leader.
+const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
+
+/// How the move of a partition has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum End {
+    Arrived,
+    /// Another command has cancelled or replaced the move, or deleted the topic.
+    Overruled,
+}
+
+/// Returns why the wait has ended, and the moves that have ended by then.
+pub(super) async fn follow(
+    cluster: &Cluster,
+    plan: &Plan,
+    timeout: Option<Duration>,
+) -> Result<(Exit, BTreeMap<PartitionId, End>), Failure> {
+    let mut ended = BTreeMap::new();
+    let exit = tokio::select! {
+        biased;
+        Ok(()) = interrupted() => Exit::Interrupted,
+        () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => Exit::StillRunning,
+        polled = poll(cluster, plan, &mut ended) => polled.map(|()| Exit::Done)?,
+    };
+    Ok((exit, ended))
+}
+
+async fn poll(cluster: &Cluster, plan: &Plan, ended: &mut BTreeMap<PartitionId, End>) -> Result<(), Failure> {
+    let (mut progress, mut pause, mut differs_since) = (Progress::new(), PAUSE_MIN, BTreeMap::new());
+    loop {
+        let open: Vec<&PartitionId> = plan.keys().filter(|id| !ended.contains_key(*id)).collect();
+        let now = partitions::refresh(cluster, open.iter().copied()).await?;
+        let mut moves = requests::list(cluster).await?;
+        for id in open {
+            let has_target = now.get(id).is_some_and(|partition| partition.replicas == plan[id]);
+            match moves.get(id) {
+                Some(moving) if moving.target() == plan[id] => drop(differs_since.remove(id)),
+                None if has_target => drop(ended.insert(id.clone(), End::Arrived)),
+                _ if differs_since.entry(id).or_insert_with(Instant::now).elapsed() < METADATA_LAG_MAX => {}
+                _ => drop(ended.insert(id.clone(), End::Overruled)),
+            }
+        }
+        if ended.len() == plan.len() {
+            return Ok(());
+        }
+        moves.retain(|id, _| plan.contains_key(id));
+        let running = cluster.metadata(Topics::None).await?.brokers;
+        let targets = moves.values().flat_map(|moving| moving.target());
+        let down: BTreeSet<i32> = targets.filter(|id| !running.contains_key(id)).collect();
+        let report = MemberReport {
+            partitions_done: ended.len() as u64,
+            partitions_left: (plan.len() - ended.len()) as u64,
+            bytes_left: requests::bytes_left(cluster, &moves).await.values().sum(),
+            obstacles: down.iter().map(|id| format!("node {id} is down")).collect(),
+            ..MemberReport::default()
+        };
+        progress.show("moving", &report);
+        sleep(pause).await;
+        pause = PAUSE_MAX.min(pause + pause / 8);
+    }
+}

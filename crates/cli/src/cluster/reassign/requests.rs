@@ -1,0 +1,146 @@
+//! Starts, cancels and lists moves (KIP-455), and measures their progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use chronik_client::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use chronik_client::messages::describe_log_dirs_request::DescribableLogDirTopic;
+use chronik_client::messages::{
+    AlterPartitionReassignmentsRequest, DescribeClusterRequest, DescribeLogDirsRequest,
+    ListPartitionReassignmentsRequest,
+};
+use chronik_client::{Cluster, ClusterError, To, Versions, message};
+use futures_util::future::join_all;
+
+use crate::connection::Failure;
+use crate::partitions::{self, PartitionId};
+use crate::topic::select::refusal;
+
+const REASSIGNMENTS: Versions = Versions::new(0, 0);
+const DESCRIBE_LOG_DIRS: Versions = Versions::new(1, 4);
+/// The version that also lists brokers that are down (KIP-1073).
+const DESCRIBE_CLUSTER: Versions = Versions::new(2, 2);
+/// A node that hangs delays a report of the progress by this much.
+const SIZES_WITHIN: Duration = Duration::from_secs(2);
+
+pub(super) type Moves = BTreeMap<PartitionId, Move>;
+
+/// A move that is under way. `replicas` has those from before and after.
+pub(super) struct Move {
+    pub(super) replicas: Vec<i32>,
+    pub(super) adding: Vec<i32>,
+    pub(super) removing: Vec<i32>,
+}
+
+impl Move {
+    pub(super) fn origin(&self) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
+    }
+
+    pub(super) fn target(&self) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
+    }
+}
+
+pub(super) async fn list(cluster: &Cluster) -> Result<Moves, Failure> {
+    let request =
+        message!(ListPartitionReassignmentsRequest { timeout_ms: crate::topic::timeout_ms(cluster), topics: None });
+    let response = cluster.ask(To::Controller, &request, REASSIGNMENTS, |response| response.error_code).await?;
+    if response.error_code != 0 {
+        return Err(refusal(
+            "the moves cannot be listed".to_owned(),
+            response.error_code,
+            response.error_message.as_deref(),
+        ));
+    }
+    let mut moves = Moves::new();
+    for topic in response.topics {
+        moves.extend(topic.partitions.into_iter().map(|found| {
+            let id = (topic.name.to_string(), found.partition_index);
+            (id, Move { replicas: found.replicas, adding: found.adding_replicas, removing: found.removing_replicas })
+        }));
+    }
+    Ok(moves)
+}
+
+/// Moves each partition to its nodes, or cancels its move. Returns the partitions that were refused.
+pub(super) async fn alter(
+    cluster: &Cluster,
+    changes: &[(&PartitionId, Option<&Vec<i32>>)],
+) -> Result<BTreeMap<PartitionId, Failure>, Failure> {
+    let mut refused = BTreeMap::new();
+    if changes.is_empty() {
+        return Ok(refused);
+    }
+    let topics = changes.chunk_by(|(one, _), (other, _)| one.0 == other.0).map(|changes| {
+        let partitions = changes.iter().map(|((_, index), replicas)| {
+            message!(ReassignablePartition { partition_index: *index, replicas: replicas.cloned() })
+        });
+        message!(ReassignableTopic { name: changes[0].0.0.as_str().into(), partitions: partitions.collect() })
+    });
+    let request = message!(AlterPartitionReassignmentsRequest {
+        timeout_ms: crate::topic::timeout_ms(cluster),
+        topics: topics.collect(),
+    });
+    let asked = cluster.ask(To::Controller, &request, REASSIGNMENTS, |response| {
+        let first = response.responses.iter().flat_map(|topic| &topic.partitions).next();
+        if response.error_code == 0 { first.map_or(0, |partition| partition.error_code) } else { response.error_code }
+    });
+    let response = asked.await?;
+    if response.error_code != 0 {
+        return Err(refusal(
+            "no partition was changed".to_owned(),
+            response.error_code,
+            response.error_message.as_deref(),
+        ));
+    }
+    for topic in &response.responses {
+        for result in topic.partitions.iter().filter(|result| result.error_code != 0) {
+            let id = (topic.name.to_string(), result.partition_index);
+            let what = format!("{} was not changed", partitions::named([&id]));
+            refused.insert(id, refusal(what, result.error_code, result.error_message.as_deref()));
+        }
+    }
+    Ok(refused)
+}
+
+/// Returns the ids of all nodes, also of those that are down; none if the cluster is too old to list these.
+pub(super) async fn registered(cluster: &Cluster) -> Result<Option<BTreeSet<i32>>, Failure> {
+    let request = message!(DescribeClusterRequest { endpoint_type: 1, include_fenced_brokers: true });
+    match cluster.ask(To::Controller, &request, DESCRIBE_CLUSTER, |response| response.error_code).await {
+        Ok(response) => {
+            Ok((response.error_code == 0).then(|| response.brokers.iter().map(|broker| broker.broker_id).collect()))
+        }
+        Err(ClusterError::Version { .. }) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Returns the bytes that the new replicas of each partition lack. A node that does not answer counts as empty.
+pub(super) async fn bytes_left(cluster: &Cluster, moves: &Moves) -> BTreeMap<PartitionId, u64> {
+    let nodes: BTreeSet<i32> = moves.values().flat_map(|moving| moving.replicas.iter().copied()).collect();
+    let cluster = cluster.with_total_timeout(SIZES_WITHIN);
+    let sizes = join_all(nodes.iter().map(|node| sizes(&cluster, *node, moves))).await;
+    let sizes: BTreeMap<i32, _> = nodes.into_iter().zip(sizes).collect();
+    let left = moves.iter().map(|(id, moving)| {
+        let size = |node: &i32| sizes.get(node).and_then(|sizes| sizes.get(id)).copied().unwrap_or_default();
+        let whole = moving.replicas.iter().map(size).max().unwrap_or_default();
+        (id.clone(), moving.adding.iter().map(|node| whole.saturating_sub(size(node))).sum())
+    });
+    left.collect()
+}
+
+async fn sizes(cluster: &Cluster, node: i32, moves: &Moves) -> BTreeMap<PartitionId, u64> {
+    let held = moves.iter().filter(|(_, moving)| moving.replicas.contains(&node)).map(|(id, _)| id);
+    let topics = partitions::by_topic(held).into_iter();
+    let topics = topics.map(|(topic, partitions)| message!(DescribableLogDirTopic { topic: topic.into(), partitions }));
+    let request = message!(DescribeLogDirsRequest { topics: Some(topics.collect()) });
+    let response = cluster.ask(To::Broker(node), &request, DESCRIBE_LOG_DIRS, |_| 0).await.unwrap_or_default();
+    let topics = response.results.iter().flat_map(|directory| &directory.topics);
+    let sizes = topics.flat_map(|topic| {
+        topic.partitions.iter().map(|partition| {
+            ((topic.name.to_string(), partition.partition_index), partition.partition_size.try_into().unwrap_or(0))
+        })
+    });
+    sizes.collect()
+}

@@ -1,0 +1,81 @@
+//! The partitions that `--topic` and `--partition` select, and their names in messages and requests.
+
+use std::collections::BTreeMap;
+
+use chronik_client::{Cluster, Partition, Topics};
+use clap::Args;
+
+use crate::config::problem::{Code, Problem};
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::text::{counted, escaped, listed};
+use crate::topic::select::{Selected, select};
+
+/// A topic and the index of one of its partitions.
+pub(crate) type PartitionId = (String, i32);
+
+#[derive(Debug, Args)]
+pub(crate) struct PartitionArguments {
+    /// Name of a topic, or a pattern such as 'orders*'
+    #[arg(short, long, value_name = "TOPIC")]
+    pub(crate) topic: Option<String>,
+    /// Only these partitions of the topic
+    #[arg(short, long, value_name = "N,…", value_delimiter = ',', requires = "topic")]
+    pub(crate) partition: Vec<i32>,
+}
+
+impl PartitionArguments {
+    /// Returns the selected partitions as they are now; without `--topic` all, those of internal topics included.
+    pub(crate) async fn find(&self, cluster: &Cluster) -> Result<BTreeMap<PartitionId, Partition>, Failure> {
+        let topics = match &self.topic {
+            None => cluster.metadata(Topics::All).await?.topics.into_values().collect(),
+            Some(name) => {
+                let Selected { topics, mut missing } = select(cluster, std::slice::from_ref(name)).await?;
+                missing.pop().map_or(Ok(topics), |(_, failure)| Err(failure))?
+            }
+        };
+        let mut found = BTreeMap::new();
+        for topic in &topics {
+            let named = self.partition.iter().map(|index| require(topic, *index)).collect::<Result<Vec<_>, _>>()?;
+            let chosen = if named.is_empty() { topic.partitions.iter().collect() } else { named };
+            found
+                .extend(chosen.into_iter().map(|partition| ((topic.name.clone(), partition.index), partition.clone())));
+        }
+        Ok(found)
+    }
+}
+
+/// Returns a partition, or the error for an index that the topic lacks.
+pub(crate) fn require(topic: &chronik_client::Topic, index: i32) -> Result<&Partition, Failure> {
+    topic.partition(index).ok_or_else(|| {
+        let problem =
+            Problem::error(Code::NoTopic, format!("topic `{}` has no partition {index}", escaped(&topic.name)));
+        let fix = format!("it has {}, the first is 0", counted(topic.partitions.len(), "partition"));
+        Failure::new(problem.fix(fix), Exit::NotFound)
+    })
+}
+
+/// Returns the present state of these partitions. Deleted ones are missing.
+pub(crate) async fn refresh<'a>(
+    cluster: &Cluster,
+    wanted: impl Iterator<Item = &'a PartitionId> + Clone,
+) -> Result<BTreeMap<PartitionId, Partition>, Failure> {
+    let names: Vec<&str> = by_topic(wanted.clone()).into_keys().collect();
+    let topics = cluster.metadata(Topics::Named(&names)).await?.topics;
+    Ok(wanted.filter_map(|id| Some((id.clone(), topics.get(&id.0)?.partition(id.1)?.clone()))).collect())
+}
+
+/// Groups partitions as requests list them.
+pub(crate) fn by_topic<'a>(partitions: impl Iterator<Item = &'a PartitionId>) -> BTreeMap<&'a str, Vec<i32>> {
+    let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+    for (topic, index) in partitions {
+        topics.entry(topic).or_default().push(*index);
+    }
+    topics
+}
+
+/// ``partition `orders-0` ``, ``2 partitions (`orders-0`, `orders-1`)``.
+pub(crate) fn named<'a>(partitions: impl IntoIterator<Item = &'a PartitionId>) -> String {
+    let names: Vec<String> = partitions.into_iter().map(|(topic, index)| format!("{topic}-{index}")).collect();
+    listed("partition", &names.iter().map(String::as_str).collect::<Vec<_>>())
+}

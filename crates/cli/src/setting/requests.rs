@@ -1,0 +1,149 @@
+//! Reads and changes the configs of any kind of resource (KIP-133, KIP-339).
+
+use std::collections::BTreeMap;
+
+use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
+use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use chronik_client::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use chronik_client::{Cluster, To, Versions, message};
+
+use crate::connection::Failure;
+use crate::text::escaped;
+use crate::topic::select::refusal;
+
+const DESCRIBE: Versions = Versions::new(1, 4);
+const ALTER: Versions = Versions::new(0, 1);
+/// Kafka's `AlterConfigOp`.
+const SET: i8 = 0;
+const DELETE: i8 = 1;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Resource {
+    Topic(String),
+    Broker(i32),
+    /// The defaults of all brokers.
+    Cluster,
+    Group(String),
+    ClientMetrics(String),
+}
+
+pub(crate) struct Config {
+    pub(crate) name: String,
+    /// None for a secret, and for a config without a value.
+    pub(crate) value: Option<String>,
+    pub(crate) source: &'static str,
+    pub(crate) is_read_only: bool,
+    pub(crate) is_secret: bool,
+}
+
+/// A new value, or none for the removal of the present one.
+pub(crate) struct Change {
+    pub(crate) name: String,
+    pub(crate) value: Option<String>,
+}
+
+impl Resource {
+    /// Returns Kafka's `ConfigResource.Type` and the name.
+    fn key(&self) -> (i8, String) {
+        match self {
+            Resource::Topic(name) => (2, name.clone()),
+            Resource::Broker(id) => (4, id.to_string()),
+            Resource::Cluster => (4, String::new()),
+            Resource::ClientMetrics(name) => (16, name.clone()),
+            Resource::Group(name) => (32, name.clone()),
+        }
+    }
+
+    /// Only a broker itself knows its configs.
+    fn owner(&self) -> To<'static> {
+        if let Resource::Broker(id) = self { To::Broker(*id) } else { To::Controller }
+    }
+
+    /// Returns the source of the values that are set on this resource itself.
+    pub(super) fn source(&self) -> &'static str {
+        match self {
+            Resource::Topic(_) => "topic",
+            Resource::Broker(_) => "broker",
+            Resource::Cluster => "cluster",
+            Resource::ClientMetrics(_) => "client-metrics",
+            Resource::Group(_) => "group",
+        }
+    }
+
+    /// Names the resource of this kind that a response calls `name`.
+    fn text(&self, name: &str) -> String {
+        if name.is_empty() { "the cluster".to_owned() } else { format!("{} `{}`", self.source(), escaped(name)) }
+    }
+}
+
+/// Returns the configs, or only the one of this name, by resource name. The resources are one broker, or of one other kind.
+pub(crate) async fn describe(
+    cluster: &Cluster,
+    resources: &[Resource],
+    only: Option<&str>,
+) -> Result<BTreeMap<String, Vec<Config>>, Failure> {
+    let Some(first) = resources.first() else { return Ok(BTreeMap::new()) };
+    let resources = resources.iter().map(Resource::key).map(|(resource_type, name)| {
+        let configuration_keys = only.map(|name| vec![name.into()]);
+        message!(DescribeConfigsResource { resource_type, resource_name: name.into(), configuration_keys })
+    });
+    let request = message!(DescribeConfigsRequest { resources: resources.collect() });
+    let response = cluster.ask(first.owner(), &request, DESCRIBE, |_| 0).await?;
+    let described = response.results.iter().map(|result| {
+        if result.error_code != 0 {
+            let what = format!("the settings of {} cannot be read", first.text(&result.resource_name));
+            return Err(refusal(what, result.error_code, result.error_message.as_deref()));
+        }
+        let configs = result.configs.iter().map(|config| Config {
+            name: config.name.to_string(),
+            value: config.value.as_ref().map(ToString::to_string),
+            source: source(config.config_source),
+            is_read_only: config.read_only,
+            is_secret: config.is_sensitive,
+        });
+        Ok((result.resource_name.to_string(), configs.collect()))
+    });
+    described.collect()
+}
+
+/// Applies all changes of a resource or none. The resources are as for [`describe`]. Returns the first refusal.
+pub(crate) async fn alter(
+    cluster: &Cluster,
+    changes: &[(Resource, Vec<Change>)],
+    validate_only: bool,
+) -> Result<(), Failure> {
+    let Some((first, _)) = changes.first() else { return Ok(()) };
+    let resources = changes.iter().map(|(resource, changes)| {
+        let configs = changes.iter().map(|Change { name, value }| {
+            message!(AlterableConfig {
+                name: name.as_str().into(),
+                config_operation: if value.is_some() { SET } else { DELETE },
+                value: value.as_deref().map(Into::into),
+            })
+        });
+        let (resource_type, name) = resource.key();
+        message!(AlterConfigsResource { resource_type, resource_name: name.into(), configs: configs.collect() })
+    });
+    let request = message!(IncrementalAlterConfigsRequest { resources: resources.collect(), validate_only });
+    let asked = cluster.ask(first.owner(), &request, ALTER, |response| {
+        response.responses.first().map_or(0, |result| result.error_code)
+    });
+    let response = asked.await?;
+    let Some(refused) = response.responses.iter().find(|result| result.error_code != 0) else { return Ok(()) };
+    let what = format!("the settings of {} were not changed", first.text(&refused.resource_name));
+    Err(refusal(what, refused.error_code, refused.error_message.as_deref()))
+}
+
+/// Names Kafka's `ConfigSource`.
+fn source(code: i8) -> &'static str {
+    match code {
+        1 => "topic",
+        2 => "broker",
+        3 => "cluster",
+        4 => "file",
+        5 => "default",
+        7 => "client-metrics",
+        8 => "group",
+        _ => "unknown",
+    }
+}
