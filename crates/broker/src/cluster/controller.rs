@@ -76,7 +76,7 @@ fn warn_of_minimums(image: &Image) {
     if let Some(highest) = said.last().filter(|_| said.len() > 1) {
         warn!("the configuration files of the nodes have different values of min_insync_replicas: {said:?}. The \
                highest value, {highest}, applies until all files agree, or until a cluster default is set \
-               (kafka-configs.sh --entity-type brokers --entity-default --add-config min.insync.replicas=N)");
+               (chronik-server setting set --cluster min.insync.replicas=N)");
     }
 }
 

@@ -27,7 +27,7 @@ impl AddressPermit {
         manager.metrics.refused(refusal);
         tally::count(node, Event::AddressRefused, || {
             warn!(%address, limit = refusal.name(), "connection refused: its address has reached a limit. \
-                Fix: let the clients reuse their connections, or raise the limit with kafka-configs.sh");
+                Fix: let the clients reuse their connections, or raise the limit with chronik-server setting set or quota set");
         });
         None
     }

@@ -171,7 +171,7 @@ pub(crate) static KAFKA_ELSEWHERE: &[(&str, &str)] = &[
     ("share.coordinator.state.topic.replication.factor", "remove it: `replication_factor` at the top of the file applies to that topic as well"),
     ("share.coordinator.state.topic.min.isr", "remove it: `min_insync_replicas` at the top of the file applies to that topic as well"),
     ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "remove it: a transaction is aborted as soon as it times out"),
-    ("group.coordinator.rebalance.protocols", "remove it: all protocols are enabled, and kafka-features.sh disables one"),
+    ("group.coordinator.rebalance.protocols", "remove it: all protocols are enabled, and chronik-server cluster downgrade --feature disables one"),
     ("log.cleaner.threads", "remove it: one thread compacts, at the rate of `log.cleaner.io.max.bytes.per.second`"),
     ("broker.rack", "set `rack` at the top of the file"),
     ("replica.lag.time.max.ms", "set `replica_lag_max_ms` in [replication]"),
@@ -180,7 +180,7 @@ pub(crate) static KAFKA_ELSEWHERE: &[(&str, &str)] = &[
     ("controller.quorum.election.timeout.ms", "set `election_timeout_ms` in [raft]"),
     ("controller.quorum.voters", "list the nodes as [[peers]]"),
     ("controller.quorum.bootstrap.servers", "list the nodes as [[peers]]"),
-    ("compression.type", "set it on topics, or as a default for all topics with kafka-configs.sh --entity-type brokers --entity-default"),
+    ("compression.type", "set it on topics, or as a default for all topics with chronik-server setting set --cluster"),
 ];
 
 /// What to do instead of a Kafka setting that has another name here.
