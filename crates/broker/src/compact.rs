@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_log::disk::RealDisk;
-use chronik_log::{Identity, Storage, StorageError, StorageOptions, UpkeepError, wal_file_bytes};
+use chronik_log::{Identity, Recovered, Storage, StorageError, StorageOptions, UpkeepError, wal_file_bytes};
 use thiserror::Error;
 
 use crate::config::Config;
@@ -89,17 +89,12 @@ pub fn compact_running(data_dir: &Path) -> Result<Option<Compaction>, CompactErr
 pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     let data_dir = &config.data_dir;
     let failed = |error: &dyn std::error::Error| CompactError::Failed(error.to_string());
-    Settings::parse(&config.kafka).map_err(StartError::Settings)?;
     let found = Identity::read_any(&RealDisk, data_dir).map_err(StartError::Identity)?;
     let identity = found.ok_or_else(|| CompactError::NotFound(data_dir.clone()))?;
     let began = Instant::now();
     // Opening makes a file of its own.
     let file_bytes = wal_file_bytes(&RealDisk, data_dir).map_err(|error| failed(&error))?;
-    let options = StorageOptions { must_exist: true, ..start::storage_options(config) };
-    let (storage, recovered) = match Storage::open(Arc::new(RealDisk), options, now_ms()) {
-        Err(StorageError::Locked { .. }) => return Err(CompactError::InUse(data_dir.clone())),
-        opened => opened.map_err(StartError::Storage)?,
-    };
+    let (storage, recovered) = open_stopped(config)?;
     // Opening a log completes a swap of segments that a crash has interrupted, which an earlier version could not do.
     storage.log_ids().into_iter().filter_map(|id| storage.log(id)).for_each(|log| _ = log.segments(now_ms()));
     storage.close(now_ms()).map_err(|error| failed(&error))?;
@@ -107,6 +102,18 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     let after = wal_use(&storage, data_dir);
     let before = WalUse { file_bytes, replay_bytes: recovered.bytes };
     Ok(Compaction { node_id: identity.node_id, before, after, topics: None, duration: began.elapsed() })
+}
+
+/// Opens the storage of a node that does not run.
+pub(crate) fn open_stopped(config: &Config) -> Result<(Arc<Storage>, Recovered), CompactError> {
+    Settings::parse(&config.kafka).map_err(StartError::Settings)?;
+    let found = Identity::read_any(&RealDisk, &config.data_dir).map_err(StartError::Identity)?;
+    found.ok_or_else(|| CompactError::NotFound(config.data_dir.clone()))?;
+    let options = StorageOptions { must_exist: true, ..start::storage_options(config) };
+    match Storage::open(Arc::new(RealDisk), options, now_ms()) {
+        Err(StorageError::Locked { .. }) => Err(CompactError::InUse(config.data_dir.clone())),
+        opened => Ok(opened.map_err(StartError::Storage)?),
+    }
 }
 
 /// The same of this node, by its upkeep thread.

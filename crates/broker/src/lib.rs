@@ -51,6 +51,7 @@ pub use compact::{CompactError, Compaction, TopicsCompacted, WalUse, compact_run
 pub use config::{Advertise, ClusterConfig, Config, Dns, HostPort, MetricsConfig, OneLeader, Part, Peer, SnapshotCompression, SyncPolicy};
 pub use chronik_state::health;
 pub use live::is_live;
+pub use repair::offline::{Damage, repair_stopped};
 pub use metadata::LoadError;
 pub use net::listener::bind;
 pub use metrics::{Detail, Kind, METRICS, Metric, ProcessUsage, Stability};

@@ -15,6 +15,7 @@ use crate::compact::CompactArguments;
 use crate::consume::arguments::ConsumeArguments;
 use crate::complete::NamesArguments;
 use crate::exit;
+use crate::repair::RepairArguments;
 use crate::produce::arguments::ProduceArguments;
 use crate::group::arguments::GroupCommand;
 use crate::quota::arguments::QuotaCommand;
@@ -78,6 +79,8 @@ pub(crate) enum Command {
     /// Move the write-ahead log of a node into segments now, write a checkpoint, and free its files. A running node does this while it
     /// serves clients, and then compacts its replicas of topics with cleanup.policy=compact
     Compact(CompactArguments),
+    /// List the damaged and missing records of a stopped node, and give them up if no replica and no backup has them
+    Repair(RepairArguments),
     /// Back up a cluster to an object store or a directory, and restore it
     #[command(subcommand)]
     Backup(Box<BackupCommand>),
@@ -330,9 +333,9 @@ impl Command {
             Command::Transaction(command) => command.complete(before),
             Command::Bench(command) => command.complete(before),
             Command::Backup(command) => command.complete(before),
-            Command::Compact(arguments) => {
-                take(&mut arguments.config, &mut before.config);
-                take(&mut arguments.data_dir, &mut before.data_dir);
+            Command::Compact(CompactArguments { config, data_dir, .. }) | Command::Repair(RepairArguments { config, data_dir, .. }) => {
+                take(config, &mut before.config);
+                take(data_dir, &mut before.data_dir);
             }
             _ => {}
         }

@@ -41,7 +41,7 @@ pub(crate) fn run(arguments: &CompactArguments, old: &OldFlags) -> Exit {
     crate::private::restrict_new_files();
     let done = match compact_running(data_dir) {
         Ok(None) => match foreign_owner(data_dir) {
-            Some(owner) => return not_ours(data_dir, owner),
+            Some(owner) => return not_ours("compact", data_dir, owner),
             None => compact_stopped(&loaded.broker).map(|done| (done, false)),
         },
         Ok(Some(done)) => Ok((done, true)),
@@ -75,10 +75,10 @@ pub(crate) fn foreign_owner(data_dir: &Path) -> Option<u32> {
     (owner != rustix::process::geteuid().as_raw()).then_some(owner)
 }
 
-fn not_ours(data_dir: &Path, owner: u32) -> Exit {
+pub(crate) fn not_ours(command: &str, data_dir: &Path, owner: u32) -> Exit {
     let problem = Problem::error(Code::Denied, format!("{} belongs to user {owner}", data_dir.join(IDENTITY).display()))
         .why("no node runs in this directory, and the node could not open files that another user creates")
-        .fix(format!("compact as that user: sudo -u '#{owner}' chronik-server compact -d {}", data_dir.display()));
+        .fix(format!("{command} as that user: sudo -u '#{owner}' chronik-server {command} -d {}", data_dir.display()));
     print::problems(&[problem]);
     Exit::Denied
 }
@@ -119,7 +119,7 @@ fn tell(done: &Compaction, is_running: bool, output: Output) {
     print::out(&format!("{}\nnode {node_id} ({state}), compacted in {:.2} s\n", print::aligned(&columns, &rows), duration.as_secs_f64()));
 }
 
-fn explain(error: CompactError, config: &Config) -> (Problem, Exit) {
+pub(crate) fn explain(error: CompactError, config: &Config) -> (Problem, Exit) {
     let problem = |code| Problem::error(code, error.to_string());
     match error {
         CompactError::NotFound(_) => {

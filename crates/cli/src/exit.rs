@@ -97,6 +97,7 @@ const CODES: &[(&str, &[&[Exit]])] = &[
     ("config show", &[LOCAL, &[Configuration]]),
     ("config env", &[LOCAL]),
     ("compact", &[LOCAL, &[Failed, Configuration, Denied, NotFound, Refused, Interrupted]]),
+    ("repair", &[LOCAL, &[Failed, Configuration, Denied, NotFound, Refused, Interrupted]]),
     ("backup create", &[REMOTE, &[Denied, NotFound, Refused, Unhealthy]]),
     ("backup list", &[REMOTE, &[Denied, NotFound, Incomplete]]),
     ("backup verify", &[REMOTE, &[Denied, NotFound]]),

@@ -28,6 +28,7 @@ mod private;
 mod produce;
 mod quota;
 mod refuse;
+mod repair;
 mod setting;
 mod start;
 mod store;
@@ -71,6 +72,7 @@ pub fn main() -> ExitCode {
         Command::User(command) => user::run(&command, &old),
         Command::Certs(arguments) => certs::run(&arguments),
         Command::Compact(arguments) => compact::run(&arguments, &old),
+        Command::Repair(arguments) => repair::run(&arguments, &old),
         Command::Acl(command) => acl::run(&command, &old),
         Command::Topic(command) => topic::run(&command, &old),
         Command::Group(command) => group::run(&command, &old),

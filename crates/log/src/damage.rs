@@ -30,6 +30,14 @@ pub struct DamagedSegment {
     pub base: Offset,
     /// Every other replica was asked, and none has the damaged records.
     pub is_lost: bool,
+    /// An eligible leader never got the damaged records, and no other replica has supplied them.
+    pub is_unreplicated: bool,
+}
+
+impl DamagedSegment {
+    fn found(log: LogId, base: Offset) -> Self {
+        DamagedSegment { log, base, is_lost: false, is_unreplicated: false }
+    }
 }
 
 /// All damaged segments of a node.
@@ -37,8 +45,7 @@ pub struct DamagedSegment {
 pub(crate) struct Damages {
     /// How many there are: nothing is looked up while there are none.
     count: AtomicUsize,
-    /// By segment, whether its damaged records are lost.
-    segments: Mutex<BTreeMap<(LogId, Offset), bool>>,
+    segments: Mutex<BTreeMap<(LogId, Offset), DamagedSegment>>,
     /// The file does not say what is known.
     is_unsaved: AtomicBool,
     /// Called after a segment is added.
@@ -50,7 +57,7 @@ impl Damages {
     pub(crate) fn load(&self, disk: &dyn Disk, data_directory: &Path) {
         let found = read(disk, &data_directory.join(DIRECTORY)).unwrap_or_default();
         let mut segments = self.segments.lock();
-        segments.extend(found.into_iter().map(|key| (key, false)));
+        segments.extend(found.into_iter().map(|(log, base)| ((log, base), DamagedSegment::found(log, base))));
         self.count.store(segments.len(), Ordering::Release);
     }
 
@@ -69,7 +76,7 @@ impl Damages {
         if segments.len() >= ENTRIES_MAX || segments.contains_key(&(log, base)) {
             return false;
         }
-        segments.insert((log, base), false);
+        segments.insert((log, base), DamagedSegment::found(log, base));
         self.changed(segments.len());
         drop(segments);
         if let Some(wake) = self.waker.get() {
@@ -89,7 +96,13 @@ impl Damages {
     /// Notes whether the damaged records of a segment are lost.
     pub(crate) fn set_lost(&self, log: LogId, base: Offset, is_lost: bool) {
         if let Some(known) = self.segments.lock().get_mut(&(log, base)) {
-            *known = is_lost;
+            known.is_lost = is_lost;
+        }
+    }
+
+    pub(crate) fn set_unreplicated(&self, log: LogId, base: Offset, is_unreplicated: bool) {
+        if let Some(known) = self.segments.lock().get_mut(&(log, base)) {
+            known.is_unreplicated = is_unreplicated;
         }
     }
 
@@ -98,17 +111,13 @@ impl Damages {
         if self.count.load(Ordering::Acquire) == 0 {
             return Vec::new();
         }
-        self.segments
-            .lock()
-            .iter()
-            .map(|((log, base), is_lost)| DamagedSegment { log: *log, base: *base, is_lost: *is_lost })
-            .collect()
+        self.segments.lock().values().copied().collect()
     }
 
     /// Whether a log has damaged records that another replica may have.
     pub(crate) fn is_damaged(&self, log: LogId) -> bool {
         self.count.load(Ordering::Acquire) > 0
-            && self.segments.lock().range((log, Offset::MIN)..=(log, Offset::MAX)).any(|(_, is_lost)| !is_lost)
+            && self.segments.lock().range((log, Offset::MIN)..=(log, Offset::MAX)).any(|(_, known)| !known.is_lost)
     }
 
     /// Whether a log has damaged records.

@@ -144,6 +144,22 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
+/// True if a name leads to no file, or to none that this process can open.
+pub(crate) fn cannot_be_opened(error: &io::Error) -> bool {
+    use io::ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
+    matches!(error.kind(), NotFound | PermissionDenied | IsADirectory | NotADirectory)
+}
+
+/// True if the device cannot read a sector.
+pub(crate) fn is_bad_sector(error: &io::Error) -> bool {
+    rustix::io::Errno::from_io_error(error) == Some(rustix::io::Errno::IO)
+}
+
+/// Syncs the directory of a log, unless it was removed from outside: the log then finds its files missing.
+pub(crate) fn sync_if_there(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+    disk.sync_directory(directory).or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}
+
 /// True if the process, or the system, has no file descriptor left. That passes when others are closed.
 pub fn lacks_descriptors(error: &io::Error) -> bool {
     use rustix::io::Errno;

@@ -25,7 +25,7 @@ pub use damage::DamagedSegment;
 pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError};
 pub use partition::{Admission, NonEmptyBatches, first_in_batch};
 pub use partition::{Append, Appended, Behind, Checked, FileRange, LogConfig, MendError, PartitionLog, Piece, Place, ReadOutcome, ReadRequest, Replicate, TimestampOffset};
-pub use partition::{Compact, CompactError, Compacted, SegmentCopy, Throttle};
+pub use partition::{Compact, CompactError, Compacted, Inspected, RepairTerms, SegmentCopy, Throttle};
 #[cfg(feature = "mutations")]
 pub use storage::Mutation;
 pub use storage::{Pressure, Recovered, Storage, StorageOptions, wal_file_bytes};

@@ -371,6 +371,11 @@ impl Storage {
         self.shared.damages.set_lost(log, base, is_lost);
     }
 
+    /// Sets [`DamagedSegment::is_unreplicated`].
+    pub fn set_unreplicated(&self, log: LogId, base: Offset, is_unreplicated: bool) {
+        self.shared.damages.set_unreplicated(log, base, is_unreplicated);
+    }
+
     /// Has the next start know which segments are damaged.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ pub mod bank;
 pub mod cluster;
 pub mod crash;
 pub mod disk;
+pub mod lost_files;
 pub mod model;
 pub mod random;
 pub mod tier;

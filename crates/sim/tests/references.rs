@@ -12,6 +12,7 @@ use chronik_log::{
 use chronik_sim::disk::{Faults, SimDisk, Stop};
 use chronik_sim::random::Random;
 use chronik_state::ids::{LogId, TopicId};
+use chronik_state::rule::{Rule, without};
 
 const LARGE: usize = 300 << 10;
 const SMALL: usize = 100;
@@ -275,7 +276,10 @@ fn a_segment_is_removed_only_when_recovery_does_not_look_for_its_batches() {
         assert_eq!(log.segments(2).unwrap(), [2]);
         node.restart(Stop::PowerCut).log(0).log_end_offset()
     };
-    assert_eq!([None, Some(Mutation::PruneBeforeMark)].map(end_after_crash), [3, 1]);
+    assert_eq!(end_after_crash(None), 3);
+    // Earlier versions take a missing segment for a torn write.
+    let ends = || [None, Some(Mutation::PruneBeforeMark)].map(end_after_crash);
+    assert_eq!(without(Rule::LostFilesKeepTheLogEnd, ends), [3, 1]);
 }
 
 #[test]

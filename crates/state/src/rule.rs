@@ -185,6 +185,20 @@ pub enum Rule {
     FillersKeepEpochs,
     /// A replica that truncates compacted records copies the log again. Else it lacks the values that they had replaced.
     TruncatedCompactionIsCopiedAgain,
+    /// A copy of a compacted log is dropped if the new leader lacks the records that had replaced its values. Else it lacks these keys.
+    CopiesNeedTheirReplacements,
+    /// A follower whose log ends before its leader's purged offset copies the log again. Else it keeps deleted keys.
+    MissedTombstonesDropTheLog,
+    /// A delete horizon starts anew when this replica, and when the last one, has removed the old values. Else readers miss the deletion.
+    HorizonsFollowTheLastValue,
+    /// A damaged segment of a compacted log is written anew. Batches of another replica do not fit in the place of its own.
+    CompactedSegmentsAreCopied,
+    /// A repair ends where the log leaves the leader's. Else it waits for ever for records that no other replica has.
+    RepairsEndAtDivergence,
+    /// A segment that lacks durable bytes is damaged, not torn by a crash. Else the log ends before acknowledged records.
+    LostFilesKeepTheLogEnd,
+    /// A leader that has lost records which an eligible leader never got resigns. Else no follower gets past them.
+    UnreplicatedDamageResigns,
     /// A new coordinator sends the markers of decided transactions again. Else they stay open in some partitions.
     LoadResendsMarkers,
     /// A new producer gets its epoch after the open transaction is aborted. Else its commit includes the records of its predecessor.

@@ -259,18 +259,15 @@ def a_repair_outlasts_a_lost_tail(cx):
 
 
 @case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
-def a_move_ends_a_stuck_repair(cx):
+def a_repair_ends_at_the_tail(cx):
     """The same, but the new leader has compacted the damaged part."""
     cluster, topic = cx.cluster, on_two_nodes(cx, {**COMPACT, "min.insync.replicas": "2"})
     for value in ("replaced", "committed"):
         produce_all(cx.producer(), topic, pairs(2, value))
     eventually(lambda: compact(cx, cluster[2]) and stored_records(cx, cluster[2], topic) == 2, "node 2 has compacted")
     damage_and_depose(cx, topic)
-    fix = "reassign the partition away from this node and back"
-    eventually(lambda: fix in cluster[1].log_path.read_text(), "node 1 names the fix", timeout_s=60)
-    for replicas in ([2, 3], [1, 2]):
-        move(cluster[2], topic, replicas)
-        arrives(cluster, topic, replicas)
+    eventually(lambda: "the damaged segment is repaired" in cluster[1].log_path.read_text(), "node 1 is repaired", timeout_s=60)
+    cluster.wait_in_sync(topic)
     cluster[2].stop()
     equal(values(cx, topic), ["committed"] * 2)
 

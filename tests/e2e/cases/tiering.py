@@ -7,7 +7,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import KafkaError, KafkaException
-from harness import acls, commands, http, share, transactions
+from harness import acls, commands, disk, http, share, transactions
 from harness.applications import SOURCES, Application
 from harness.context import equal, eventually
 from harness.messages import values_of
@@ -183,6 +183,19 @@ def broker_configs_apply(cx):
     topic.until_tiered()
     topic.alter({"log.local.retention.ms": "1"}, node)
     topic.until(EARLIEST_LOCAL, lambda offset: offset == topic.end)
+
+
+@tiering_case
+def the_store_replaces_a_lost_segment(cx):
+    node, _, topic = in_directory(cx, {"local.retention.bytes": "-2"})
+    topic.write(400)
+    topic.until(LATEST_TIERED, lambda offset: offset > 0)
+    directory = disk.directory(node, topic.name, disk.topic_id(cx, topic.name), 0)
+    node.stop()
+    min(directory.glob("*.log")).unlink()
+    node.start()
+    topic.until(EARLIEST_LOCAL, lambda offset: offset > 0)
+    topic.check()
 
 
 @tiering_case

@@ -224,9 +224,13 @@ fn hearing(node: &Node) -> HearingReport {
 }
 
 fn damaged_replicas(node: &Node) -> Vec<DamagedReplica> {
-    let mut logs: Vec<LogId> = node.storage.damaged_segments().iter().filter(|segment| !segment.is_lost).map(|segment| segment.log).collect();
-    logs.dedup();
-    logs.iter().map(|id| DamagedReplica { topic_id: id.topic.0.to_vec(), partition: id.partition }).collect()
+    let mut segments = node.storage.damaged_segments();
+    segments.retain(|segment| !segment.is_lost);
+    let replica = |of_log: &[chronik_log::DamagedSegment]| {
+        let (LogId { topic, partition }, is_unreplicated) = (of_log[0].log, of_log.iter().any(|segment| segment.is_unreplicated));
+        DamagedReplica { topic_id: topic.0.to_vec(), partition, is_unreplicated }
+    };
+    segments.chunk_by(|one, next| one.log == next.log).map(replica).collect()
 }
 
 /// Leaves in good order: others lead first, the metadata and the partitions.

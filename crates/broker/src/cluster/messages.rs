@@ -315,6 +315,9 @@ pub(crate) struct DamagedReplica {
     pub(crate) topic_id: Vec<u8>,
     #[prost(int32, tag = "2")]
     pub(crate) partition: i32,
+    /// A replica with all committed records never got the damaged ones.
+    #[prost(bool, tag = "3")]
+    pub(crate) is_unreplicated: bool,
 }
 
 /// A disk has too little free space for its node to take records.

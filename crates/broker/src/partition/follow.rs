@@ -10,11 +10,12 @@ use chronik_log::batch::ValidBatch;
 use chronik_log::{AppendError, CutError, Fatal, Replicate as AppendReplica, SyncClass};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::configs::SyncPolicy;
-use chronik_state::partition::compaction::truncation_drops_log;
+use chronik_state::partition::compaction::Truncation;
 use chronik_state::partition::follower::{Effects, Follower, Misfit};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
 
+use super::copy_source::Copying;
 use super::role::Role;
 use super::tiered::Source;
 use super::{Aftermath, Partition};
@@ -26,6 +27,7 @@ pub(super) struct Following {
     pub(super) leader: BrokerId,
     pub(super) follower: Follower,
     pub(super) source: Source,
+    pub(super) copying: Copying,
     /// Waits to be sent.
     ask: Option<Replicate>,
     /// Waits to be sent.
@@ -77,7 +79,7 @@ pub(crate) enum FollowError {
 
 impl Following {
     pub(super) fn of(leader: BrokerId, follower: Follower, unclean_epoch: LeaderEpoch) -> Self {
-        Following { leader, follower, source: Source::Leader, ask: None, confirms: false, farewell: None, told: Told::default(), unclean_epoch, has_refused: false }
+        Following { leader, follower, source: Source::Leader, copying: Copying::default(), ask: None, confirms: false, farewell: None, told: Told::default(), unclean_epoch, has_refused: false }
     }
 
     pub(super) fn high_watermark(&self) -> Offset {
@@ -113,7 +115,7 @@ impl Following {
     fn asks(&mut self, ask: Replicate) {
         self.told = Told { written_end_offset: ask.log_end_offset, durable_end_offset: ask.durable_end_offset };
         self.confirms = false;
-        self.ask = Some(ask);
+        self.ask = Some(self.copying.question(ask));
     }
 
     /// Ends the session, as records of this log are damaged.
@@ -235,6 +237,10 @@ impl Partition {
             return Ok(Followed::default());
         }
         following.follower.on_log_start(self.log.log_start_offset());
+        if let Some(checked) = self.check_copy_source(following, answer) {
+            self.show(&role);
+            return checked;
+        }
         if self.keeps_committed(following, answer) {
             return Ok(Followed { rests: true, ..Followed::default() });
         }
@@ -317,7 +323,8 @@ impl Partition {
         let mut followed = Followed { misfit: fits.err(), ..Followed::default() };
         let mut ready = effects.ask.is_some();
         effects.ask.into_iter().for_each(|ask| following.asks(ask));
-        followed.appended = match self.append_all(&batches[..effects.append]) {
+        let batches = &batches[..effects.append];
+        followed.appended = match self.note_copy_source(following, frame, batches).and_then(|()| self.append_all(batches)) {
             Ok(appended) => appended,
             Err(AppendError::Fatal(fatal)) => return Err(fatal.into()),
             Err(error) => {
@@ -404,13 +411,12 @@ impl Partition {
         } else if offset < log_end_offset {
             tracing::info!(partition = %self.id, offset, log_end_offset, "truncating records that the leader does not have");
         }
-        // A replica that has copied a compacted log does not know how far its leader had compacted it.
-        // After a crash its high watermark is that of the last checkpoint; a compacted batch above it shows that it is too low.
-        // Without unclean elections that is harmless, and the replica may be an eligible leader, which must keep its log.
-        let is_too_low = || {
-            self.settings().unclean_elections && offset < log_end_offset && self.log.has_compacted_batches(high_watermark..offset, now_ms()).unwrap_or(false)
+        let drops_log = || {
+            let (source, allows_unclean_elections) = (self.log.copy_source().unwrap_or(None), self.settings().unclean_elections);
+            let truncation = Truncation { offset, log_end_offset, high_watermark, source, allows_unclean_elections };
+            truncation.drops_log(|offsets| self.log.has_compacted_batches(offsets, now_ms()).unwrap_or(false))
         };
-        if self.settings().compact && (truncation_drops_log(offset, high_watermark) || is_too_low()) {
+        if self.settings().compact && drops_log() {
             return self.log.reset_to(self.log.log_start_offset());
         }
         self.log.truncate_to(offset, now_ms()).inspect(|()| _ = self.rebuilds_transactions())

@@ -5,6 +5,7 @@
 //! that is over. What a leader does for its followers is in `lead.rs`, what a follower does in `follow.rs`.
 
 pub(crate) mod append;
+mod copy_source;
 pub(crate) mod examine;
 pub(crate) mod find;
 pub(crate) mod follow;

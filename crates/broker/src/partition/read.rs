@@ -29,6 +29,8 @@ pub(crate) struct Wanted {
     pub(crate) read_committed: bool,
     /// Also the batches without records, and none of them changed.
     pub(crate) as_stored: bool,
+    /// Another replica repairs its log, and gets the stored batches up to the log end: the high watermark may be waiting for it.
+    pub(crate) is_repair: bool,
 }
 
 /// What it got.
@@ -111,6 +113,7 @@ impl Partition {
         }
         let last_stable_offset = self.log.last_stable_offset(high_watermark);
         let end_offset = if wanted.read_committed { last_stable_offset } else { high_watermark };
+        let end_offset = if wanted.is_repair { self.log.log_end_offset() } else { end_offset };
         let log_start_offset = self.start_offset();
         let diverging = self.divergence(wanted, log_start_offset).map_err(NotGiven::Log)?;
         let mut given = Given {

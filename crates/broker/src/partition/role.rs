@@ -160,6 +160,9 @@ impl Partition {
                 // A new leader counts its whole log as written. A disk that fails here has stopped the storage.
                 let _ = self.log.write_references();
             }
+            if agreed.in_sync.len() == 1 {
+                self.end_copying();
+            }
             // Before anyone is answered: an epoch without a record still ends the one before it.
             self.log.begin_epoch(leader_epoch);
             let lag_max_ms = self.link.get().map_or(LAG_MAX_MS, |link| link.shared.lag_max_ms);
@@ -203,6 +206,9 @@ impl Partition {
                 high_watermark,
             };
             let mut following = Following::of(leader, Follower::follow(begins), unclean_epoch);
+            if !agreed.in_sync.contains(&broker_id) {
+                following.copying = self.begin_copying(leader_epoch);
+            }
             if self.log.is_damaged() && !agreed.in_sync.contains(&broker_id) {
                 following.withdraw();
             }

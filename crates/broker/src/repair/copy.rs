@@ -1,68 +1,60 @@
-//! Chooses between overwriting damaged batches and, in a compacted log, copying the rest of their segment.
+//! Gives a log the batches of another replica, and fetches the rest of a segment that has to be copied.
 
-use bytes::Bytes;
 use chronik_log::batch::batches;
-use chronik_log::{CompactError, MendError, PartitionLog, Place, UpkeepError};
+use chronik_log::{CompactError, MendError, PartitionLog, Place, RepairTerms, SegmentCopy};
+use chronik_state::ids::{LeaderEpoch, Offset};
+use chronik_state::partition::compaction::CopySource;
 
-use super::peer::{self, Answer, Route};
+use super::peer::{self, Answer, Records, Route};
 use crate::node::{Node, now_ms};
 
-/// Repairs the damage at `place`. `records` are the batches that the replica on `route` has there.
-pub(super) async fn repair(
-    node: &Node,
-    log: &PartitionLog,
-    place: Place,
-    route: &Route,
-    records: Bytes,
-) -> Result<(), MendError> {
-    let is_allowed = node.metadata.image().allows_compaction();
-    let is_source_compacted = batches(&records).flatten().any(|batch| batch.is_compacted());
-    let may_differ = (is_allowed
-        && node.partitions.partition(log.id()).is_some_and(|partition| partition.settings().compact))
-        || log.compacted_end_offset()? > 0
-        || is_source_compacted;
-    if !may_differ {
-        match log.mend(place, &records, now_ms()) {
-            // This replica may have copied a compacted log before the policy was changed.
-            Err(MendError::Unlike) if is_allowed => {}
-            mended => return mended,
-        }
-    }
-    match copy(node, log, place, route, &records).await {
-        Ok(()) => Ok(()),
-        // The log cannot be opened because its active segment is damaged, which no pass of this replica has rewritten.
-        Err(CompactError::Read(_)) => log.mend(place, &records, now_ms()),
-        // The segment may end with records that the leader lacks, which a follower truncates only after its repair. Batches that
-        // neither replica has compacted are equal, so the damaged ones alone can be replaced.
-        Err(CompactError::Interrupted) if !is_source_compacted && log.compacted_end_offset()? <= place.offset => {
-            match log.mend(place, &records, now_ms()) {
-                Err(MendError::Unlike) => Err(MendError::Postponed(CompactError::Interrupted)),
-                mended => mended,
-            }
-        }
-        Err(CompactError::Unlike | CompactError::SegmentTooLarge) => Err(MendError::Unlike),
-        Err(CompactError::Write(UpkeepError::Fatal(fatal))) => Err(fatal.into()),
-        Err(error) => Err(MendError::Postponed(error)),
-    }
+/// One step of a repair from one replica.
+pub(super) struct Transfer<'a> {
+    pub(super) node: &'a Node,
+    pub(super) log: &'a PartitionLog,
+    pub(super) route: &'a Route,
+    pub(super) leader_epoch: LeaderEpoch,
+    /// See [`RepairTerms::shared_end_offset`].
+    pub(super) shared_end_offset: Offset,
 }
 
-async fn copy(
-    node: &Node,
-    log: &PartitionLog,
-    place: Place,
-    route: &Route,
-    records: &[u8],
-) -> Result<(), CompactError> {
-    let mut copy = log.copy_segment(place, now_ms())?;
-    if copy.next_offset().is_some() {
-        copy.extend(records)?;
-    }
-    while let Some(offset) = copy.next_offset() {
-        match peer::fetch(node, route, log.id(), offset).await {
-            Ok(Answer::Records(records)) => copy.extend(&records)?,
-            Ok(Answer::None) => return Err(CompactError::Unlike),
-            Ok(Answer::Later) | Err(_) => return Err(CompactError::Interrupted),
+impl Transfer<'_> {
+    /// Repairs the damage at `place`. `records` are the batches that the replica has there.
+    pub(super) async fn repair(&self, place: Place, records: &Records) -> Result<(), MendError> {
+        let Transfer { node, log, shared_end_offset, .. } = *self;
+        let terms = RepairTerms {
+            is_topic_compacted: node.partitions.partition(log.id()).is_some_and(|known| known.settings().compact),
+            allows_compaction: node.metadata.image().allows_compaction(),
+            shared_end_offset,
+            now_ms: now_ms(),
+        };
+        let Some(copy) = log.repair(place, &records.bytes, terms)? else { return Ok(()) };
+        match self.complete(copy, records).await {
+            Err(CompactError::Interrupted) => log.repair_without_copy(place, &records.bytes, terms),
+            completed => Ok(completed?),
         }
     }
-    copy.finish()
+
+    async fn complete(&self, mut copy: SegmentCopy<'_>, first: &Records) -> Result<(), CompactError> {
+        let mut source = self.source_of(first);
+        while let Some(offset) = copy.next_offset() {
+            match peer::fetch(self.node, self.route, self.log.id(), offset).await {
+                Ok(Answer::Records(records)) => {
+                    copy.extend(&records.bytes)?;
+                    source = self.source_of(&records).or(source);
+                }
+                Ok(Answer::None) => return Err(CompactError::Unlike),
+                Ok(Answer::Behind | Answer::Later) | Err(_) => return Err(CompactError::Interrupted),
+            }
+        }
+        if let Some(source) = source {
+            self.log.note_copy_source(source, true, now_ms())?;
+        }
+        copy.finish()
+    }
+
+    fn source_of(&self, records: &Records) -> Option<CopySource> {
+        let is_compacted = batches(&records.bytes).flatten().any(|batch| batch.is_compacted());
+        is_compacted.then_some(CopySource { end_offset: records.high_watermark, leader_epoch: self.leader_epoch })
+    }
 }

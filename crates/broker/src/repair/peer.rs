@@ -5,13 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use chronik_state::ids::{BrokerId, LogId, Offset};
+use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::record::BrokerRecord;
+use chronik_state::partition::epochs::EpochEnd;
 use chronik_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use chronik_wire::messages::fetch_response::PartitionData;
 use chronik_wire::messages::{FetchRequest, FetchResponse};
 use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 use tokio::time::timeout;
 
+use crate::api::fetch::sessions::REPAIRING_REPLICA;
 use crate::cluster::client_port;
 use crate::config::HostPort;
 use crate::dispatch::origin::Origin;
@@ -35,11 +38,26 @@ const FRAME_BYTES_MAX: usize = 1 << 30;
 #[derive(Debug)]
 pub(super) enum Answer {
     /// Whole batches, the first of which begins at or before the offset.
-    Records(Bytes),
+    Records(Records),
     /// It does not have them: they are damaged there too, or deleted.
     None,
+    /// Its log ends before them.
+    Behind,
     /// It cannot say now.
     Later,
+}
+
+#[derive(Debug)]
+pub(super) struct Records {
+    pub(super) bytes: Bytes,
+    pub(super) high_watermark: Offset,
+}
+
+/// What the leader says of the end of this replica's log.
+pub(super) struct Compared {
+    /// Where the epoch of the last record ends in the leader's log, if the leader does not have that record.
+    pub(super) diverging: Option<EpochEnd>,
+    pub(super) log_start_offset: Offset,
 }
 
 /// A way to send requests to another replica.
@@ -74,26 +92,50 @@ fn addresses(broker: &BrokerRecord) -> Vec<HostPort> {
 
 /// Asks for the records from `offset` on.
 pub(super) async fn fetch(node: &Node, route: &Route, log: LogId, offset: Offset) -> io::Result<Answer> {
-    let frame = timeout(PATIENCE, exchange(node, route, &request(log, offset)))
-        .await
-        .map_err(|_| io::ErrorKind::TimedOut)??;
-    let (_, response) = decode_response::<FetchResponse>(frame, FETCH_VERSION).map_err(io::Error::other)?;
-    let partition = response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
-    let Some(partition) = partition.filter(|_| response.error_code == 0) else { return Ok(Answer::Later) };
+    let wanted =
+        message!(FetchPartition { partition: log.partition, fetch_offset: offset, partition_max_bytes: BYTES });
+    let Some(PartitionData { error_code, records, high_watermark, .. }) = ask(node, route, log, wanted).await? else {
+        return Ok(Answer::Later);
+    };
     let lacks =
         [ErrorCode::CorruptMessage, ErrorCode::KafkaStorageError, ErrorCode::OffsetOutOfRange].map(ErrorCode::code);
-    Ok(match partition.records {
-        Some(records) if partition.error_code == 0 && !records.is_empty() => Answer::Records(records),
-        _ if lacks.contains(&partition.error_code) => Answer::None,
+    Ok(match records {
+        Some(bytes) if error_code == 0 && !bytes.is_empty() => Answer::Records(Records { bytes, high_watermark }),
+        _ if lacks.contains(&error_code) => Answer::None,
+        _ if error_code == 0 || error_code == ErrorCode::OffsetNotAvailable.code() => Answer::Behind,
         _ => Answer::Later,
     })
 }
 
-fn request(log: LogId, offset: Offset) -> FetchRequest {
-    let partition =
-        message!(FetchPartition { partition: log.partition, fetch_offset: offset, partition_max_bytes: BYTES });
-    let topic = message!(FetchTopic { topic_id: Uuid::from_bytes(log.topic.0), partitions: vec![partition] });
-    message!(FetchRequest { max_wait_ms: 0, min_bytes: 0, max_bytes: BYTES, session_epoch: -1, topics: vec![topic] })
+/// Asks the leader of `current_leader_epoch` whether it has a log that ends with this epoch and offset (KIP-595).
+pub(super) async fn compare(
+    node: &Node,
+    route: &Route,
+    log: LogId,
+    current_leader_epoch: LeaderEpoch,
+    (last_fetched_epoch, fetch_offset): (LeaderEpoch, Offset),
+) -> Option<Compared> {
+    let wanted =
+        message!(FetchPartition { partition: log.partition, current_leader_epoch, fetch_offset, last_fetched_epoch });
+    let answer = ask(node, route, log, wanted).await.ok()?.filter(|answer| answer.error_code == 0)?;
+    let end = EpochEnd { epoch: answer.diverging_epoch.epoch, end_offset: answer.diverging_epoch.end_offset };
+    Some(Compared { diverging: Some(end).filter(|end| end.end_offset >= 0), log_start_offset: answer.log_start_offset })
+}
+
+async fn ask(node: &Node, route: &Route, log: LogId, wanted: FetchPartition) -> io::Result<Option<PartitionData>> {
+    let topic = message!(FetchTopic { topic_id: Uuid::from_bytes(log.topic.0), partitions: vec![wanted] });
+    let request = message!(FetchRequest {
+        replica_id: REPAIRING_REPLICA,
+        max_wait_ms: 0,
+        min_bytes: 0,
+        max_bytes: BYTES,
+        session_epoch: -1,
+        topics: vec![topic]
+    });
+    let frame = timeout(PATIENCE, exchange(node, route, &request)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+    let (_, response) = decode_response::<FetchResponse>(frame, FETCH_VERSION).map_err(io::Error::other)?;
+    let partition = response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
+    Ok(partition.filter(|_| response.error_code == 0))
 }
 
 async fn exchange(node: &Node, route: &Route, request: &FetchRequest) -> io::Result<Bytes> {

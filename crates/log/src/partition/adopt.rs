@@ -6,12 +6,13 @@ use std::io;
 use std::path::PathBuf;
 
 use chronik_state::ids::{Offset, TimestampMs};
+use chronik_state::partition::damage::is_file_lost;
 use rustc_hash::FxHashSet;
 
 use super::cut::Cut;
 use super::{PartitionLog, Segment, State};
 use crate::batch::{BatchView, total_bytes};
-use crate::disk::{FileHandle, OpenMode};
+use crate::disk::{FileHandle, OpenMode, cannot_be_opened};
 use crate::errors::StorageError;
 use crate::storage::Mutation;
 use crate::wal::entry::EntryKind;
@@ -44,6 +45,8 @@ pub(crate) struct Verifier {
 
 impl PartitionLog {
     /// Whether the segment holds the batch of a reference, and the tail before it. They are durable then.
+    ///
+    /// Also true if the file has lost more than a crash can take. The batch may have been acknowledged, so it counts as damaged.
     pub(crate) fn verify_reference(
         &self,
         entry: &ReplayedEntry,
@@ -53,7 +56,7 @@ impl PartitionLog {
         let lacks = |mutation| self.shared.options.lacks(mutation);
         let segment = Segment::new(&self.directory(), place.base, &self.shared.open_files);
         let failed = |error| StorageError::io("verifying", segment.path())(error);
-        let Some(file) = self.open_synced(&segment, verifier).map_err(failed)? else { return Ok(false) };
+        let file = self.open_synced(&segment, verifier).map_err(failed)?;
 
         let state = self.state.lock();
         let tail = state.tail.iter().filter(|batch| batch.base_offset >= place.base);
@@ -63,9 +66,8 @@ impl PartitionLog {
         let Some(start) = end.checked_sub((tail_bytes + batch_bytes) as u64) else {
             return Err(self.contradiction(entry, format!("its batch cannot end at byte {end} of a segment")));
         };
-        if file.length().map_err(failed)? < end {
-            return Ok(false);
-        }
+        let length = file.as_ref().map(|file| file.length()).transpose().map_err(failed)?;
+        let Some(file) = file.filter(|_| length >= Some(end)) else { return Ok(is_file_lost(length, start)) };
         verifier.buffer.resize(tail_bytes + batch_bytes, 0);
         file.read_at(&mut verifier.buffer, start).map_err(failed)?;
 
@@ -111,16 +113,9 @@ impl PartitionLog {
     /// Finds the segments up to the last batch that a reference spoke of. They may be gone, if the log begins behind them.
     pub(super) fn adopt_segments(&self, state: &mut State, end: ReferredEnd) -> Result<(), StorageError> {
         let later = self.open_for_cut(state, end.cut.base).map_err(|error| self.unreadable(error))?;
+        self.add_missing_for(state, end.cut);
         let opened = state.opened.as_mut().expect("just opened");
         let is_there = opened.sealed.iter().any(|segment| segment.base == end.cut.base);
-        if !is_there && self.log_start_offset() < end.cut.offset {
-            // Nothing is removed: what is there may be all that is left.
-            let what = format!(
-                "the write-ahead log refers to a segment that begins at offset {}, and it is missing",
-                end.cut.base
-            );
-            return Err(StorageError::Damaged { path: self.directory(), position: 0, what });
-        }
         let mut removed = if is_there {
             self.cut_segments(state, end.cut, end.first_append_ms, Some(end.max_timestamp))
                 .map_err(|error| self.unreadable(error))?
@@ -141,10 +136,10 @@ impl PartitionLog {
             .ok_or_else(|| self.contradiction(entry, "expected a batch and its place".to_owned()))
     }
 
-    /// None if the file is missing.
+    /// None if the file is missing, or cannot be opened.
     fn open_synced(&self, segment: &Segment, verifier: &mut Verifier) -> io::Result<Option<FileHandle>> {
         let file = match self.shared.disk.open(segment.path(), OpenMode::Existing) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if cannot_be_opened(&error) => return Ok(None),
             file => file?,
         };
         // After a kill the bytes may be in the page cache only.

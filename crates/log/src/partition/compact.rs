@@ -9,6 +9,7 @@
 
 mod clean;
 mod copy;
+mod discard;
 mod keys;
 mod output;
 mod progress;
@@ -90,6 +91,8 @@ pub(super) struct Compaction {
     progress: Progress,
     /// The last survey, so that an idle log stays closed.
     survey: Option<(Shape, Survey)>,
+    /// The progress has a newer source than its file.
+    is_unsaved: bool,
 }
 
 /// Changes whenever the segments do: log start, log end, base of the active segment, truncations.
@@ -115,7 +118,7 @@ impl PartitionLog {
         if let Some((_, survey)) = known.survey.as_ref().filter(|(surveyed, _)| *surveyed == shape) {
             return Ok(survey.clone());
         }
-        let Progress { clean_offset, tombstones, .. } = known.progress;
+        let Progress { clean_offset, settled_offset, tombstones, .. } = known.progress;
         self.ensure_open(&mut state, now_ms)?;
         drop(state);
         let writer = self.segments_writer.lock();
@@ -126,7 +129,8 @@ impl PartitionLog {
         let views = sealed.iter().map(|view| (view, false)).chain(active.iter().map(|view| (view, true)));
         let views = views.filter(|(view, _)| view.bounds.length > 0 && view.bounds.end > start);
         let segments = views.map(|(view, is_active)| self.facts_of(view, is_active)).collect();
-        let survey = Survey { segments, clean_offset: clean_offset.max(start), tombstones };
+        let (clean_offset, settled_offset) = (clean_offset.max(start), settled_offset.max(start));
+        let survey = Survey { segments, clean_offset, settled_offset, tombstones };
         let mut state = self.state.lock();
         self.recount_compacted(&mut state, now_ms)?;
         self.compaction(&mut state)?.survey = Some((shape, survey.clone()));

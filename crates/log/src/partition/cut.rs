@@ -12,6 +12,7 @@ use super::adopt::ReplayedEnd;
 use super::mend::is_damage;
 use super::{Opened, PartitionLog, State};
 use crate::checkpoint::ActiveRow;
+use crate::disk::{cannot_be_opened, sync_if_there};
 use crate::errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError};
 use crate::storage::Shared;
 use crate::wal::entry::{EntryKind, offset_payload};
@@ -138,7 +139,7 @@ impl PartitionLog {
         }
         if !removed.is_empty() {
             let directory = self.directory();
-            disk.sync_directory(&directory).map_err(|error| self.shared.sync_error(&directory, &error))?;
+            sync_if_there(disk, &directory).map_err(|error| self.shared.sync_error(&directory, &error))?;
         }
         drop(removed);
         self.shared.release(held);
@@ -189,7 +190,8 @@ impl PartitionLog {
             self.remove_progress().map_err(StorageError::io("resetting", &self.directory()))?;
         }
         let mut removed = self.open_for_cut(state, cut.base).map_err(|error| self.unreadable(error))?;
-        removed.extend(self.cut_segments(state, cut, 0, None).map_err(|error| self.unreadable(error))?);
+        self.add_missing_for(state, cut);
+        removed.extend(self.cut_segments(state, cut, 0, Some(-1)).map_err(|error| self.unreadable(error))?);
         for segment in removed {
             segment.remove(self.shared.disk.as_ref()).map_err(StorageError::io("removing", segment.path()))?;
         }
@@ -227,7 +229,14 @@ impl PartitionLog {
             return Err(bounds_error(offset, bounds));
         }
         self.ensure_open(&mut state, now_ms)?;
-        let cut = self.find_cut(&mut state, offset, now_ms)?.not_before(bounds.0);
+        let cut = match self.find_cut(&mut state, offset, now_ms) {
+            Err(CutError::Read(error)) if is_damage(&error) => {
+                self.note_damage(&error);
+                self.find_cut_before_damage(&state, offset, now_ms).ok_or(error)?
+            }
+            cut => cut?,
+        };
+        let cut = cut.not_before(bounds.0);
         let lsn = self.log_decision(&mut state, EntryKind::Truncate, &cut.encode())?;
         let removed = self.apply_cut(&mut state, cut, now_ms, lsn);
         let removed = removed.map_err(|error| self.shared.wal.stop(Fatal::damaged(&error)))?;
@@ -240,7 +249,7 @@ impl PartitionLog {
         }
         if !removed.is_empty() {
             let directory = self.directory();
-            disk.sync_directory(&directory).map_err(|error| self.shared.wal.stop(Fatal::io("syncing", &directory, &error)))?;
+            sync_if_there(disk, &directory).map_err(|error| self.shared.wal.stop(Fatal::io("syncing", &directory, &error)))?;
         }
         Ok(())
     }
@@ -289,6 +298,21 @@ impl PartitionLog {
                 Ok(Cut { offset, base, position: place.position as u32 })
             }
         }
+    }
+
+    /// Finds a cut without reading the records that it removes. `None` if the segment that would end the log is damaged before it.
+    fn find_cut_before_damage(&self, state: &State, offset: Offset, now_ms: TimestampMs) -> Option<Cut> {
+        if offset <= self.log_start_offset() {
+            return Some(Cut { offset, base: NOTHING, position: 0 });
+        }
+        let ((segment, _), context) = (state.opened.as_ref()?.holding(offset - 1)?, self.context(state, now_ms));
+        let (length, mut cut) = (self.file_length(&segment).ok()?, None);
+        let _ = segment.verify(0, length, length, &context, segment.base, |batch| {
+            if batch.last_offset + 1 == offset {
+                cut = Some(Cut { offset, base: segment.base, position: (batch.position + batch.bytes) as u32 });
+            }
+        });
+        cut
     }
 
     /// Cuts; returns the segments whose files are to go.
@@ -349,23 +373,25 @@ impl PartitionLog {
         state.unsynced.retain(|segment| !Arc::ptr_eq(segment, &last));
         state.unsynced.push(Arc::clone(&active));
         state.opened.as_mut().expect("opened by the caller").active = Some(Arc::clone(&active));
-        let file_length = self.file_length(&active)?;
-        let length = if cut.position > 0 && active.base == cut.base { u64::from(cut.position) } else { file_length };
-        if length > file_length {
-            return Err(active.corrupt(file_length, format!("the log was truncated at byte {length}, which is beyond the end of this file")));
-        }
+        let length = if cut.position > 0 && active.base == cut.base { u64::from(cut.position) } else { self.file_length(&active)? };
         let context = self.context(state, now_ms);
         let expected = Bounds { length, index_length: 0, end: cut.offset, max_timestamp: -1 };
-        let bounds = match (active.cut_index(expected, &context), max_timestamp) {
-            (Err(error), Some(max_timestamp)) if is_damage(&error) => {
-                self.note_damage(&error);
-                active.index(context.disk.as_ref()).and_then(|index| index.set_length(0)).map_err(|error| active.io(error))?;
+        let indexed = self.lacks_bytes(&active, length).map_or_else(|| active.cut_index(expected, &context), Err);
+        let bounds = match (indexed, max_timestamp) {
+            (Err(error), Some(max_timestamp)) => {
+                self.tolerate(error)?;
+                state.roll_next = true;
+                let emptied = active.index(context.disk.as_ref()).and_then(|index| index.set_length(0));
+                emptied.or_else(|error| self.tolerate(active.io(error)))?;
                 Bounds { max_timestamp, ..expected }
             }
             (bounds, _) => bounds?,
         };
         // Entries of what was cut must not come back after a crash, as entries of what will be written there.
-        active.sync_index(context.disk.as_ref()).map_err(|error| active.io(error))?;
+        active.sync_index(context.disk.as_ref()).or_else(|error| match cannot_be_opened(&error) {
+            true => Ok(()),
+            false => Err(active.io(error)),
+        })?;
         state.active = Some(ActiveRow {
             base: active.base,
             length: bounds.length,
@@ -379,7 +405,7 @@ impl PartitionLog {
     }
 
     fn file_length(&self, segment: &Segment) -> Result<u64, ReadError> {
-        segment.data(self.shared.disk.as_ref()).and_then(|file| file.length()).map_err(|error| segment.io(error))
+        segment.length(self.shared.disk.as_ref())
     }
 
     fn take_pruned(&self, state: &mut State, now_ms: TimestampMs, removed: &mut Vec<Arc<Segment>>) {
@@ -411,7 +437,7 @@ impl PartitionLog {
         // One that cannot be read is kept: what is on record is carried out all the same.
         let mut known = Vec::with_capacity(segments.len());
         for (segment, next) in segments.iter().zip(nexts) {
-            known.push(match SegmentView::of(Arc::clone(segment), next, state.active_bounds(), &context) {
+            known.push(match self.view_despite_damage(Arc::clone(segment), next, state.active_bounds(), &context) {
                 Ok(view) => (view.bounds.length, view.segment.newest_ms(view.bounds, context.disk.as_ref())),
                 Err(_) => (self.file_length(segment).unwrap_or(0), -1),
             });

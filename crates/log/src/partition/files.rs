@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-use crate::disk::{Disk, DiskFile, FileHandle, OpenMode};
+use crate::disk::{Disk, DiskFile, FileHandle, OpenMode, cannot_be_opened};
 use crate::errors::ReadError;
 
 /// Descriptors of one segment at most: its records, its index, and the records once more for large writes past the page cache.
@@ -52,6 +52,8 @@ struct Slot {
     is_pinned: bool,
     /// Compaction has replaced the segment: its names may belong to other files.
     is_retired: bool,
+    /// The log has removed the files itself: a reader that misses them has found no damage.
+    is_removed: bool,
     /// Writes that are under way.
     writers: u32,
     /// Counts when a write begins and when it ends; the last sync covered those up to `synced`.
@@ -128,7 +130,9 @@ impl SegmentFiles {
         let index = disk.open(&self.index_path, OpenMode::Write)?;
         data.set_length(0)?;
         index.set_length(0)?;
-        self.note_open(&mut self.slot.lock(), data, index);
+        let mut slot = self.slot.lock();
+        slot.is_removed = false;
+        self.note_open(&mut slot, data, index);
         Ok(())
     }
 
@@ -154,14 +158,21 @@ impl SegmentFiles {
         self.slot.lock().is_retired
     }
 
+    /// Returns the file of the records while this process has a descriptor for it.
+    pub(super) fn open_data(&self) -> Option<FileHandle> {
+        let slot = self.slot.lock();
+        slot.open.as_ref().map(|open| Arc::clone(&open.data)).or_else(|| slot.closed.as_ref()?.upgrade())
+    }
+
+    /// Lets the next use open the files by their names. The file of that name has all records, durably.
+    pub(super) fn reopen(&self) {
+        let mut slot = self.slot.lock();
+        (slot.open, slot.closed, slot.synced) = (None, None, slot.writes);
+    }
+
     pub(crate) fn remove(&self, disk: &dyn Disk) -> io::Result<()> {
-        for path in [&self.path, &self.index_path] {
-            match disk.remove(path) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                other => other?,
-            }
-        }
-        Ok(())
+        self.slot.lock().is_removed = true;
+        [&self.path, &self.index_path].into_iter().try_for_each(|path| remove_name(disk, path))
     }
 
     /// The records and the index, opened if they are not.
@@ -191,8 +202,12 @@ impl SegmentFiles {
         if is_new {
             // One that is gone must not come back empty.
             let closed = slot.closed.as_ref().and_then(Weak::upgrade);
-            let data = closed.map_or_else(|| disk.open(&self.path, OpenMode::Existing), Ok)?;
-            let index = disk.open(&self.index_path, OpenMode::Write)?;
+            let data = closed.map_or_else(|| disk.open(&self.path, OpenMode::Existing), Ok);
+            let opened = data.and_then(|data| Ok((data, self.open_index(disk)?)));
+            let (data, index) = match opened {
+                Err(error) if slot.is_removed && cannot_be_opened(&error) => return Err(io::Error::other("the segment was removed")),
+                opened => opened?,
+            };
             self.note_open(&mut slot, data, index);
         }
         slot.is_used = true;
@@ -204,6 +219,16 @@ impl SegmentFiles {
             self.open_files.close_some(LOOKS_MAX, true);
         }
         Ok(files)
+    }
+
+    /// An index that cannot be opened gives way to an empty one, which is built anew when it is needed.
+    fn open_index(&self, disk: &dyn Disk) -> io::Result<FileHandle> {
+        match disk.open(&self.index_path, OpenMode::Write) {
+            Err(error) if cannot_be_opened(&error) => {
+                remove_name(disk, &self.index_path).and_then(|()| disk.open(&self.index_path, OpenMode::Write))
+            }
+            opened => opened,
+        }
     }
 
     fn note_open(self: &Arc<Self>, slot: &mut Slot, data: FileHandle, index: FileHandle) {
@@ -231,7 +256,10 @@ impl SegmentFiles {
             (slot.writes, slot.open.as_ref().map(|open| (Arc::clone(&open.data), Arc::clone(&open.index))))
         };
         // Unsynced files are open: only a sealed index may have to be opened for this.
-        let (data, index) = open.map_or_else(|| self.open(disk), Ok)?;
+        let (data, index) = match open.map_or_else(|| self.open(disk), Ok) {
+            Err(error) if cannot_be_opened(&error) && !self.is_unsynced() => return Ok(()),
+            opened => opened?,
+        };
         if with_index {
             index.sync()?;
         }
@@ -239,6 +267,15 @@ impl SegmentFiles {
         let mut slot = self.slot.lock();
         slot.synced = slot.synced.max(writes);
         Ok(())
+    }
+}
+
+/// Removes the file of this name, or an empty directory in its place; fine if there is neither.
+fn remove_name(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    match disk.remove(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::IsADirectory => disk.remove_directory(path),
+        removed => removed,
     }
 }
 

@@ -8,7 +8,7 @@ use std::io;
 
 use chronik_state::ids::{Offset, TimestampMs};
 
-use crate::disk::DiskFile;
+use crate::disk::{DiskFile, is_bad_sector};
 
 /// Bytes of an entry on disk.
 pub(crate) const ENTRY_BYTES: usize = 24;
@@ -131,7 +131,8 @@ impl Index<'_> {
 
     fn entry(&self, number: u64) -> Result<IndexEntry, IndexError> {
         let mut bytes = [0; ENTRY_BYTES];
-        let count = self.file.read_at(&mut bytes, number * ENTRY_BYTES as u64).map_err(IndexError::Io)?;
+        let read = self.file.read_at(&mut bytes, number * ENTRY_BYTES as u64);
+        let count = read.map_err(|error| if is_bad_sector(&error) { IndexError::Damaged } else { IndexError::Io(error) })?;
         if count < ENTRY_BYTES {
             return Err(IndexError::Damaged);
         }

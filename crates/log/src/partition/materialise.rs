@@ -108,6 +108,9 @@ impl PartitionLog {
             return Ok(None);
         }
         self.ensure_open(state, now_ms).map_err(|error| self.upkeep_error(error))?;
+        if let Some(segment) = state.opened.as_ref().and_then(|opened| opened.active.clone()) {
+            self.check_active(state, &segment).map_err(|error| self.upkeep_error(error))?;
+        }
         self.know_first_timestamp(state).map_err(|error| self.upkeep_error(error))?;
         // References have said where the batches up to here lie, whatever the configuration says by now.
         let placed_lsn =
@@ -266,6 +269,13 @@ impl PartitionLog {
         let disk = self.shared.disk.as_ref();
         let opened = state.opened.as_mut().expect("opened before");
         let segment = Arc::clone(opened.active.as_ref().expect("an active segment has files"));
+        // A file that has lost records gets no seal, and so stays recognisably short until it is repaired.
+        if self.lacks_bytes(&segment, bounds.length).is_some_and(|error| self.tolerate(error).is_ok()) {
+            segment.set_space_end(0);
+            opened.sealed.push_back(segment);
+            (opened.active, state.active) = (None, None);
+            return Ok(());
+        }
         let seal = IndexEntry {
             offset: bounds.end,
             position: bounds.length,

@@ -20,6 +20,7 @@ use super::recover::base_of;
 use super::segment::{ReadContext, Segment};
 use super::{Opened, PartitionLog};
 use crate::batch::batches;
+use crate::disk::is_bad_sector;
 use crate::errors::{Fatal, ReadError, UpkeepError};
 
 /// Where a batch of a segment begins.
@@ -76,7 +77,7 @@ pub(super) struct Extent {
     pub(super) segment: Arc<Segment>,
     /// One past its last offset.
     pub(super) end: Offset,
-    length: u64,
+    pub(super) length: u64,
     pub(super) is_sealed: bool,
     pub(super) context: ReadContext,
 }
@@ -102,6 +103,9 @@ impl PartitionLog {
 
     fn check_once(&self, place: Place, bytes_max: u64, now_ms: TimestampMs) -> Result<Checked, ReadError> {
         let Some(extent) = self.extent(place.base, now_ms)? else { return Ok(Checked::Whole) };
+        if place.position > extent.length {
+            return Ok(Checked::Until(Place::start_of(place.base)));
+        }
         let mut next = place;
         let stop = place.position.saturating_add(bytes_max.max(1)).min(extent.length);
         let verified =
@@ -114,9 +118,9 @@ impl PartitionLog {
             Err(error) if is_damage(&error) => true,
             Err(error) => return Err(error),
         };
-        // Compaction may have moved the batches since the place was found.
+        // Compaction or a truncation may have moved the batches since the place was found.
         let has_moved = || extent.segment.check_cut(place.position, place.offset, &extent.context).is_err();
-        if is_damaged && next == place && place.position > 0 && self.compacted_end_offset()? > 0 && has_moved() {
+        if is_damaged && next == place && place.position > 0 && has_moved() {
             return Ok(Checked::Until(Place::start_of(place.base)));
         }
         // It may have been removed, or cut, while it was read.
@@ -133,6 +137,7 @@ impl PartitionLog {
         // The segment is not written, sealed or cut meanwhile.
         let _writer = self.segments_writer.lock();
         let Some(extent) = self.extent(place.base, now_ms)? else { return Ok(()) };
+        self.ensure_file(&extent.segment)?;
         if extent.segment.check_cut(place.position, place.offset, &extent.context).is_err() {
             return Err(MendError::Moved);
         }
@@ -147,7 +152,12 @@ impl PartitionLog {
             }
             let Ok(batch) = batch else { break };
             let checked = extent.segment.check(position, batch.bytes(), offset, &extent.context);
-            if checked.is_err() || batch.last_offset() >= extent.end {
+            let is_unlike = checked.is_err() || batch.last_offset() >= extent.end;
+            // The logs may diverge here, or the batch may belong to a following segment that is missing.
+            if taken > 0 && (is_unlike || (position >= extent.length && !self.fits_into(&extent, position, &batch))) {
+                break;
+            }
+            if is_unlike {
                 return Err(MendError::Unlike);
             }
             taken += batch.bytes().len();
@@ -175,6 +185,9 @@ impl PartitionLog {
             writing.data.set_length(position).map_err(failed)?;
         }
         drop(writing);
+        if position > extent.length {
+            extent.segment.forget();
+        }
         extent.segment.sync(disk).map_err(|error| match self.shared.sync_error(extent.segment.path(), &error) {
             UpkeepError::Fatal(fatal) => MendError::Fatal(fatal),
             UpkeepError::Full | UpkeepError::NoDescriptor => failed(error),
@@ -184,18 +197,14 @@ impl PartitionLog {
     /// The segments there are, each by its first offset.
     pub fn segments(&self, now_ms: TimestampMs) -> Result<Vec<Offset>, ReadError> {
         let mut state = self.state.lock();
-        if state.deleted || (state.opened.is_none() && state.segments_bytes == 0) {
+        if state.deleted || (state.opened.is_none() && state.active.is_none()) {
             return Ok(Vec::new());
         }
         let touched_ms = state.touched_ms;
         let opened = self.ensure_open(&mut state, now_ms);
         // Looking for damage is no use of the log: it is closed as early as it would have been.
         state.touched_ms = touched_ms;
-        if let Err(error) = opened {
-            // See `extent`.
-            let active = state.active.filter(|_| is_damage(&error));
-            return active.map(|active| vec![active.base]).ok_or(error);
-        }
+        opened?;
         Ok(state.opened.iter().flat_map(Opened::all).map(|segment| segment.base).collect())
     }
 
@@ -219,26 +228,17 @@ impl PartitionLog {
         state.touched_ms = touched_ms;
         let context = self.context(&state, now_ms);
         let active = state.active_bounds();
-        if let Err(error) = opened {
-            // To open a log after a crash may take a look at the whole segment that is written: that may be the damaged one.
-            let is_active = state.active.is_some_and(|active| active.base == base) && is_damage(&error);
-            let bounds = active.filter(|_| is_active).ok_or(error)?;
-            let segment = Arc::new(Segment::new(&self.directory(), base, &self.shared.open_files));
-            return Ok(Some(Extent { segment, end: bounds.end, length: bounds.length, is_sealed: false, context }));
-        }
+        opened?;
         let mut segments =
             state.opened.iter().flat_map(Opened::all).skip_while(|segment| segment.base != base).cloned();
         let (Some(segment), next) = (segments.next(), segments.next().map(|next| next.base)) else { return Ok(None) };
         drop(segments);
         drop(state);
         let (end, length) = match (next, active) {
-            (Some(next), _) => {
-                let length = segment
-                    .data(context.disk.as_ref())
-                    .and_then(|file| file.length())
-                    .map_err(|error| segment.io(error))?;
-                (next, length)
-            }
+            (Some(next), _) => match segment.length(context.disk.as_ref()) {
+                Err(error) if is_damage(&error) => (next, 0),
+                length => (next, length?),
+            },
             (None, Some(active)) => (active.end, active.length),
             (None, None) => return Ok(None),
         };
@@ -258,13 +258,9 @@ impl PartitionLog {
 
 /// Whether the bytes on the disk are at fault, and not the way to them.
 pub(super) fn is_damage(error: &ReadError) -> bool {
-    /// What Linux says of a sector that the device cannot read.
-    const EIO: i32 = 5;
     match error {
         ReadError::Corrupt { .. } => true,
-        ReadError::Io { source, .. } => {
-            source.raw_os_error() == Some(EIO) || source.kind() == io::ErrorKind::UnexpectedEof
-        }
+        ReadError::Io { source, .. } => is_bad_sector(source) || source.kind() == io::ErrorKind::UnexpectedEof,
         ReadError::OffsetOutOfRange { .. } | ReadError::Deleted => false,
     }
 }

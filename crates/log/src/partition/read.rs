@@ -127,7 +127,7 @@ impl PartitionLog {
         retry_replaced(|| self.read_records(request)).map_err(|error| {
             // What was to be read may have been deleted meanwhile: that is no fault of the disk.
             let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
-            if request.offset >= log_start_offset {
+            if request.offset >= log_start_offset && is_damage(&error) && !self.state.lock().deleted {
                 self.note_damage(&error);
             }
             let gone = matches!(error, ReadError::Io { .. } | ReadError::Corrupt { .. }) && request.offset < log_start_offset;
@@ -235,7 +235,7 @@ impl PartitionLog {
             return Err(ReadError::Corrupt { path: self.directory(), position: 0, what });
         };
         drop(state);
-        let view = SegmentView::of(segment, next_base, active, &context)?;
+        let view = self.view_despite_damage(segment, next_base, active, &context)?;
         if offset >= view.bounds.end && next_base.is_none() {
             return Err(view.segment.corrupt(view.bounds.length, format!("offset {offset} should be in it")));
         }
@@ -254,7 +254,7 @@ impl PartitionLog {
         let expected = match is_active {
             true => state.active_bounds().expect("checked"),
             // It may have been written on and sealed since the reader looked.
-            false => view.segment.known_bounds().unwrap_or(view.bounds),
+            false => view.segment.known_bounds().filter(|known| known.end >= view.bounds.end).unwrap_or(view.bounds),
         };
         let bounds = view.segment.rebuild_index(expected, !is_active, context)?;
         if let Some(active) = state.active.as_mut().filter(|_| is_active) {

@@ -16,6 +16,7 @@ use super::transactions::ProducerEntry;
 use super::{LogConfig, Opened, PartitionLog, State, TailBatch};
 use crate::batch::BatchView;
 use crate::checkpoint::Row;
+use crate::disk::sync_if_there;
 use crate::errors::{Fatal, ReadError, StorageError, UpkeepError};
 use crate::storage::Shared;
 use crate::wal::entry::{COUNT_MAX, EntryKind, read_offset_payload};
@@ -230,19 +231,16 @@ impl PartitionLog {
         if pruned && !active_is_there {
             state.forget_segments();
         }
-        if state.active.is_some() {
+        if state.active.is_some() && active_is_there {
             bases.pop();
         }
+        self.add_missing_first(&mut bases, state.active.map(|active| active.base), state.segments_end);
         let mut opened = self.opened(&bases, state);
         if let Some(active) = state.active {
             let segment = Segment::new(&directory, active.base, &self.shared.open_files);
-            if !active_is_there {
-                return Err(segment.corrupt(0, "the file is missing"));
-            }
             self.open_active(state, &segment, now_ms)?;
             opened.active = Some(Arc::new(segment));
         }
-        // Somebody may have removed the oldest of them: who reads there hears of it, and the rest of the log goes on.
         state.opened = Some(opened);
         self.shared.note_opened(self.id);
         Ok(())
@@ -260,15 +258,22 @@ impl PartitionLog {
     fn open_active(&self, state: &mut State, segment: &Segment, now_ms: TimestampMs) -> Result<(), ReadError> {
         let context = self.context(state, now_ms);
         let bounds = state.active_bounds().expect("the caller has looked");
+        state.index = Some(IndexBuilder::new(segment.base, context.index_interval_bytes, bounds.max_timestamp));
+        if !self.check_active(state, segment)? {
+            return Ok(());
+        }
         let active = state.active.as_mut().expect("the caller has looked");
         let disk = self.shared.disk.as_ref();
-        let length = segment.data(disk).and_then(|file| file.length()).map_err(|error| segment.io(error))?;
-        if length < active.length {
-            return Err(segment.corrupt(length, format!("{} bytes of it were durable", active.length)));
-        }
         let index_length = segment.index(disk).and_then(|file| file.length()).map_err(|error| segment.io(error))?;
         if index_length < active.index_length {
-            active.index_length = segment.rebuild_index(bounds, false, &context)?.index_length;
+            active.index_length = match segment.rebuild_index(bounds, false, &context) {
+                Ok(rebuilt) => rebuilt.index_length,
+                Err(error) => {
+                    self.tolerate(error)?;
+                    state.roll_next = true;
+                    0
+                }
+            };
         } else if index_length > active.index_length {
             // Entries of batches that a crash took back must not come back as entries of those written in their place.
             let cut = segment.index(disk).and_then(|file| file.set_length(active.index_length).and_then(|()| file.sync()));
@@ -277,7 +282,6 @@ impl PartitionLog {
                 segment.io(error)
             })?;
         }
-        state.index = Some(IndexBuilder::new(active.base, context.index_interval_bytes, active.max_timestamp));
         Ok(())
     }
 
@@ -393,7 +397,7 @@ pub(crate) fn sync_captured<'a>(captured: impl Iterator<Item = &'a Captured> + C
     for _partition_topic_all in 0..3 {
         directories.sort_unstable();
         directories.dedup();
-        let synced = disk.for_each(directories.len(), &|index| disk.sync_directory(&directories[index]));
+        let synced = disk.for_each(directories.len(), &|index| sync_if_there(disk, &directories[index]));
         synced.map_err(|(index, error)| shared.sync_error(&directories[index], &error))?;
         directories.iter_mut().for_each(|directory| {
             directory.pop();

@@ -12,6 +12,7 @@ use chronik_state::partition::producers::Producers;
 use super::cut::{Cut, RESET};
 use super::segment::Segment;
 use super::{PartitionLog, State};
+use crate::disk::sync_if_there;
 use crate::errors::{CutError, Fatal, UpkeepError};
 use crate::wal::Lsn;
 use crate::wal::entry::EntryKind;
@@ -62,7 +63,7 @@ impl PartitionLog {
         }
         if !removed.is_empty() {
             let directory = self.directory();
-            disk.sync_directory(&directory).map_err(|error| self.shared.wal.stop(Fatal::io("syncing", &directory, &error)))?;
+            sync_if_there(disk, &directory).map_err(|error| self.shared.wal.stop(Fatal::io("syncing", &directory, &error)))?;
         }
         Ok(now_ms)
     }

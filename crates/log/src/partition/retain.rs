@@ -1,10 +1,7 @@
 //! Retention: whole segments go when they are too old, or too much.
 
-use std::sync::Arc;
-
 use chronik_state::ids::{Offset, TimestampMs};
 
-use super::segment::SegmentView;
 use super::{PartitionLog, State};
 use crate::errors::{AppendError, ReadError, UpkeepError};
 
@@ -45,10 +42,9 @@ impl PartitionLog {
         let opened = state.opened.as_ref().expect("just opened");
         let segments: Vec<_> = opened.all().cloned().collect();
         let mut oldest_ms = None;
-        for (index, segment) in segments.iter().enumerate() {
+        for index in 0..segments.len() {
             let next_base = segments.get(index + 1).map(|next| next.base);
-            let view = SegmentView::of(Arc::clone(segment), next_base, state.active_bounds(), &context)?;
-            let newest_ms = view.segment.newest_ms(view.bounds, context.disk.as_ref());
+            let (view, newest_ms) = self.view_and_age(&segments[index..], state.active_bounds(), &context)?;
             oldest_ms.get_or_insert(newest_ms);
             let expired = state.is_expired(newest_ms, now_ms);
             let too_much = state.config.retention_bytes >= 0

@@ -18,7 +18,7 @@ use super::index::{Index, IndexBuilder, IndexError};
 use super::read::FileRange;
 use crate::batch::{BatchView, HEADER_BYTES, total_bytes};
 use crate::chunk::{ChunkPool, ChunkSlice};
-use crate::disk::{Disk, FileHandle, is_full};
+use crate::disk::{Disk, FileHandle, cannot_be_opened, is_full};
 use crate::errors::ReadError;
 
 /// Bytes are verified in stretches of this size.
@@ -179,6 +179,18 @@ impl Segment {
         Ok(self.files.open(disk)?.1)
     }
 
+    /// Returns the size of its file.
+    pub(crate) fn length(&self, disk: &dyn Disk) -> Result<u64, ReadError> {
+        self.data(disk).and_then(|file| file.length()).map_err(|error| self.io(error))
+    }
+
+    /// Forgets what was learnt from its file, which has changed.
+    pub(super) fn forget(&self) {
+        *self.sealed.lock() = None;
+        *self.hints.lock() = Hints::default();
+        self.verified.lock().clear();
+    }
+
     /// Both files, for who writes to the segment.
     pub(crate) fn write(&self, disk: &dyn Disk) -> io::Result<Writing<'_>> {
         self.files.write(disk)
@@ -261,9 +273,11 @@ impl Segment {
     /// How much of a sealed segment counts: what its seal says, or, without one, what a look at every batch says.
     /// It must end at `next_base`, where the next segment begins.
     pub(crate) fn sealed_bounds(&self, next_base: Offset, context: &ReadContext) -> Result<Bounds, ReadError> {
-        let known = self.known_bounds();
-        let mut bounds = known.map_or_else(|| self.load_bounds(context), Ok)?;
-        if known.is_none() && bounds.end != next_base {
+        if let Some(known) = self.known_bounds().filter(|known| known.end == next_base) {
+            return Ok(known);
+        }
+        let mut bounds = self.load_bounds(context)?;
+        if bounds.end != next_base {
             // An index is never believed against its segment, not even its seal.
             bounds = self.index_anew(bounds.length, true, context)?;
         }
@@ -271,7 +285,23 @@ impl Segment {
             let what = format!("it ends at offset {} but the next segment begins at {next_base}", bounds.end);
             return Err(self.corrupt(bounds.length, what));
         }
-        Ok(*self.sealed.lock().get_or_insert(bounds))
+        self.seal(bounds);
+        Ok(bounds)
+    }
+
+    /// Returns bounds within which the intact batches of a damaged sealed segment can be read, without verifying it.
+    pub(super) fn bounds_despite_damage(&self, next_base: Offset, context: &ReadContext) -> Result<Bounds, ReadError> {
+        let disk = context.disk.as_ref();
+        let length = self.length(disk)?;
+        if let Some(known) = self.known_bounds().filter(|known| known.end == next_base && known.length == length) {
+            return Ok(known);
+        }
+        let file = self.index(disk).map_err(|error| self.io(error))?;
+        let index_length = file.length().map_err(|error| self.io(error))?;
+        let index = Index { file: file.as_ref(), base: self.base, length: index_length, segment_length: u64::MAX };
+        let seal = index.seal().ok().flatten().filter(|seal| seal.offset == next_base);
+        let index_length = index.before(length).ok().flatten().map_or(0, |(_, index_length)| index_length);
+        Ok(Bounds { length, index_length, end: next_base, max_timestamp: seal.map_or(-1, |seal| seal.max_timestamp_before) })
     }
 
     /// Builds the index of the bytes that count anew, verifying every batch. They must end where `expected` says: what the segment
@@ -361,7 +391,11 @@ impl Segment {
     }
 
     pub(crate) fn io(&self, source: io::Error) -> ReadError {
-        ReadError::Io { path: self.path().to_owned(), source }
+        match source.kind() {
+            io::ErrorKind::NotFound => self.corrupt(0, "the file is missing"),
+            _ if cannot_be_opened(&source) => self.corrupt(0, format!("the file cannot be opened: {source}")),
+            _ => ReadError::Io { path: self.path().to_owned(), source },
+        }
     }
 
     fn load_bounds(&self, context: &ReadContext) -> Result<Bounds, ReadError> {

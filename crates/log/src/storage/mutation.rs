@@ -36,6 +36,8 @@ pub enum Mutation {
     CutBeforeSegments,
     /// Old segments are removed while recovery would still verify batches in them.
     PruneBeforeMark,
+    /// The files of a log are not compared with its checkpoint, so that only a reader finds one missing.
+    FilesUninspected,
 }
 
 impl StorageOptions {

@@ -181,8 +181,8 @@ fn restore(shared: &Arc<Shared>, loaded: &Loaded) -> Result<Logs, String> {
     rows.map(|row| Ok((row.log, PartitionLog::from_row(row, Arc::clone(shared))?))).collect()
 }
 
-/// The topics whose segments the checkpoint knows have their directories: without them a node would take its part as the replica
-/// that it was until somebody asks it for a record. One look at `topics`, not one at each partition.
+/// Refuses a start without the metadata log, or with an empty `topics`, which is probably not mounted. The loss of another directory
+/// is damage of its logs.
 fn check_directories(shared: &Shared, logs: &Logs) -> Result<(), StorageError> {
     let with_files = logs.iter().filter(|(_, log)| log.needs_files());
     let expected: BTreeMap<TopicId, LogId> = with_files.map(|(id, _)| (id.topic, *id)).collect();
@@ -194,7 +194,8 @@ fn check_directories(shared: &Shared, logs: &Logs) -> Result<(), StorageError> {
     let found: FxHashSet<_> = found.iter().map(String::as_str).collect();
     let is_there =
         |path: &Path| path.file_name().and_then(|name| name.to_str()).is_some_and(|name| found.contains(name));
-    match expected.into_values().map(|id| topic_directory(shared, id)).find(|path| !is_there(path)) {
+    let needed = expected.into_values().filter(|id| *id == LogId::METADATA || found.is_empty());
+    match needed.map(|id| topic_directory(shared, id)).find(|path| !is_there(path)) {
         Some(path) => Err(StorageError::Damaged {
             path,
             position: 0,

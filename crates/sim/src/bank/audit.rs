@@ -44,8 +44,8 @@ pub(super) async fn heal_and_audit(world: &Sim) {
     world.phase.set(Phase::Closing);
     wait_until(world, "no transaction hangs", || is_quiet(world)).await;
     NODES.into_iter().for_each(|node| check_books(world, node));
-    // The first pass sets the horizon of the tombstones, the second removes them.
-    for pause_ms in [0, DELETE_RETENTION_MS] {
+    // The first passes remove the old values, the second ones make the horizons of the tombstones final, the third remove them.
+    for pause_ms in [0, 0, DELETE_RETENTION_MS] {
         world.sleep(pause_ms).await;
         for (node, topic) in NODES.into_iter().flat_map(|node| Topic::COMPACTED.map(|topic| (node, topic))) {
             world.cluster.borrow().compact(world, node, topic, Demand::Now).expect("compaction succeeds");

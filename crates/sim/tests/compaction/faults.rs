@@ -20,7 +20,7 @@ fn ripe(seed: u64) -> Node {
 }
 
 /// Runs `work` on copies of the disk of `node`, with a power failure at each of its writes in turn, and checks each result.
-fn at_every_write(node: &Node, work: impl Fn(&Node) -> bool, mut check: impl FnMut(&Node, u64)) {
+pub(crate) fn at_every_write(node: &Node, work: impl Fn(&Node) -> bool, mut check: impl FnMut(&Node, u64)) {
     for write in 0.. {
         let copy = Node::open(node.disk.duplicate().restart(Stop::Kill));
         copy.disk.set_faults(Faults { cut_at: Some(copy.disk.operations() + write), ..Faults::default() });

@@ -1,6 +1,8 @@
 //! Compaction of the real log, on the simulated disk.
 
 mod faults;
+mod horizons;
+mod lost_files;
 mod node;
 mod replicas;
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use chronik_log::batch::batches;
 use chronik_log::records::{self, BatchBuilder, OwnedBatch};
 use chronik_log::{
-    Append, Compact, CompactError, Compacted, LogConfig, PartitionLog, ReadRequest, Replicate, Storage, StorageOptions,
-    SyncClass, Throttle,
+    Append, Compact, CompactError, Compacted, LogConfig, Mutation, PartitionLog, ReadRequest, Replicate, Storage,
+    StorageOptions, SyncClass, Throttle,
 };
 use chronik_sim::disk::{SimDisk, Stop};
 use chronik_sim::random::Random;
@@ -38,7 +38,12 @@ impl Node {
     }
 
     pub(crate) fn try_open(disk: SimDisk) -> Result<Self, chronik_log::StorageError> {
+        Node::open_without(disk, None)
+    }
+
+    pub(crate) fn open_without(disk: SimDisk, mutation: Option<Mutation>) -> Result<Self, chronik_log::StorageError> {
         let options = StorageOptions {
+            mutation,
             wal_file_bytes: 128 << 10,
             wal_reserve_bytes: 8 << 10,
             chunk_bytes: 64 << 10,
@@ -184,7 +189,7 @@ impl Node {
         files.filter(|(path, _)| path.extension() == Some(extension.as_ref())).collect()
     }
 
-    fn terms(&self) -> Append {
+    pub(crate) fn terms(&self) -> Append {
         Append {
             leader_epoch: self.log.last_epoch().unwrap_or(0),
             now_ms: 1,

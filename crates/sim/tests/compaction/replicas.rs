@@ -39,13 +39,15 @@ fn a_copy_of_a_compacted_log_has_its_epochs_producers_and_content() {
             leader.log.compact(&held, &mut |_| true).unwrap();
         }
         lagging.follow(&leader);
+        // The horizons start anew when no replica has the old values any more.
         leader.compact(3 * RETENTION_MS);
+        leader.compact(4 * RETENTION_MS);
         new.follow(&leader);
         for replica in [lagging, new].map(|replica| replica.restart(Stop::PowerCut)) {
             assert_eq!((replica.log.epochs(), replica.sequences()), (leader.log.epochs(), leader.sequences()));
             assert_eq!(replica.table(), leader.table());
             assert_eq!(replica.compact(0).clean_offset, leader.log.log_end_offset(), "no transaction hangs");
-            replica.compact(3 * RETENTION_MS);
+            replica.compact(4 * RETENTION_MS);
             assert_eq!(replica.records(), leader.records(), "seed {seed}");
         }
     }

@@ -41,6 +41,23 @@ fn a_damaged_leader_that_is_needed_leads_on() {
     assert_eq!(after_damage(&[1], 1), (1, vec![1]));
 }
 
+/// Node 1 is the only replica in sync, and has lost records that the eligible node 2 never got.
+#[test]
+fn a_leader_that_has_lost_its_unreplicated_end_resigns() {
+    let after = || {
+        let mut controller = two_of_three();
+        let before = partition(&controller);
+        let mut alone = before.clone();
+        (alone.in_sync, alone.eligible_leaders) = ([1].into(), [2].into());
+        (alone.min_in_sync_replicas, alone.partition_epoch) = (2, before.partition_epoch + 1);
+        controller.apply(&Record::PartitionChange(before.change_to(&alone, TOPIC, 0)));
+        withdraw(&mut controller, 1);
+        let after = partition(&controller);
+        (after.leader, after.eligible_leaders.to_vec())
+    };
+    told(Rule::UnreplicatedDamageResigns, after, (2, vec![]), (1, vec![2]));
+}
+
 /// Node 2 has everything its leader has, and finds that some of it is damaged. It has left the in-sync set: does its leader ask for it again?
 fn is_asked_for_again() -> bool {
     let mut controller = two_of_three();

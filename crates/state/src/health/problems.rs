@@ -240,7 +240,7 @@ fn damaged(examination: &Examination) -> Option<Problem> {
         fix: format!(
             "no action needed at first: the damaged records are fetched from other replicas, and all other records \
              stay available. If the problem persists, start the other replicas; if no replica has the records, the \
-             log of {nodes} says so. Check the disk there before it damages more records"
+             log of {nodes} says so, and names the way out. Check the disk there before it damages more records"
         ),
         count: examination.damaged.len(),
         examples: examination.damaged.keys().take(EXAMPLES_MAX).cloned().collect(),

@@ -130,6 +130,10 @@ impl<'a> Edit<'a> {
         if self.before.can_spare(broker) && upheld(Rule::DamagedIsNotInSync) {
             self.remove_in_sync(broker);
             self.replace(broker, may_lead);
+        } else if crate::partition::damage::resigns(self.before, broker, &may_lead) {
+            self.remove_in_sync(broker);
+            self.lost.push(broker);
+            self.replace(broker, may_lead);
         }
     }
 

@@ -3,9 +3,13 @@
 //! It leaves the in-sync set while the others are enough (`Partition::can_spare`), by its own word to the metadata leader, and is
 //! not fed before it is mended: so its leader cannot take it in again. Where the others are not enough it stays, leads on if it leads, and serves all
 //! that is not damaged. In either case its log is never cut for that: damaged batches are overwritten, one by one, with what another replica has.
+//!
+//! A missing or short file is such damage: the log keeps its end offset, and the records in between are repaired (ADR 0041).
 
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, Offset};
 use crate::metadata::Partition;
+use crate::partition::epochs::{EpochEnd, LeaderEpochs};
+use crate::rule::{Rule, upheld};
 
 /// How long a follower waits for the metadata leader to take it out of the in-sync set. One of an earlier version does not.
 const PATIENCE_MS: i64 = 1000;
@@ -16,4 +20,80 @@ const PATIENCE_MS: i64 = 1000;
 pub fn waits_for_mending(partition: &Partition, broker: BrokerId, is_damaged: bool, known_ms: i64) -> bool {
     let is_in_sync = partition.in_sync.contains(&broker);
     is_damaged && (!is_in_sync || (partition.can_spare(broker) && known_ms < PATIENCE_MS))
+}
+
+/// Whether a leader whose damaged records were never replicated gives way to a candidate, which has all committed records.
+pub fn resigns(partition: &Partition, broker: BrokerId, may_lead: impl Fn(BrokerId) -> bool) -> bool {
+    partition.leader == broker
+        && *partition.in_sync == [broker]
+        && partition.replicas.iter().any(|other| partition.is_candidate(*other) && may_lead(*other))
+        && upheld(Rule::UnreplicatedDamageResigns)
+}
+
+/// Whether recovery takes a large batch for damaged instead of torn. A crash leaves the `durable_bytes` before the batch, and its file.
+pub fn is_file_lost(file_bytes: Option<u64>, durable_bytes: u64) -> bool {
+    file_bytes.is_none_or(|bytes| bytes < durable_bytes.max(1)) && upheld(Rule::LostFilesKeepTheLogEnd)
+}
+
+/// Returns the offset from which a log that ends at `end_offset` differs from its leader's, at the latest. `leader` is where the epoch
+/// of the last record ends there. The replica will truncate the records from that offset on, so it does not repair them.
+pub fn shared_end_offset(epochs: &LeaderEpochs, end_offset: Offset, leader: EpochEnd) -> Offset {
+    if !upheld(Rule::RepairsEndAtDivergence) {
+        return end_offset;
+    }
+    let own = epochs.end_offset_for(leader.epoch, end_offset);
+    own.map_or(0, |own| own.end_offset.min(leader.end_offset)).min(end_offset)
+}
+
+/// How a damaged segment takes the batches of another replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RepairMethod {
+    /// They are written over the damaged ones.
+    Overwrite,
+    /// The same if they fit. They do not if this replica copied a compacted log before the policy was changed.
+    OverwriteElseCopy,
+    /// The segment is written anew, with them from the damage on.
+    Copy,
+}
+
+/// The facts about a damaged batch and its replacement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Repair {
+    /// The first damaged offset.
+    pub offset: Offset,
+    /// The first offset of the other replica's batches.
+    pub source_offset: Offset,
+    /// One of these batches has lost records to compaction.
+    pub is_source_compacted: bool,
+    /// The start of this log.
+    pub log_start_offset: Offset,
+    /// The highest end of this replica's own passes; 0 without any.
+    pub compacted_end_offset: Offset,
+    /// `cleanup.policy` contains `compact`.
+    pub is_topic_compacted: bool,
+    /// `chronik.version` allows compaction.
+    pub allows_compaction: bool,
+}
+
+impl Repair {
+    /// Replicas have the same bytes only where none of them has compacted or deleted records.
+    pub fn method(self) -> RepairMethod {
+        let may_differ = (self.allows_compaction && self.is_topic_compacted)
+            || self.compacted_end_offset > 0
+            || self.is_source_compacted;
+        if self.source_offset != self.offset && self.offset <= self.log_start_offset {
+            RepairMethod::Copy
+        } else if !upheld(Rule::CompactedSegmentsAreCopied) || !(may_differ || self.allows_compaction) {
+            RepairMethod::Overwrite
+        } else if may_differ {
+            RepairMethod::Copy
+        } else {
+            RepairMethod::OverwriteElseCopy
+        }
+    }
+
+    /// Whether the damaged batches alone may be overwritten when a copy cannot be completed: neither replica has compacted them.
+    pub fn may_overwrite(self) -> bool {
+        !self.is_source_compacted && self.compacted_end_offset <= self.offset
+    }
 }

@@ -57,6 +57,9 @@ impl FetchSessions {
     }
 }
 
+/// The replica id of a node that repairs its log. Kafka does not use it, and versions before 0.8 take it for a consumer.
+pub(crate) const REPAIRING_REPLICA: i32 = -10_010;
+
 /// One partition that is to be read.
 pub(crate) struct Target {
     pub(crate) partition: Result<Arc<Partition>, ErrorCode>,
@@ -92,6 +95,7 @@ impl<'a> Exchange<'a> {
     ) -> Result<Exchange<'a>, ErrorCode> {
         let (node, access) = (request.node(), request.access());
         let is_of_replica = body.replica_id >= 0 || body.replica_state.replica_id >= 0;
+        let is_repair = body.replica_id == REPAIRING_REPLICA;
         let owner = access.principal().map_or(0, |principal| node.fetch_sessions.owners.hash_one(principal));
         let asked = session_request(request.version(), owner, body, turns).await;
         let begun = node.fetch_sessions.sessions.lock().begin(asked, now_ms());
@@ -106,7 +110,7 @@ impl<'a> Exchange<'a> {
         for (slot, key, position) in context.partitions() {
             targets.push(Target {
                 partition: topics.find(&key.topic).and_then(|topic| find(node, topic, key.partition)),
-                wanted: wanted(position, request.version(), node.config.follows(), body.isolation_level == 1, as_stored),
+                wanted: Wanted { is_repair, ..wanted(position, request.version(), node.config.follows(), body.isolation_level == 1, as_stored) },
                 slot,
                 topic: key.topic.clone(),
                 index: key.partition,
@@ -273,6 +277,7 @@ fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_commi
         of_any_replica: version >= FOLLOWERS_VERSION || reads_copies,
         as_stored,
         read_committed,
+        is_repair: false,
     }
 }
 

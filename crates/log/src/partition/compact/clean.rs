@@ -59,6 +59,7 @@ pub(super) fn run(
     let filter = Filter::new(Pass {
         shared_offset,
         clean_offset,
+        settled_offset: log.progress()?.settled_offset,
         compacted_end_offset,
         end_offset,
         delete_retention_ms,
@@ -74,7 +75,10 @@ pub(super) fn run(
         bytes_after += bytes;
     }
     let tombstones = cleaner.filter.tombstones();
-    rewrite.update_progress(|progress| (progress.clean_offset, progress.tombstones) = (end_offset, tombstones))?;
+    rewrite.update_progress(|progress| {
+        (progress.clean_offset, progress.tombstones) = (end_offset, tombstones);
+        progress.settled_offset = progress.settled_offset.max(end_offset.min(shared_offset));
+    })?;
     let unreadable_batches = cleaner.selector.unreadable_batches;
     Ok(Compacted { clean_offset: end_offset, bytes_before, bytes_after, unreadable_batches })
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{Offset, TimestampMs};
+use chronik_state::partition::compaction::SPAN_MAX;
 use chronik_state::partition::stream::BatchBounds;
 use parking_lot::MutexGuard;
 
@@ -12,16 +13,25 @@ use super::CompactError;
 use super::output::Output;
 use super::scan::Scan;
 use super::swap::Rewrite;
-use crate::batch::batches;
+use crate::batch::{BatchView, batches};
 use crate::partition::mend::Extent;
 use crate::partition::segment::{Bounds, SegmentView};
 use crate::partition::{PartitionLog, Place};
 
+/// A copy ends before positions in its segment overflow.
+const BYTES_MAX: u64 = 3 << 30;
+
 /// A segment that is being written again. Dropping it leaves the log as it was.
 pub struct SegmentCopy<'a> {
-    output: Output<'a>,
+    pub(super) output: Output<'a>,
     rewrite: Rewrite<'a>,
-    extent: Extent,
+    pub(super) extent: Extent,
+    /// The log start offset.
+    start_offset: Offset,
+    /// Offsets of the segment from here on are left out, and stay damaged.
+    pub(super) end_offset: Offset,
+    /// The same from this size on: the segment may stand for many missing ones.
+    bytes_max: u64,
     damaged_offset: Offset,
     has_transactions: bool,
     _rebuilder: MutexGuard<'a, ()>,
@@ -36,6 +46,9 @@ impl PartitionLog {
         rewrite.release_positions(place.base + 1)?;
         let extent =
             self.extent(place.base, now_ms)?.filter(|extent| extent.is_sealed).ok_or(CompactError::Interrupted)?;
+        let (locks, writer) = (rewrite.lock()?, self.segments_writer.lock());
+        self.ensure_file(&extent.segment)?;
+        drop((writer, locks));
         let mut output = Output::create(rewrite, place.base)?;
         let bounds = Bounds { length: place.position, index_length: 0, end: place.offset, max_timestamp: -1 };
         let intact = SegmentView { segment: Arc::clone(&extent.segment), bounds };
@@ -43,25 +56,44 @@ impl PartitionLog {
         while let Some(batch) = scan.next(&mut |_| true).map_err(|_| CompactError::Interrupted)? {
             output.keep(&batch, &mut |_| true)?;
         }
-        Ok(SegmentCopy { output, rewrite, extent, damaged_offset: place.offset, has_transactions: false, _rebuilder })
+        Ok(SegmentCopy {
+            output,
+            rewrite,
+            start_offset: self.log_start_offset(),
+            end_offset: extent.end.min(place.base + 2 * SPAN_MAX),
+            bytes_max: if extent.length == 0 { self.config().segment_bytes.min(BYTES_MAX) } else { BYTES_MAX },
+            extent,
+            damaged_offset: place.offset,
+            has_transactions: false,
+            _rebuilder,
+        })
     }
 }
 
 impl SegmentCopy<'_> {
     /// Returns the offset from which batches are needed; `None` when the copy is complete.
     pub fn next_offset(&self) -> Option<Offset> {
-        Some(self.output.end_offset).filter(|offset| *offset < self.extent.end)
+        let has_room = self.output.bytes() < self.bytes_max || self.output.end_offset <= self.start_offset;
+        Some(self.output.end_offset.max(self.start_offset)).filter(|offset| *offset < self.end_offset && has_room)
+    }
+
+    /// Leaves out the offsets from `offset` on, which the replica is about to truncate.
+    pub(crate) fn end_before(&mut self, offset: Offset) {
+        self.end_offset = self.end_offset.min(offset);
     }
 
     /// Adds the batches that another replica has from [`next_offset`](Self::next_offset) on.
     pub fn extend(&mut self, bytes: &[u8]) -> Result<(), CompactError> {
         let before = self.output.end_offset;
         for batch in batches(bytes).map_while(Result::ok) {
-            let Some(offset) = self.next_offset() else { break };
-            let epochs = &self.extent.context.epochs;
+            if self.next_offset().is_none() {
+                break;
+            }
+            self.align_with(&batch);
+            let (offset, epochs) = (self.output.end_offset, &self.extent.context.epochs);
             let fitted = BatchBounds {
                 base_offset: offset,
-                last_offset: batch.last_offset().min(self.extent.end - 1),
+                last_offset: batch.last_offset().min(self.end_offset - 1),
                 ..batch.bounds()
             };
             let is_of_this_log = batch.verify().is_ok()
@@ -85,11 +117,15 @@ impl SegmentCopy<'_> {
     /// If the copy is not complete.
     pub fn finish(self) -> Result<(), CompactError> {
         assert_eq!(self.next_offset(), None, "the copy is complete");
-        let (rewrite, log) = (self.rewrite, self.rewrite.log);
+        let (rewrite, log, offsets) = (self.rewrite, self.rewrite.log, self.output.base..self.output.end_offset);
+        if offsets.end <= self.start_offset.max(offsets.start) {
+            return Err(CompactError::Interrupted);
+        }
         // The copy may bring back replaced records, and may lack tombstones that this replica had compacted past.
         rewrite.update_progress(|progress| {
             progress.purged_offset = progress.purged_offset.max(progress.clean_offset.min(self.extent.end));
             progress.clean_offset = progress.clean_offset.min(self.damaged_offset);
+            progress.settled_offset = progress.settled_offset.min(self.damaged_offset);
         })?;
         // It may have aborted records that the index of this replica never had, or lack markers that the index lists.
         if self.has_transactions || log.has_transactions.load(Ordering::Acquire) {
@@ -97,6 +133,27 @@ impl SegmentCopy<'_> {
             log.has_transactions.store(true, Ordering::Release);
             rewrite.release_positions(self.extent.end)?;
         }
-        self.output.replace(&[self.extent.segment], &mut |_| true).map(drop)
+        self.output.replace(&[self.extent.segment], &mut |_| true)?;
+        if offsets.end < self.extent.end {
+            log.shared.damages.note(log.id, offsets.start);
+        }
+        Ok(())
+    }
+
+    /// Leads the copy to the batch that contains the log start offset. The records before that offset are deleted on all replicas.
+    fn align_with(&mut self, batch: &BatchView<'_>) {
+        let (offset, base_offset) = (self.output.end_offset, batch.base_offset());
+        if offset < base_offset && base_offset <= self.start_offset {
+            let deleted =
+                BatchBounds { base_offset: offset, last_offset: base_offset - 1, epoch: batch.leader_epoch() };
+            self.output.remove(deleted);
+        } else if base_offset < offset
+            && offset <= self.start_offset
+            && offset == self.output.base
+            && !batch.is_filler()
+        {
+            // The name of the missing first segment was a guess.
+            self.output.begin_at(base_offset);
+        }
     }
 }

@@ -11,7 +11,7 @@ use super::swap::{NEW_DATA, NEW_INDEX, Rewrite, remove_if_there};
 use super::{CompactError, Throttle};
 use crate::batch::BatchView;
 use crate::disk::gather::write_gathered;
-use crate::disk::{FileHandle, OpenMode};
+use crate::disk::{FileHandle, OpenMode, create_durably};
 use crate::errors::UpkeepError;
 use crate::partition::index::{IndexBuilder, IndexEntry};
 use crate::partition::segment::{Bounds, Segment};
@@ -43,6 +43,8 @@ struct Appender {
 impl<'a> Output<'a> {
     pub(super) fn create(rewrite: Rewrite<'a>, base: Offset) -> Result<Self, CompactError> {
         let (shared, _locks) = (&rewrite.log.shared, rewrite.lock()?);
+        // It may have been removed while the segments were open.
+        create_durably(shared.disk.as_ref(), &rewrite.log.directory()).map_err(|error| rewrite.write_error(&error))?;
         let create = |name| {
             let path = rewrite.log.directory().join(name);
             let file =
@@ -60,6 +62,12 @@ impl<'a> Output<'a> {
             removed: None,
             end_offset: base,
         })
+    }
+
+    /// Lets a segment that is still empty begin at `base`.
+    pub(super) fn begin_at(&mut self, base: Offset) {
+        (self.base, self.end_offset) = (base, base);
+        self.builder = IndexBuilder::new(base, self.rewrite.log.shared.options.index_interval_bytes, -1);
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -104,7 +112,7 @@ impl<'a> Output<'a> {
             .and_then(|()| self.index.file.sync())
             .map_err(|error| self.rewrite.write_error(&error))?;
         let bounds = Bounds { length, index_length: self.index.written_bytes, end, max_timestamp };
-        self.rewrite.swap(sources, (Arc::clone(&self.data.file), Arc::clone(&self.index.file)), bounds)?;
+        self.rewrite.swap(sources, self.base, (Arc::clone(&self.data.file), Arc::clone(&self.index.file)), bounds)?;
         Ok(length)
     }
 

@@ -3,11 +3,11 @@
 use std::io::{self, IoSlice};
 
 use chronik_state::ids::{Offset, TimestampMs};
-use chronik_state::partition::compaction::Tombstones;
+use chronik_state::partition::compaction::{CopySource, Tombstones};
 
 use super::swap::Rewrite;
 use super::{CompactError, Compaction};
-use crate::disk::{OpenMode, create_durably};
+use crate::disk::{OpenMode, cannot_be_opened, create_durably};
 use crate::errors::ReadError;
 use crate::partition::mend::is_damage;
 use crate::partition::{PartitionLog, State};
@@ -15,6 +15,9 @@ use crate::partition::{PartitionLog, State};
 const NAME: &str = "compaction";
 const MAGIC: i64 = i64::from_be_bytes(*b"CHKCMPCT");
 const FIELDS: usize = 7;
+const FIRST_PART_BYTES: usize = FIELDS * 8 + 4;
+/// These follow with a checksum of their own. Version 0.7 ignores them, and leaves them out when it writes the file.
+const LATER_FIELDS: usize = 3;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Progress {
@@ -25,6 +28,9 @@ pub(super) struct Progress {
     /// Tombstones and markers before this offset may be gone. It only grows.
     pub(super) purged_offset: Offset,
     pub(super) tombstones: Option<Tombstones>,
+    /// See [`Pass::settled_offset`](chronik_state::partition::compaction::Pass::settled_offset).
+    pub(super) settled_offset: Offset,
+    pub(super) source: Option<CopySource>,
 }
 
 impl PartitionLog {
@@ -46,6 +52,35 @@ impl PartitionLog {
     /// Durably raises that offset, before this replica copies records from a log that has it.
     pub fn raise_purged_offset(&self, offset: Offset, now_ms: TimestampMs) -> Result<(), CompactError> {
         self.rewrite(now_ms).update_progress(|progress| progress.purged_offset = progress.purged_offset.max(offset))
+    }
+
+    /// Returns the log from which this replica has copied compacted batches, if it has.
+    pub fn copy_source(&self) -> Result<Option<CopySource>, ReadError> {
+        Ok(self.progress()?.source)
+    }
+
+    /// Notes the source of compacted batches, before they are stored. Without `is_durable` the next change of the file saves it.
+    pub fn note_copy_source(
+        &self,
+        source: CopySource,
+        is_durable: bool,
+        now_ms: TimestampMs,
+    ) -> Result<(), CompactError> {
+        let mut state = self.state.lock();
+        let compaction = self.compaction(&mut state)?;
+        let source = Some(source.and(compaction.progress.source));
+        compaction.is_unsaved |= std::mem::replace(&mut compaction.progress.source, source) != source;
+        drop(state);
+        if is_durable { self.rewrite(now_ms).update_progress(|_| {}) } else { Ok(()) }
+    }
+
+    /// Makes an incomplete copy the partition's log, after an unclean election. Replicas with shorter logs may have values that it lacks,
+    /// so they have to copy it.
+    pub fn abandon_copy_source(&self, now_ms: TimestampMs) -> Result<(), CompactError> {
+        self.rewrite(now_ms).update_progress(|progress| {
+            progress.purged_offset = progress.purged_offset.max(self.log_end_offset());
+            progress.source = None;
+        })
     }
 
     /// Counts the bytes of a compacted log again: after a crash its row may have the size from before a pass.
@@ -76,19 +111,20 @@ impl PartitionLog {
     pub(super) fn compaction<'a>(&self, state: &'a mut State) -> Result<&'a mut Compaction, ReadError> {
         if state.compaction.is_none() {
             let progress = self.load_progress(state)?.unwrap_or_default();
-            state.compaction = Some(Box::new(Compaction { progress, survey: None }));
+            state.compaction = Some(Box::new(Compaction { progress, ..Compaction::default() }));
         }
         Ok(state.compaction.get_or_insert_default())
     }
 
     fn load_progress(&self, state: &State) -> Result<Option<Progress>, ReadError> {
-        let (path, mut bytes) = (self.directory().join(NAME), [0; FIELDS * 8 + 4]);
+        let (path, mut bytes) = (self.directory().join(NAME), [0; FIRST_PART_BYTES + LATER_FIELDS * 8 + 4]);
         if let Err(source) = self.shared.disk.open(&path, OpenMode::Read).and_then(|file| file.read_at(&mut bytes, 0)) {
-            let is_missing = source.kind() == io::ErrorKind::NotFound;
+            let is_missing = cannot_be_opened(&source);
             let error = ReadError::Io { path, source };
             return if is_missing || is_damage(&error) { Ok(None) } else { Err(error) };
         }
-        let (fields, checksum) = bytes.as_chunks();
+        let (first_part, later_part) = bytes.split_at(FIRST_PART_BYTES);
+        let (fields, checksum) = first_part.as_chunks();
         let [magic, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms, purged_offset] =
             std::array::from_fn(|index| i64::from_be_bytes(fields[index]));
         let tombstones = (first_offset >= 0).then_some(Tombstones { first_offset, horizon_ms });
@@ -97,9 +133,10 @@ impl PartitionLog {
         let matches_log = (0..=compacted_end_offset).contains(&clean_offset)
             && compacted_end_offset <= self.log_end_offset()
             && epoch == epoch_before(state, compacted_end_offset);
+        let (settled_offset, source) = decode_later(later_part).unwrap_or((purged_offset.min(clean_offset), None));
         Ok(is_intact.then(|| match matches_log {
-            true => Progress { clean_offset, compacted_end_offset, purged_offset, tombstones },
-            false => Progress { purged_offset, ..Progress::default() },
+            true => Progress { clean_offset, compacted_end_offset, purged_offset, tombstones, settled_offset, source },
+            false => Progress { purged_offset, source, ..Progress::default() },
         }))
     }
 }
@@ -108,31 +145,56 @@ impl Rewrite<'_> {
     /// Makes a change durable, and then visible to other replicas.
     pub(super) fn update_progress(&self, change: impl FnOnce(&mut Progress)) -> Result<(), CompactError> {
         let (log, _locks) = (self.log, self.lock()?);
-        let mut progress = log.progress()?;
+        let before = log.progress()?;
+        let mut progress = before;
         change(&mut progress);
-        if log.progress()? == progress {
+        let is_unsaved = log.compaction(&mut log.state.lock())?.is_unsaved;
+        if before == progress && !is_unsaved {
             return Ok(());
         }
-        let Progress { clean_offset, compacted_end_offset, purged_offset, tombstones } = progress;
+        let Progress { clean_offset, compacted_end_offset, purged_offset, tombstones, .. } = progress;
         let epoch = epoch_before(&log.state.lock(), compacted_end_offset);
         let (first_offset, horizon_ms) = tombstones.map_or((-1, -1), |left| (left.first_offset, left.horizon_ms));
         let fields = [MAGIC, clean_offset, compacted_end_offset, epoch, first_offset, horizon_ms, purged_offset]
             .map(i64::to_be_bytes);
         let checksum = crc32c::crc32c(fields.as_flattened()).to_be_bytes();
+        let later = encode_later(&progress);
 
         let (disk, path) = (&log.shared.disk, log.directory().join(NAME));
         let temporary = path.with_extension("tmp");
         let written = create_durably(disk.as_ref(), &log.directory()).and_then(|()| {
             let file = disk.open(&temporary, OpenMode::Write)?;
-            file.write_at(&[IoSlice::new(fields.as_flattened()), IoSlice::new(&checksum)], 0)?;
+            file.write_at(&[IoSlice::new(fields.as_flattened()), IoSlice::new(&checksum), IoSlice::new(&later)], 0)?;
             file.sync()?;
             disk.rename(&temporary, &path)
         });
         written.map_err(|error| self.write_error(&error))?;
         self.sync_directory()?;
-        log.state.lock().compaction = Some(Box::new(Compaction { progress, survey: None }));
+        let mut state = log.state.lock();
+        let compaction = log.compaction(&mut state)?;
+        // A follower may have noted a newer source meanwhile.
+        let source =
+            if compaction.progress.source == before.source { progress.source } else { compaction.progress.source };
+        *compaction = Compaction {
+            progress: Progress { source, ..progress },
+            survey: None,
+            is_unsaved: source != progress.source,
+        };
         Ok(())
     }
+}
+
+fn encode_later(progress: &Progress) -> Vec<u8> {
+    let (end_offset, epoch) = progress.source.map_or((-1, -1), |source| (source.end_offset, source.leader_epoch));
+    let fields = [progress.settled_offset, end_offset, epoch.into()].map(i64::to_be_bytes);
+    [fields.as_flattened(), &crc32c::crc32c(fields.as_flattened()).to_be_bytes()].concat()
+}
+
+fn decode_later(bytes: &[u8]) -> Option<(Offset, Option<CopySource>)> {
+    let (fields, checksum) = bytes.as_chunks();
+    let [settled_offset, end_offset, epoch] = std::array::from_fn(|index| i64::from_be_bytes(fields[index]));
+    let source = (end_offset >= 0).then_some(CopySource { end_offset, leader_epoch: epoch.try_into().ok()? });
+    (checksum == crc32c::crc32c(fields.as_flattened()).to_be_bytes()).then_some((settled_offset, source))
 }
 
 fn epoch_before(state: &State, offset: Offset) -> i64 {

@@ -26,6 +26,11 @@ impl<'a> Scan<'a> {
         Scan { view, context, buffer: Vec::new(), buffer_position: 0, position: 0, offset: view.segment.base }
     }
 
+    /// Begins with the batch at `position`, which has `offset`.
+    pub(super) fn from(view: &'a SegmentView, context: &'a ReadContext, position: u64, offset: Offset) -> Self {
+        Scan { buffer_position: position, position, offset, ..Scan::new(view, context) }
+    }
+
     /// Returns the next batch, verified: a new checksum must never cover damaged bytes.
     pub(super) fn next(&mut self, throttle: &mut Throttle<'_>) -> Result<Option<BatchView<'_>>, CompactError> {
         let (SegmentView { segment, bounds }, position) = (self.view, self.position);

@@ -88,6 +88,7 @@ impl<'a> Rewrite<'a> {
     pub(super) fn swap(
         &self,
         sources: &[Arc<Segment>],
+        base: Offset,
         files: (FileHandle, FileHandle),
         bounds: Bounds,
     ) -> Result<(), CompactError> {
@@ -97,7 +98,7 @@ impl<'a> Rewrite<'a> {
         let first = log.state.lock().opened.as_ref().and_then(|opened| opened.sealed.iter().position(is_first));
         // Retention removes the oldest segments first.
         let first = first.ok_or(CompactError::Interrupted)?;
-        let range = sources[0].base..bounds.end;
+        let range = base..bounds.end;
         let is_large =
             |segment: &&Arc<Segment>| segment.known_bounds().is_some_and(|old| log.shared.is_large(old.length));
         let held = log.shared.hold(sources.iter().filter(is_large));

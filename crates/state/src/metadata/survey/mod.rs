@@ -229,8 +229,11 @@ impl Reports<'_> {
         let Some(candidate) = longest(self.candidates()).filter(|_| upheld(Rule::OnlyContinuationsWin)) else {
             return longest(self.logs());
         };
-        let continuations =
-            self.logs().filter(|(_, log)| log.continues(candidate.1, self.is_tiered) && upheld(Rule::ContinuationsWin));
+        // A damaged log may have lost the very records by which it is longer, and would lead again after it has resigned.
+        let wins = |log: &LogReport| {
+            log.continues(candidate.1, self.is_tiered) && !log.is_damaged && upheld(Rule::ContinuationsWin)
+        };
+        let continuations = self.logs().filter(|(_, log)| wins(log));
         longest(continuations).or(Some(candidate))
     }
 

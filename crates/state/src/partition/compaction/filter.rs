@@ -19,6 +19,8 @@ pub struct Pass {
     pub shared_offset: Offset,
     /// The clean offset of this replica before the pass.
     pub clean_offset: Offset,
+    /// An earlier pass knew that every replica was clean up to here. Only horizons before this offset are final.
+    pub settled_offset: Offset,
     /// The highest end of any earlier pass, complete or not. At least the clean offset.
     pub compacted_end_offset: Offset,
     /// Keys were indexed up to here: the clean offset after the pass.
@@ -150,7 +152,8 @@ impl Filter {
 
     fn judge_marker(&mut self, batch: &Batch, is_last: bool) -> Verdict {
         if self.with_records.remove(&batch.producer_id) && upheld(Rule::MarkersOutliveTheirRecords) {
-            return Verdict::Keep(batch.horizon_ms);
+            // A horizon was copied from a replica that had removed the records earlier.
+            return Verdict::Keep(batch.horizon_ms.map(|copied_ms| self.restarted(copied_ms)));
         }
         // Any record before the compacted end may be the one that replaced the last record of the transaction.
         if !is_last && self.has_expired(batch, self.pass.compacted_end_offset) {
@@ -165,14 +168,33 @@ impl Filter {
 
     /// Whether the horizon has passed, and the other replicas are clean up to `needed_offset`.
     fn has_expired(&self, batch: &Batch, needed_offset: Offset) -> bool {
-        let Pass { shared_offset, clean_offset, now_ms, .. } = self.pass;
-        let is_old =
-            batch.horizon_ms.is_some_and(|horizon_ms| now_ms >= horizon_ms) && batch.last_offset < clean_offset;
+        let Pass { shared_offset, clean_offset, settled_offset, delete_retention_ms, now_ms, .. } = self.pass;
+        let is_final = batch.last_offset < settled_offset
+            || delete_retention_ms == 0
+            || !(upheld(Rule::HorizonsFollowTheLastValue) && upheld(Rule::TombstonesWaitForReplicas));
+        let is_old = batch.horizon_ms.is_some_and(|horizon_ms| now_ms >= horizon_ms)
+            && batch.last_offset < clean_offset
+            && is_final;
         (is_old || !upheld(Rule::TombstonesWaitForHorizon))
             && (shared_offset >= needed_offset || !upheld(Rule::TombstonesWaitForReplicas))
     }
 
+    /// Consumers could read the old values until now if this pass removes them, or is the first to know that no other replica has them.
     fn horizon_of(&self, batch: &Batch) -> TimestampMs {
-        batch.horizon_ms.unwrap_or(self.pass.now_ms + self.pass.delete_retention_ms.min(RETENTION_MS_MAX))
+        let Pass { shared_offset, clean_offset, settled_offset, .. } = self.pass;
+        let restarts =
+            batch.last_offset >= clean_offset || (settled_offset..shared_offset).contains(&batch.last_offset);
+        match batch.horizon_ms {
+            Some(horizon_ms) if restarts => self.restarted(horizon_ms),
+            horizon_ms => horizon_ms.unwrap_or(self.new_horizon_ms()),
+        }
+    }
+
+    fn restarted(&self, horizon_ms: TimestampMs) -> TimestampMs {
+        if upheld(Rule::HorizonsFollowTheLastValue) { horizon_ms.max(self.new_horizon_ms()) } else { horizon_ms }
+    }
+
+    fn new_horizon_ms(&self) -> TimestampMs {
+        self.pass.now_ms + self.pass.delete_retention_ms.min(RETENTION_MS_MAX)
     }
 }

@@ -12,13 +12,13 @@
 
 mod filter;
 mod plan;
+mod recopy;
 #[cfg(test)]
 mod tests;
 
-use core::ops::Range;
-
 pub use filter::{Batch, BatchKind, Filter, Pass, Remains, Verdict};
 pub use plan::{Demand, Plan, SegmentFacts, Survey};
+pub use recopy::{CopySource, Truncation, has_missed_tombstones, truncation_drops_log};
 
 use crate::ids::{Offset, TimestampMs};
 use crate::partition::stream::BatchBounds;
@@ -59,18 +59,4 @@ pub struct Tombstones {
 pub fn extends_filler(filler: BatchBounds, removed: BatchBounds) -> bool {
     (filler.epoch == removed.epoch || !upheld(Rule::FillersKeepEpochs))
         && removed.last_offset - filler.base_offset < SPAN_MAX
-}
-
-/// Whether a replica that has to truncate to `offset` must drop its log and copy it again. Records before `compacted_end_offset`
-/// may have replaced older ones, which the leader still has. Only an unclean election truncates that far.
-pub fn truncation_drops_log(offset: Offset, compacted_end_offset: Offset) -> bool {
-    offset < compacted_end_offset && upheld(Rule::TruncatedCompactionIsCopiedAgain)
-}
-
-/// Whether a follower must drop its log, which has the offsets `log`, before it copies on from its leader.
-///
-/// A log may lack tombstones and markers before its *purged offset*. Assigned replicas have all passed that offset, or have copied
-/// their records from a log with the same purged offset. A node that was no replica for a while may have a deleted value instead.
-pub fn has_missed_tombstones(log: Range<Offset>, purged_offset: Offset, leader_purged_offset: Offset) -> bool {
-    !log.is_empty() && log.end.max(purged_offset) < leader_purged_offset
 }

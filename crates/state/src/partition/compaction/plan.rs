@@ -31,6 +31,8 @@ pub struct Survey {
     pub segments: Vec<SegmentFacts>,
     /// Each key occurs at most once before this offset. At least the log start offset.
     pub clean_offset: Offset,
+    /// See [`Pass::settled_offset`](super::Pass::settled_offset).
+    pub settled_offset: Offset,
     /// The tombstones before the clean offset.
     pub tombstones: Option<Tombstones>,
 }
@@ -82,10 +84,13 @@ impl Survey {
         is_due.then_some(Plan { end_offset, priority: ratio + f64::from(u8::from(has_overdue)) })
     }
 
-    /// Returns the pass that only removes expired tombstones, for a log without enough new records.
+    /// Returns the pass that only removes expired tombstones, for a log without enough new records. An idle log also gets one
+    /// that makes their horizons final, as soon as the other replicas have caught up.
     pub fn plan_expiry(&self, shared_offset: Offset, now_ms: TimestampMs) -> Option<Plan> {
         let Tombstones { first_offset, horizon_ms } = self.tombstones?;
-        let is_due = now_ms >= horizon_ms && first_offset < shared_offset;
+        let settles = self.settled_offset < self.clean_offset && self.clean_offset <= shared_offset;
+        let is_due =
+            (now_ms >= horizon_ms || (settles && self.dirty().next().is_none())) && first_offset < shared_offset;
         is_due.then_some(Plan { end_offset: self.clean_offset, priority: 0.0 })
     }
 

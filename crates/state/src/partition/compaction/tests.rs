@@ -3,6 +3,7 @@ use super::*;
 const PASS: Pass = Pass {
     shared_offset: Offset::MAX,
     clean_offset: 10,
+    settled_offset: 10,
     compacted_end_offset: 10,
     end_offset: 20,
     delete_retention_ms: 50,
@@ -22,7 +23,7 @@ fn survey(clean_offset: Offset) -> Survey {
         newest_ms: number * 100 + 50,
         is_active: number == 4,
     };
-    Survey { segments: (1..=4).map(segment).collect(), clean_offset, tombstones: None }
+    Survey { segments: (1..=4).map(segment).collect(), clean_offset, settled_offset: clean_offset, tombstones: None }
 }
 
 #[test]
@@ -54,6 +55,11 @@ fn an_idle_log_is_due_when_its_tombstones_can_go() {
     let survey = Survey { tombstones: Some(Tombstones { first_offset: 5, horizon_ms: 900 }), ..survey(30) };
     assert_eq!(survey.plan_expiry(6, 900).map(|plan| plan.end_offset), Some(30));
     assert_eq!((survey.plan_expiry(5, 900), survey.plan_expiry(6, 899)), (None, None));
+
+    let is_due = |clean_offset, shared_offset| {
+        Survey { clean_offset, settled_offset: 0, ..survey.clone() }.plan_expiry(shared_offset, 0).is_some()
+    };
+    assert!(is_due(40, 40) && !is_due(40, 39) && !is_due(30, 40), "only an idle log gets a pass for its horizons");
 }
 
 #[test]
@@ -105,4 +111,24 @@ fn a_filler_stays_within_one_epoch_and_31_bits() {
     let filler = BatchBounds { base_offset: 0, last_offset: 4, epoch: 1 };
     let extends = |last_offset, epoch| extends_filler(filler, BatchBounds { base_offset: 5, last_offset, epoch });
     assert!(extends(9, 1) && !extends(9, 2) && !extends(SPAN_MAX, 1));
+}
+
+#[test]
+fn a_truncation_drops_a_log_that_may_lack_replaced_values() {
+    let clean =
+        Truncation { offset: 10, log_end_offset: 20, high_watermark: 5, source: None, allows_unclean_elections: false };
+    let from = |end_offset| Truncation { source: Some(CopySource { end_offset, leader_epoch: 1 }), ..clean };
+    let unclean = Truncation { allows_unclean_elections: true, ..clean };
+    assert!(!clean.drops_log(|_| true) && Truncation { high_watermark: 11, ..clean }.drops_log(|_| false));
+    assert!(unclean.drops_log(|offsets| offsets == (5..10)) && !unclean.drops_log(|_| false));
+    assert_eq!([10, 11, 20, 21].map(|end| from(end).drops_log(|_| false)), [false, true, true, false]);
+}
+
+#[test]
+fn a_copy_is_kept_only_if_the_new_leader_has_the_log_of_its_source() {
+    let source = CopySource { end_offset: 60, leader_epoch: 3 };
+    assert!(source.needs_check(59, 4) && !source.needs_check(60, 4) && !source.needs_check(59, 3));
+    let is_lost = |(epoch, end_offset)| source.is_lost(crate::partition::epochs::EpochEnd { epoch, end_offset });
+    assert_eq!([(3, 60), (3, 70), (2, 60)].map(is_lost), [false; 3]);
+    assert_eq!([(3, 59), (2, 50), (2, 70)].map(is_lost), [true; 3]);
 }

@@ -1,0 +1,124 @@
+//! Compares the names and sizes of a log's files with its state, to find a lost file before a reader does.
+
+use std::io::{self, IoSlice};
+use std::sync::Arc;
+
+use chronik_state::ids::{LogId, Offset, TimestampMs};
+
+use super::index::Index;
+use super::recover::base_of;
+use super::segment::Segment;
+use super::{Opened, PartitionLog};
+use crate::checkpoint::ActiveRow;
+use crate::disk::{OpenMode, cannot_be_opened, create_durably};
+use crate::errors::ReadError;
+use crate::storage::Mutation;
+
+const COPY_BYTES: usize = 1 << 20;
+
+/// The result of [`PartitionLog::inspect_files`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Inspected {
+    /// The files in the log's directory.
+    pub files: usize,
+    /// Segments that were deleted while they were open, and have been written again.
+    pub restored: usize,
+}
+
+impl PartitionLog {
+    /// Notes the segments whose files are missing, short or cannot be opened as damaged, and rebuilds lost indexes. A log without any
+    /// is not opened, and none of its records is read.
+    ///
+    /// # Errors
+    /// The directory cannot be listed, or a deleted file cannot be written again.
+    pub fn inspect_files(&self, now_ms: TimestampMs) -> Result<Inspected, ReadError> {
+        let is_exempt = self.id == LogId::METADATA || self.shared.options.lacks(Mutation::FilesUninspected);
+        let active = self.state.lock().active;
+        let Some(active) = active.filter(|_| !is_exempt && self.needs_files()) else { return Ok(Inspected::default()) };
+        let names = self.shared.disk.list(&self.directory()).unwrap_or_default();
+        // Without locks, a roll or a deletion can look like a loss.
+        let restored = if self.looks_whole(&names, active) { Ok(0) } else { self.examine(now_ms) };
+        if matches!(&restored, Err(ReadError::Io { source, .. }) if cannot_be_opened(source)) {
+            self.shared.damages.note(self.id, active.base);
+        }
+        Ok(Inspected { files: names.len(), restored: restored? })
+    }
+
+    fn looks_whole(&self, names: &[String], active: ActiveRow) -> bool {
+        let mut bases: Vec<_> =
+            names.iter().filter_map(|name| base_of(name)).filter(|base| *base < active.base).collect();
+        bases.sort_unstable();
+        bases.push(active.base);
+        let (start, directory) = (self.log_start_offset(), self.directory());
+        let open = |base: Offset, suffix: &str| {
+            let file =
+                self.shared.disk.open(&directory.join(format!("{base:020}.{suffix}")), OpenMode::Existing).ok()?;
+            Some((file.length().ok()?, file))
+        };
+        let sealed_end = |base| {
+            let ((segment_length, _), (length, file)) = (open(base, "log")?, open(base, "index")?);
+            let seal = Index { file: file.as_ref(), base, length, segment_length }.seal().ok()??;
+            (seal.position == segment_length).then_some(seal.offset)
+        };
+        bases[0] <= start
+            && open(active.base, "log").is_some_and(|(length, _)| length >= active.length)
+            && bases.windows(2).all(|pair| pair[1] <= start || sealed_end(pair[0]) == Some(pair[1]))
+    }
+
+    /// Returns the number of restored files.
+    fn examine(&self, now_ms: TimestampMs) -> Result<usize, ReadError> {
+        let locks = (self.swapper.lock(), self.segments_writer.lock());
+        let mut state = self.state.lock();
+        if state.deleted {
+            return Ok(0);
+        }
+        self.ensure_open(&mut state, now_ms)?;
+        let context = self.context(&state, now_ms);
+        let segments: Vec<_> = state.opened.iter().flat_map(Opened::all).cloned().collect();
+        let active = state.opened.as_ref().and_then(|opened| opened.active.clone());
+        drop(state);
+        let mut restored = 0;
+        for segment in &segments {
+            let was_deleted = self.restore_deleted(segment);
+            restored += usize::from(was_deleted.map_err(|source| ReadError::Io { path: self.directory(), source })?);
+            if segment.known_bounds().is_some_and(|known| self.lacks_bytes(segment, known.length).is_some()) {
+                segment.forget();
+            }
+        }
+        if let Some(active) = active {
+            self.check_active(&mut self.state.lock(), &active)?;
+        }
+        // A segment without a seal is read in full, which must not hold up appends.
+        drop(locks);
+        for pair in segments.windows(2).filter(|pair| pair[1].base > self.log_start_offset()) {
+            let view = self.view_despite_damage(Arc::clone(&pair[0]), Some(pair[1].base), None, &context);
+            // A segment that the log has removed meanwhile gives another error.
+            view.err().inspect(|error| self.note_damage(error));
+        }
+        Ok(restored)
+    }
+
+    /// Copies a file that has lost its name from the open descriptor. Later records would be lost with that.
+    fn restore_deleted(&self, segment: &Segment) -> io::Result<bool> {
+        let (disk, directory) = (self.shared.disk.as_ref(), self.directory());
+        let Some(deleted) = segment.files().open_data().filter(|file| !file.has_name().unwrap_or(true)) else {
+            return Ok(false);
+        };
+        create_durably(disk, &directory)?;
+        let temporary = directory.join("restored.tmp");
+        let copy = || {
+            let (file, mut buffer, mut position) = (disk.open(&temporary, OpenMode::Write)?, vec![0; COPY_BYTES], 0);
+            file.set_length(0)?;
+            while let count @ 1.. = deleted.read_at(&mut buffer, position)? {
+                file.write_at(&[IoSlice::new(&buffer[..count])], position)?;
+                position += count as u64;
+            }
+            file.sync()?;
+            disk.rename(&temporary, segment.path())
+        };
+        copy().inspect_err(|_| _ = disk.remove(&temporary))?;
+        segment.set_space_end(0);
+        segment.files().reopen();
+        disk.sync_directory(&directory).map(|()| true)
+    }
+}
