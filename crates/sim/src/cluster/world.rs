@@ -5,6 +5,7 @@ mod disks;
 mod events;
 mod groups;
 mod healing;
+mod lost_files;
 mod members;
 mod metadata;
 mod network;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use chronik_log::{Checked, ReadError, ReadRequest};
+use chronik_log::ReadError;
 use chronik_state::ids::BrokerId;
 use chronik_state::partition::leader::Confirmation;
 
@@ -36,6 +36,9 @@ impl World {
         let id = *self.random.pick(&ids);
         if self.random.chance(14) {
             return self.crash_all_or_shorten(id);
+        }
+        if self.lose_files(id) {
+            return;
         }
         match self.random.below(25) {
             0..4 if self.may_lose(id) => {
@@ -206,33 +209,6 @@ impl World {
                 self.fail(id);
             }
         }
-    }
-
-    /// Writes what other replicas have committed over what is damaged here. False if something is left.
-    fn mend(&self, id: BrokerId, place: Place) -> bool {
-        let replicas = |node: &BrokerId| self.nodes[node].running.as_ref()?.replicas.get(&place);
-        let Some(log) = replicas(&id).map(Replica::log) else { return false };
-        let others: Vec<&Replica> = self.nodes.keys().filter(|other| **other != id).filter_map(replicas).collect();
-        let mend_at = |at: chronik_log::Place| {
-            others.iter().any(|other| {
-                let end_offset = other.high_watermark();
-                let request = ReadRequest { offset: at.offset, max_bytes: 1, end_offset, at_least_one: true, now_ms: 0 };
-                let found = other.log().read(request).ok().and_then(|read| read.to_vec().ok());
-                found.is_some_and(|bytes| !bytes.is_empty() && log.mend(at, &bytes, 0).is_ok())
-            })
-        };
-        let Ok(segments) = log.segments(0) else { return false };
-        segments.into_iter().all(|base| {
-            let mut at = chronik_log::Place::start_of(base);
-            loop {
-                at = match log.check(at, u64::MAX, 0) {
-                    Ok(Checked::Whole) => return true,
-                    Ok(Checked::Until(next)) => next,
-                    Ok(Checked::Damaged(damaged)) if mend_at(damaged) => damaged,
-                    Ok(Checked::Damaged(_)) | Err(_) => return false,
-                };
-            }
-        })
     }
 
     /// Somebody deletes records, or they are too old, while followers may be away.
