@@ -83,10 +83,18 @@ pub enum Part {
 }
 
 /// The settings of `[tier]`.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct TierConfig {
     /// None if no store is configured.
     pub store: Option<chronik_tier::StoreConfig>,
+    /// The memory for data read from the store. Uploads use up to half as much again.
+    pub cache_bytes: usize,
+}
+
+impl Default for TierConfig {
+    fn default() -> Self {
+        TierConfig { store: None, cache_bytes: 24 << 20 }
+    }
 }
 
 /// How much a node tells of itself in numbers.

@@ -469,7 +469,7 @@ impl Prepared {
             recovered_entries: recovered.entries,
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
-        let tier = config.tier.store.as_ref().map(|_| Arc::default());
+        let tier = crate::tier::Tier::of(&config.tier).map(Arc::new);
         // Every thread that appends: those that serve connections, then replication and tiering, last the one that keeps the metadata.
         let threads = reactor_count(&config) + usize::from(replication.has_thread()) + usize::from(tier.is_some()) + usize::from(cluster.is_some());
         let node = Arc::new(Node {

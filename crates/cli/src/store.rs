@@ -1,6 +1,6 @@
 //! The object store on the command line: `config check --online`, and the advice for a store's errors.
 
-use chronik_tier::{ErrorKind, Location, Store, StoreConfig, StoreError};
+use chronik_tier::{ErrorKind, Store, StoreConfig, StoreError};
 
 use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
@@ -16,11 +16,11 @@ pub(crate) fn check_online(config: Option<&StoreConfig>) -> Exit {
     crate::private::restrict_new_files();
     block_on(Box::pin(async {
         let mut exit = Exit::Done;
-        for (request, permission, result) in Store::open(config)?.check().await {
+        for (request, operation, result) in Store::open(config)?.check().await {
             print::out(&format!("{}: {request}: {}\n", config.location, if result.is_ok() { "ok" } else { "failed" }));
             let Err(error) = result else { continue };
             let mut failure = Failure::from(error);
-            if failure.exit == Exit::Denied && matches!(config.location, Location::S3 { .. }) {
+            if let Some(permission) = config.location.permission(operation).filter(|_| failure.exit == Exit::Denied) {
                 failure.problem.fix =
                     format!("use valid credentials with the permission {permission} for {}", config.location);
             }
@@ -50,7 +50,9 @@ impl From<StoreError> for Failure {
                 ("check the credentials and permissions: chronik-server config check --online", Exit::Denied)
             }
             ErrorKind::Full => ("free space in the store, or raise its quota", Exit::Failed),
-            ErrorKind::Invalid => ("check the bucket, `tier.endpoint` and `tier.region`", Exit::Configuration),
+            ErrorKind::Invalid => {
+                ("check the bucket, the keys of [tier], and the provider's variables", Exit::Configuration)
+            }
             ErrorKind::Unavailable => {
                 ("check that the store runs or is mounted, and repeat the command", Exit::Unreachable)
             }

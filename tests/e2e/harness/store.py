@@ -1,10 +1,11 @@
 """Object stores for a case: a directory, or an S3 server behind a proxy that injects faults.
 
-The S3 server is moto. `E2E_MINIO` names a MinIO binary to use instead, which is faster and checks signatures.
+The S3 server is moto. `E2E_SEAWEEDFS` or `E2E_MINIO` names the program of a real one, which checks signatures and checksums.
 """
 
 import contextlib
 import http.client
+import json
 import os
 import socket
 import subprocess
@@ -22,6 +23,8 @@ KEY_ID, SECRET = "test-key-id", "test-secret-key"
 REFUSALS = {
     "full": (507, "StorageFull", "The disks of the store are full."),
     "forbidden": (403, "AccessDenied", "Access Denied"),
+    "throttled": (503, "SlowDown", "Please reduce your request rate."),
+    "conflict": (409, "ConditionalRequestConflict", "A conflicting operation occurred."),
 }
 
 
@@ -71,7 +74,10 @@ class Fault:
     after: int = 0
     # Of "slow". `heal` ends the delay.
     delay_s: float = 1.0
+    # The delay also ends when so many requests have arrived.
+    together: int | None = None
     hits: int = 0
+    has_expired: bool = False
     healed: threading.Event = field(default_factory=threading.Event)
 
     def strikes(self, method, path):
@@ -79,11 +85,14 @@ class Fault:
             return False
         self.after -= 1
         self.hits += self.after < 0
+        if self.hits == self.together:
+            self.healed.set()
         return self.after < 0
 
 
 class S3(Store):
-    def __init__(self, cx):
+    def __init__(self, cx, proxy=None):
+        """Another `proxy` than that for S3 gets moto, because it cannot sign."""
         import botocore.session
 
         directory = cx.directory.resolve()
@@ -93,11 +102,12 @@ class S3(Store):
         credentials.chmod(0o600)
         isolate_from_aws()
         self.port = free_port()
-        server = cx.own(OwnProcess(start_server(directory, self.port))).process
-        # (method, path) of each request to the proxy, and the last Authorization header.
-        self.requests, self.authorization = [], ""
+        server = cx.own(OwnProcess(start_server(directory, self.port, is_real=not proxy))).process
+        # (method, path) of each request to the proxy, the last Authorization header, and the headers of the last PUT.
+        self.requests, self.authorization, self.put_headers = [], "", {}
+        self.in_flight = self.in_flight_max = 0
         self.faults, self.lock = [], threading.Lock()
-        self.endpoint = serve(Proxy, store=self)
+        self.endpoint = serve(proxy or Proxy, store=self)
         self.direct_endpoint = f"http://127.0.0.1:{self.port}"
         self.url = f"s3://{BUCKET}/{PREFIX}"
         self.table = {"url": self.url, "endpoint": self.endpoint, "credentials_file": str(credentials)}
@@ -111,10 +121,17 @@ class S3(Store):
     def fail(self, kind, **conditions):
         """Adds a fault and returns it. "away" closes the connection, "cut" does so in the middle of the body, and "lose"
         after the server has carried out the request. "full" refuses only PUT."""
-        assert kind in ("slow", "away", "full", "forbidden", "cut", "lose"), kind
+        assert kind in ("slow", "away", "cut", "lose", *REFUSALS), kind
         fault = Fault(kind, **{"methods": ("PUT",) if kind == "full" else None, **conditions})
         self.faults.append(fault)
         return fault
+
+    @contextlib.contextmanager
+    def overlapping(self, count, **conditions):
+        """Holds back the matching requests until `count` of them are in flight, and fails the block if they never are."""
+        fault = self.fail("slow", together=count, times=count, delay_s=25, **conditions)
+        yield
+        assert fault.hits == count and not fault.has_expired, f"no {count} requests at a time: {fault}"
 
     def heal(self):
         faults, self.faults = self.faults, []
@@ -136,21 +153,35 @@ class S3(Store):
 
 
 def isolate_from_aws():
-    """Keeps this case and its children away from the developer's AWS account and the machine's metadata service."""
-    for name in [name for name in os.environ if name.startswith("AWS_")]:
+    """Keeps this case and its children away from the developer's cloud accounts and the machine's metadata service."""
+    for name in [name for name in os.environ if name.startswith(("AWS_", "GOOGLE_", "AZURE_"))]:
         del os.environ[name]
     os.environ.update(AWS_CONFIG_FILE=os.devnull, AWS_SHARED_CREDENTIALS_FILE=os.devnull)
     os.environ.update(AWS_EC2_METADATA_DISABLED="true", NO_PROXY="127.0.0.1", no_proxy="127.0.0.1")
 
 
-def start_server(directory, port):
+def start_server(directory, port, is_real):
     command, variables = [sys.executable, "-I", Path(__file__).with_name("s3_server.py"), str(port)], {}
-    if minio := os.environ.get("E2E_MINIO"):
+    if weed := is_real and os.environ.get("E2E_SEAWEEDFS"):
+        command, variables = seaweedfs(weed, directory / "seaweedfs", port), {"HOME": str(directory)}
+    elif minio := is_real and os.environ.get("E2E_MINIO"):
         command = [minio, "server", "--address", f"127.0.0.1:{port}", directory / "minio"]
         variables = {"MINIO_ROOT_USER": KEY_ID, "MINIO_ROOT_PASSWORD": SECRET, "HOME": str(directory)}
         variables |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
     with open(directory / "s3.log", "ab") as log:
         return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=os.environ | variables)
+
+
+def seaweedfs(program, directory, port):
+    directory.mkdir()
+    keys = [{"accessKey": KEY_ID, "secretKey": SECRET}]
+    identity = {"name": "test", "credentials": keys, "actions": ["Admin", "Read", "Write", "List"]}
+    (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
+    flags = {"dir": directory, "ip": "127.0.0.1", "ip.bind": "127.0.0.1", "master.telemetry": "false"}
+    flags |= {"master.volumeSizeLimitMB": 256, "volume.max": 32, "volume.minFreeSpace": 0, "master.electionTimeout": "1s"}
+    flags |= {f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer") for kind in ("", ".grpc")}
+    flags |= {"s3.port": port, "s3.port.grpc": free_port(), "s3.port.iceberg": 0, "s3.config": directory / "s3.json"}
+    return [program, "server", "-s3", *(f"-{name}={value}" for name, value in flags.items())]
 
 
 def listens(port):
@@ -189,9 +220,34 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class Proxy(Handler):
+    is_counted = False
+
     def relay(self):
+        try:
+            self.forward()
+        finally:
+            self.count(False)
+
+    def count(self, is_counted):
+        with self.store.lock:
+            self.store.in_flight += is_counted - self.is_counted
+            self.store.in_flight_max = max(self.store.in_flight_max, self.store.in_flight)
+        self.is_counted = is_counted
+
+    def respond(self, *response):
+        # The client may send its next request as soon as it has this response.
+        self.count(False)
+        super().respond(*response)
+
+    def translated(self, _body):
+        """Returns the path and the headers for the server."""
+        return self.path, dict(self.headers)
+
+    def forward(self):
         store = self.store
+        self.count(True)
         with store.lock:
+            store.put_headers = self.headers if self.command == "PUT" else store.put_headers
             store.requests.append((self.command, self.path))
             store.authorization = self.headers.get("Authorization", "")
             fault = next((fault for fault in store.faults if fault.strikes(self.command, self.path)), None)
@@ -207,10 +263,11 @@ class Proxy(Handler):
             details = f"<CanonicalRequest>{self.headers}</CanonicalRequest>"
             self.respond(status, f"<Error><Code>{code}</Code><Message>{message}</Message>{details}</Error>".encode())
             return
-        if kind == "slow":
-            fault.healed.wait(fault.delay_s)
+        if kind == "slow" and not fault.healed.wait(fault.delay_s):
+            fault.has_expired = True
+        path, headers = self.translated(body)
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", store.port)) as server:
-            server.request(self.command, self.path, body or None, dict(self.headers))
+            server.request(self.command, path, body or None, headers)
             response = server.getresponse()
             body = response.read()
         if kind != "lose":

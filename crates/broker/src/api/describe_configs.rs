@@ -52,6 +52,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
                 Ok(mut configs) => {
                     configs.extend(disk_reserve(request.node(), resource));
                     configs.extend(super::describe_open_ports::configs(request.node(), resource));
+                    configs.extend(super::describe_tier_failure::config(request.node(), resource));
                     let mut result = described(&body, request.version(), resource, configs);
                     result.configs.extend(configs_of_listeners(&body, request.version(), &image, resource));
                     result

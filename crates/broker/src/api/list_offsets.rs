@@ -21,6 +21,8 @@ use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOff
 use chronik_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
 use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
@@ -66,10 +68,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         any_replica: body.replica_id == ANY_REPLICA,
         began: Instant::now(),
     };
-    let (mut topics, mut turns) = (Vec::with_capacity(body.topics.len()), Turns::default());
-    for topic in &body.topics {
-        topics.push(lookup.topic(topic, &mut turns).await);
-    }
+    let topics = lookup.topics(&body.topics).await;
     let partitions = topics.iter().map(|topic| topic.partitions.len()).sum();
     request.reply_large(message!(ListOffsetsResponse { topics }), partitions).await
 }
@@ -109,19 +108,35 @@ struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    async fn topic(&self, topic: &ListOffsetsTopic, turns: &mut Turns) -> ListOffsetsTopicResponse {
-        let allowed = self.access.check(Operation::Describe, Resource::Topic(&topic.name));
-        let mut answered = BTreeSet::new();
-        let mut partitions = Vec::with_capacity(topic.partitions.len());
-        for partition in topic.partitions.iter().filter(|partition| answered.insert(partition.partition_index)) {
-            let found = match allowed {
-                Ok(()) => self.partition(&topic.name, partition).await,
-                Err(error) => Err(error),
-            };
-            partitions.push(self.response(partition, found));
-            turns.step().await;
+    /// Lookups that wait for the object store overlap.
+    async fn topics(&self, topics: &[ListOffsetsTopic]) -> Vec<ListOffsetsTopicResponse> {
+        let respond = |topic: &ListOffsetsTopic| message!(ListOffsetsTopicResponse { name: topic.name.clone() });
+        let mut responses: Vec<_> = topics.iter().map(respond).collect();
+        let parallel = self.node.tier.as_ref().map_or(1, |tier| tier.concurrency);
+        let (mut running, mut turns) = (FuturesOrdered::new(), Turns::default());
+        for (number, topic) in topics.iter().enumerate() {
+            let allowed = self.access.check(Operation::Describe, Resource::Topic(&topic.name));
+            let mut answered = BTreeSet::new();
+            for partition in topic.partitions.iter().filter(|partition| answered.insert(partition.partition_index)) {
+                running.push_back(async move {
+                    let found = match allowed {
+                        Ok(()) => self.partition(&topic.name, partition).await,
+                        Err(error) => Err(error),
+                    };
+                    (number, self.response(partition, found))
+                });
+                if running.len() >= parallel
+                    && let Some((number, response)) = running.next().await
+                {
+                    responses[number].partitions.push(response);
+                }
+                turns.step().await;
+            }
         }
-        message!(ListOffsetsTopicResponse { name: topic.name.clone(), partitions })
+        while let Some((number, response)) = running.next().await {
+            responses[number].partitions.push(response);
+        }
+        responses
     }
 
     async fn partition(&self, topic: &StrBytes, asked: &ListOffsetsPartition) -> Result<Option<Found>, ErrorCode> {

@@ -27,6 +27,7 @@ pub(crate) mod describe_log_dirs;
 mod describe_open_ports;
 pub(crate) mod describe_producers;
 pub(crate) mod describe_quorum;
+mod describe_tier_failure;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod describe_transactions;
 pub(crate) mod describe_user_scram_credentials;

@@ -433,8 +433,13 @@ pub(crate) const TIER_LAG_SECONDS: Metric = Metric {
     ..gauge("chronik_tier_upload_lag_seconds")
 };
 pub(crate) const TIER_FAILING: Metric = Metric {
-    help: "Number of tiered replicas on this node whose last upload, read or deletion failed, or that have no store.",
+    help: "Number of tiered replicas on this node whose last upload, read or deletion failed, or that have no store. \
+           At least 1 while the objects of deleted topics cannot be deleted.",
     ..gauge("chronik_tier_failing_partitions")
+};
+pub(crate) const TIER_OWNER_MISSING: Metric = Metric {
+    help: "1 while uploads or deletions fail because the store lacks the object `owner` of this cluster.",
+    ..gauge("chronik_tier_owner_missing")
 };
 pub(crate) const TIER_STORED_BYTES: Metric = Metric {
     unit: BYTES,
@@ -747,6 +752,7 @@ pub static METRICS: &[&Metric] = &[
     &TIER_LAG_BYTES,
     &TIER_LAG_SECONDS,
     &TIER_FAILING,
+    &TIER_OWNER_MISSING,
     &TIER_STORED_BYTES,
     &TIER_SEGMENTS,
     &TIER_CACHE_BYTES,

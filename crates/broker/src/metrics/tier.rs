@@ -17,7 +17,9 @@ pub(super) fn write(text: &mut Text, node: &Node) {
     let statuses: Vec<_> = replicas.iter().filter_map(|partition| status::of(node, partition)).collect();
     one(&TIER_LAG_BYTES, statuses.iter().map(|status| status.lag_bytes).sum::<u64>() as f64);
     one(&TIER_LAG_SECONDS, statuses.iter().map(|status| status.lag_ms).max().unwrap_or(0) as f64 / 1e3);
-    one(&TIER_FAILING, statuses.iter().filter(|status| status.error.is_some()).count() as f64);
+    let failing = statuses.iter().filter(|status| status.error.is_some()).count();
+    one(&TIER_FAILING, failing.max(status::of_deleted_topics(node).is_some().into()) as f64);
+    one(&TIER_OWNER_MISSING, node.tier.as_ref().is_some_and(|tier| tier.board.is_owner_missing()).into());
     let led =
         || replicas.iter().filter(|partition| partition.leads_in().is_some()).map(|partition| partition.tiered_log());
     one(&TIER_STORED_BYTES, led().map(|log| log.bytes()).sum::<u64>() as f64);

@@ -146,6 +146,7 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
             examination.tiered(&topic.name, partition.id.partition, &status);
         }
     }
+    crate::tier::status::of_deleted_topics(node).iter().for_each(|error| examination.tier_deletion_fails(error));
     for held in crate::metrics::transactions::held_back(node, image) {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }

@@ -1,46 +1,57 @@
 //! Deletes the objects that the metadata no longer refers to. The leader of a partition sweeps its directory, and the
 //! metadata leader removes the directories of topics.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::future::ready;
 use std::rc::Rc;
 use std::time::Instant;
 
 use chronik_state::ids::LogId;
-use chronik_state::metadata::Image;
 use chronik_state::tier::collect::{is_dead_segment, is_dead_topic};
 use chronik_tier::segment::{TierError, claim, names};
+use futures_util::future::LocalBoxFuture;
+use futures_util::{FutureExt, StreamExt, stream};
+use tokio::sync::Semaphore;
 
-use super::status::Work;
+use super::status::{ROOT, Work};
 use super::thread::Worker;
 use super::{random, replicas};
 use crate::node::Node;
 
 /// After this many retention checks all directories are listed again, for objects that arrived or were listed late.
 const CHECKS_PER_SWEEP: u32 = 12;
-/// Stands for the directory of the cluster.
-const ROOT: LogId = LogId::METADATA;
+
+struct Collector<'a> {
+    worker: &'a Worker,
+    /// Bounds the listings of segments that are in memory.
+    deletions: Semaphore,
+}
 
 pub(super) async fn run(worker: Rc<Worker>) {
     let interval = worker.node.settings.retention_check_interval.saturating_mul(CHECKS_PER_SWEEP);
     let (mut swept, mut last_full_sweep, mut failures) = (BTreeMap::new(), Instant::now(), 0);
+    let collector = Collector { worker: &worker, deletions: Semaphore::new(worker.tier.concurrency) };
     loop {
-        worker.pause(0).await;
+        worker.pause(failures).await;
         if last_full_sweep.elapsed() >= interval {
             (swept, last_full_sweep) = (BTreeMap::new(), Instant::now());
         }
         let before = std::mem::take(&mut swept);
-        for (log, version) in duties(&worker.node) {
-            if before.get(&log) != Some(&version) {
-                let result = sweep(&worker, &worker.node.metadata.image(), log).await;
-                worker.tier.board.note(log, Work::Delete, result.as_ref().err());
-                failures = if result.is_ok() { 0 } else { failures + 1 };
-                if failures > 0 {
-                    worker.pause(failures).await;
-                    continue;
-                }
+        let (unchanged, due): (Vec<_>, Vec<_>) =
+            duties(&worker.node).into_iter().partition(|(log, version)| before.get(log) == Some(version));
+        swept.extend(unchanged);
+        let sweeps =
+            stream::iter(due).map(|(log, version)| collector.sweep(log).map(move |result| (log, version, result)));
+        let (mut sweeps, mut failed) = (sweeps.buffer_unordered(worker.tier.concurrency), 0);
+        while let Some((log, version, result)) = sweeps.next().await {
+            worker.tier.board.note(log, Work::Delete, result.as_ref().err());
+            match result {
+                Ok(()) => _ = swept.insert(log, version),
+                Err(_) => failed += 1,
             }
-            swept.insert(log, version);
         }
+        failures = if failed > 0 { failures + 1 } else { 0 };
     }
 }
 
@@ -58,33 +69,47 @@ fn duties(node: &Node) -> Vec<(LogId, (i64, i64))> {
     leads_metadata.then_some(topics).into_iter().chain(led).collect()
 }
 
-async fn sweep(worker: &Worker, image: &Image, log: LogId) -> Result<(), TierError> {
-    let parent = if log == ROOT { names::root(image.tier()) } else { names::partition(image.tier(), log) };
-    let Some(parent) = parent else { return Ok(()) };
-    claim(&worker.store, image.tier(), random()).await?;
-    for name in worker.store.directories(&parent).await? {
-        let dead = if log == ROOT {
-            let found =
-                names::parse_topic(&name).filter(|(topic, generation)| is_dead_topic(image, *topic, *generation));
-            found.map(|(topic, generation)| (names::topic(&parent, topic, generation), 2))
-        } else {
-            let found = names::parse_segment(&name).filter(|id| is_dead_segment(image, log, *id));
-            found.map(|id| (names::segment(&parent, id), 0))
-        };
-        if let Some((directory, depth)) = dead {
-            delete(worker, &directory, depth).await?;
-            tracing::debug!(directory, "unreferenced objects deleted");
-        }
+impl Collector<'_> {
+    async fn sweep(&self, log: LogId) -> Result<(), TierError> {
+        let (store, image) = (&self.worker.store, self.worker.node.metadata.image());
+        let parent = if log == ROOT { names::root(image.tier()) } else { names::partition(image.tier(), log) };
+        let Some(parent) = parent else { return Ok(()) };
+        claim(store, image.tier(), random()).await?;
+        let dead = store.directories(&parent).await?.into_iter().filter_map(|name| match log == ROOT {
+            true => names::parse_topic(&name)
+                .filter(|(topic, generation)| is_dead_topic(&image, *topic, *generation))
+                .map(|(topic, generation)| names::topic(&parent, topic, generation)),
+            false => names::parse_segment(&name)
+                .filter(|id| is_dead_segment(&image, log, *id))
+                .map(|id| names::segment(&parent, id)),
+        });
+        self.delete_all(dead.collect(), if log == ROOT { 2 } else { 0 }).await
     }
-    Ok(())
-}
 
-/// Deletes segment by segment, `depth` levels down, so that no listing has all objects of a topic.
-async fn delete(worker: &Worker, directory: &str, depth: u32) -> Result<(), TierError> {
-    if depth > 0 {
-        for name in worker.store.directories(directory).await? {
-            Box::pin(delete(worker, &format!("{directory}/{name}"), depth - 1)).await?;
-        }
+    /// A failure does not stop the deletions in progress, but no further one begins.
+    fn delete_all(&self, directories: Vec<String>, depth: u32) -> LocalBoxFuture<'_, Result<(), TierError>> {
+        Box::pin(async move {
+            let failure = RefCell::new(None);
+            let wanted = stream::iter(directories).take_while(|_| ready(failure.borrow().is_none()));
+            let mut deletions =
+                wanted.map(|directory| self.delete(directory, depth)).buffer_unordered(self.worker.tier.concurrency);
+            while let Some(result) = deletions.next().await {
+                result.unwrap_or_else(|error| _ = failure.replace(Some(error)));
+            }
+            failure.take().map_or(Ok(()), Err)
+        })
     }
-    Ok(worker.store.delete_directory(directory).await?)
+
+    /// Deletes segment by segment, `depth` levels down, so that no listing has all objects of a topic.
+    async fn delete(&self, directory: String, depth: u32) -> Result<(), TierError> {
+        let store = &self.worker.store;
+        if depth > 0 {
+            let names = store.directories(&directory).await?;
+            self.delete_all(names.iter().map(|name| format!("{directory}/{name}")).collect(), depth - 1).await?;
+        }
+        let _turn = self.deletions.acquire().await;
+        Box::pin(store.delete_directory(&directory)).await?;
+        tracing::debug!(directory, "unreferenced objects deleted");
+        Ok(())
+    }
 }

@@ -2,90 +2,139 @@
 
 use std::collections::BTreeSet;
 use std::mem;
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::tier::cache::{Cache, Need, Served, Slot};
-use chronik_state::tier::{SegmentId, TieredSegment};
-use chronik_tier::segment::{Chunk, ChunkEntry, Index, read_chunk, read_index};
+use chronik_state::tier::{SegmentId, Span, TieredSegment, index_window};
+use chronik_tier::segment::{Chunk, ChunkEntry, Index, TierError, read_chunk, read_index};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::status::Work;
-use super::thread::{Worker, within};
+use super::thread::Worker;
 use super::{Tiered, Unavailable};
+use crate::metrics::Counter;
 use crate::node::steady_ms;
 use crate::task::spawn_local;
 
-const CACHE_BYTES: usize = 24 << 20;
-/// Each request has the buffers of a connection beside its chunk.
-const REQUESTS_MAX: usize = 12;
-const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
+/// Indexes have this fraction of the cache to themselves, so that chunks do not evict them.
+const INDEX_SHARE: usize = 8;
+const INDEXES_MAX: usize = 4096;
+const CHUNKS_MAX: usize = 512;
 /// Readers that found no room try again after this time.
 const CROWDED_PAUSE: Duration = Duration::from_millis(5);
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(250);
-/// An index is at most this fraction of its segment.
-const INDEX_RATIO: u64 = 1 << 13;
+/// An index has about this fraction of the size of its records.
+const INDEX_RATIO: u64 = 20_000;
 
-/// A chunk is named by its end offset, the index by `None`.
-type Key = (LogId, SegmentId, Option<Offset>);
+/// With the first and the end offset of a part of an index, or the end offset of a chunk twice.
+type Key = (LogId, SegmentId, Offset, Offset);
 
 /// See the module.
-#[derive(Default)]
 pub(crate) struct Loads {
     state: Mutex<State>,
+    /// The chunks that are requested ahead of a sequential reader.
+    chunks_ahead: usize,
+    pub(super) successes: Counter,
     requested: Notify,
     /// Notified when a load has ended, or there may be room for one.
     changed: Notify,
 }
 
 struct State {
-    cache: Cache<Key, Loaded>,
+    indexes: Cache<Key, Loaded>,
+    chunks: Cache<Key, Loaded>,
+    /// Until the next pass. It spares each further partition of a fetch the search for room.
+    are_indexes_full: bool,
     queue: Vec<(LogId, Arc<str>, Item)>,
     /// The partitions whose readers wait for room.
     crowded: BTreeSet<LogId>,
 }
 
-/// A chunk of a segment, or its index.
+/// A chunk of a segment, or a part of its index.
 #[derive(Clone, Copy)]
 pub(super) struct Item {
-    pub(super) segment: TieredSegment,
-    pub(super) chunk: Option<ChunkEntry>,
+    segment: TieredSegment,
+    chunk: Option<ChunkEntry>,
+    offsets: (Offset, Offset),
 }
 
 /// The contents of an [`Item`]. The other field is empty.
-#[derive(Default)]
 pub(super) struct Loaded {
     pub(super) index: Index,
     pub(super) chunk: Chunk,
-}
-
-impl Default for State {
-    fn default() -> Self {
-        State { cache: Cache::new(CACHE_BYTES), queue: Vec::new(), crowded: BTreeSet::new() }
-    }
+    /// The offset at which the last reader of the chunk has stopped, or −1.
+    pub(super) next_offset: AtomicI64,
 }
 
 impl Loads {
+    pub(super) fn new(cache_bytes: usize, concurrency: usize) -> Loads {
+        let state = State {
+            indexes: Cache::new(cache_bytes / INDEX_SHARE, INDEXES_MAX),
+            chunks: Cache::new(cache_bytes - cache_bytes / INDEX_SHARE, CHUNKS_MAX.max(cache_bytes >> 19)),
+            are_indexes_full: false,
+            queue: Vec::new(),
+            crowded: BTreeSet::new(),
+        };
+        Loads {
+            state: Mutex::new(state),
+            chunks_ahead: concurrency.min((cache_bytes / 2) >> 20),
+            successes: Counter::default(),
+            requested: Notify::new(),
+            changed: Notify::new(),
+        }
+    }
+
     pub(crate) fn cache_bytes(&self) -> usize {
-        self.state.lock().cache.bytes()
+        let state = self.state.lock();
+        state.indexes.bytes() + state.chunks.bytes()
+    }
+}
+
+impl State {
+    fn cache(&mut self, item: &Item) -> &mut Cache<Key, Loaded> {
+        if item.chunk.is_some() { &mut self.chunks } else { &mut self.indexes }
     }
 }
 
 impl Item {
     pub(super) fn index(segment: &TieredSegment) -> Item {
-        Item { segment: *segment, chunk: None }
+        Item { segment: *segment, chunk: None, offsets: (segment.id.base_offset, segment.end_offset) }
+    }
+
+    /// The part of the index that a reader at `offset` needs.
+    pub(super) fn window(segment: &TieredSegment, offset: Offset) -> Item {
+        let Range { start, end } = index_window(segment, offset);
+        Item { segment: *segment, chunk: None, offsets: (start, end) }
     }
 
     pub(super) fn chunk(segment: &TieredSegment, chunk: &ChunkEntry) -> Item {
-        Item { segment: *segment, chunk: Some(*chunk) }
+        Item { segment: *segment, chunk: Some(*chunk), offsets: (chunk.end_offset, chunk.end_offset) }
+    }
+
+    pub(super) fn end_offset(&self) -> Offset {
+        self.offsets.1
+    }
+
+    /// Estimates the size of the records from `offset` to the end of this part of an index.
+    pub(super) fn record_bytes_from(&self, offset: Offset) -> u64 {
+        let rest = |offset| Span::of(&self.segment).rest_from(offset).map_or(0, |span| span.bytes);
+        rest(offset).saturating_sub(rest(self.end_offset()))
+    }
+
+    fn bytes(&self) -> usize {
+        self.chunk
+            .map_or_else(|| (self.record_bytes_from(self.offsets.0) / INDEX_RATIO) as usize, |chunk| chunk.bytes())
     }
 
     fn key(&self, log: LogId) -> Key {
-        (log, self.segment.id, self.chunk.map(|chunk| chunk.end_offset))
+        (log, self.segment.id, self.offsets.0, self.offsets.1)
     }
 }
 
@@ -93,12 +142,12 @@ impl Tiered {
     /// Returns the item if it is cached. Otherwise it is requested, and the partition's waiters are woken later.
     pub(super) fn cached(&self, item: Item, need: Need) -> Result<Option<Arc<Loaded>>, Unavailable> {
         let (loads, key, now_ms) = (self.loads()?, item.key(self.id), steady_ms());
-        let mut state = loads.state.lock();
-        match state.cache.slot(&key) {
+        let (mut state, is_index) = (loads.state.lock(), item.chunk.is_none());
+        match state.cache(&item).slot(&key) {
             Some(Slot::Ready(loaded)) => {
                 let loaded = Arc::clone(loaded);
-                if item.chunk.is_none() {
-                    state.cache.note_served(&key, Served::Part, now_ms);
+                if is_index {
+                    state.indexes.touch(&key, now_ms);
                 }
                 return Ok(Some(loaded));
             }
@@ -106,20 +155,28 @@ impl Tiered {
             Some(Slot::Loading) => return Ok(None),
             None => {}
         }
-        let bytes = item.chunk.map_or((item.segment.bytes / INDEX_RATIO) as usize, |chunk| chunk.bytes());
-        if (need == Need::Now || state.crowded.is_empty()) && state.cache.admit(key, bytes, need, now_ms) {
+        if !(is_index && state.are_indexes_full) && state.cache(&item).admit(key, item.bytes(), need, now_ms) {
             state.queue.push((self.id, Arc::clone(&self.directory), item));
             loads.requested.notify_one();
-        } else if need == Need::Now && state.crowded.insert(self.id) {
-            loads.requested.notify_one();
+        } else if need == Need::Now {
+            state.are_indexes_full |= is_index;
+            if state.crowded.insert(self.id) {
+                loads.requested.notify_one();
+            }
         }
         Ok(None)
     }
 
     pub(super) fn note_served(&self, item: Item, served: Served) {
         if let Ok(loads) = self.loads() {
-            loads.state.lock().cache.note_served(&item.key(self.id), served, steady_ms());
+            loads.state.lock().cache(&item).note_served(&item.key(self.id), served, steady_ms());
         }
+    }
+
+    /// Returns how many chunks a sequential reader looks ahead. In a crowded cache that gets it only the next index.
+    pub(super) fn chunks_ahead(&self) -> usize {
+        let Ok(loads) = self.loads() else { return 0 };
+        if loads.state.lock().chunks.allows_read_ahead(steady_ms()) { loads.chunks_ahead } else { 1 }
     }
 
     /// Repeats `attempt` whenever the cache has changed, until it has a result.
@@ -143,18 +200,27 @@ impl Tiered {
 }
 
 pub(super) async fn run(worker: Rc<Worker>) {
-    let (loads, requests) = (&worker.tier.loads, Rc::new(Semaphore::new(REQUESTS_MAX)));
-    let mut last_pass = Instant::now();
+    let loads = &worker.tier.loads;
+    let (mut last_pass, mut last_expiry) = (Instant::now(), Instant::now());
     loop {
+        if last_expiry.elapsed() >= EXPIRY_INTERVAL {
+            last_expiry = Instant::now();
+            let mut state = loads.state.lock();
+            state.indexes.expire(steady_ms());
+            state.chunks.expire(steady_ms());
+        }
         if last_pass.elapsed() >= CROWDED_PAUSE {
             last_pass = Instant::now();
-            loads.state.lock().cache.expire(steady_ms());
-            let crowded = mem::take(&mut loads.state.lock().crowded);
-            crowded.into_iter().for_each(|log| wake_readers(&worker, log));
+            let crowded = {
+                let mut state = loads.state.lock();
+                state.are_indexes_full = false;
+                mem::take(&mut state.crowded)
+            };
+            wake_readers(&worker, crowded);
         }
         let queue = mem::take(&mut loads.state.lock().queue);
         for (log, directory, item) in queue {
-            spawn_local(load(Rc::clone(&worker), Rc::clone(&requests), log, directory, item));
+            spawn_local(load(Rc::clone(&worker), log, directory, item));
         }
         let is_crowded = !loads.state.lock().crowded.is_empty();
         if is_crowded || loads.cache_bytes() > 0 {
@@ -165,25 +231,31 @@ pub(super) async fn run(worker: Rc<Worker>) {
     }
 }
 
-async fn load(worker: Rc<Worker>, requests: Rc<Semaphore>, log: LogId, directory: Arc<str>, item: Item) {
-    let reading = async {
-        let (_turn, mut loaded) = (requests.acquire().await, Loaded::default());
-        match &item.chunk {
-            Some(entry) => loaded.chunk = read_chunk(&worker.store, &directory, item.segment.id, entry).await?,
-            None => loaded.index = read_index(&worker.store, &directory, &item.segment).await?,
-        }
-        Ok(loaded)
-    };
-    let loaded = within(LOAD_TIMEOUT, reading).await;
+async fn load(worker: Rc<Worker>, log: LogId, directory: Arc<str>, item: Item) {
+    let (loads, loaded) = (&worker.tier.loads, read(&worker, &directory, item).await);
     // Retention may have deleted the segment meanwhile.
     if worker.node.metadata.image().tier().log(log).is_some_and(|tiered| tiered.contains(item.segment.id)) {
         worker.tier.board.note(log, Work::Read, loaded.as_ref().err());
     }
-    worker.tier.loads.state.lock().cache.finish(&item.key(log), loaded.ok(), steady_ms());
-    wake_readers(&worker, log);
+    loads.successes.add(loaded.is_ok().into());
+    loads.state.lock().cache(&item).finish(&item.key(log), loaded.ok(), steady_ms());
+    wake_readers(&worker, [log].into());
 }
 
-fn wake_readers(worker: &Worker, log: LogId) {
-    worker.node.partitions.partition(log).into_iter().for_each(|partition| partition.wake_readers());
-    worker.tier.loads.changed.notify_waiters();
+async fn read(worker: &Worker, directory: &str, item: Item) -> Result<Loaded, TierError> {
+    let mut loaded = Loaded { index: Index::default(), chunk: Chunk::default(), next_offset: AtomicI64::new(-1) };
+    let Item { segment, offsets: (start, end), .. } = item;
+    match &item.chunk {
+        Some(entry) => loaded.chunk = read_chunk(&worker.store, directory, segment.id, entry).await?,
+        None => loaded.index = read_index(&worker.store, directory, &segment).await?.of_range(start..end),
+    }
+    Ok(loaded)
+}
+
+fn wake_readers(worker: &Worker, logs: BTreeSet<LogId>) {
+    let partitions = logs.iter().filter_map(|log| worker.node.partitions.partition(*log));
+    partitions.for_each(|partition| partition.wake_readers());
+    if !logs.is_empty() {
+        worker.tier.loads.changed.notify_waiters();
+    }
 }

@@ -111,7 +111,7 @@ impl Lookup<'_> {
 
     async fn load(&self, item: Item) -> Result<Arc<Loaded>, Unavailable> {
         let loaded = self.tiered.until_cached(self.deadline, || self.tiered.cached(item, Need::Now)).await?;
-        self.tiered.note_served(item, Served::Part);
+        self.tiered.note_served(item, Served::All);
         Ok(loaded)
     }
 }

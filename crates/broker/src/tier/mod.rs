@@ -13,6 +13,7 @@ pub(crate) mod snapshot;
 pub(crate) mod status;
 mod thread;
 mod upload;
+mod work_queue;
 
 use std::sync::{Arc, OnceLock};
 
@@ -25,14 +26,16 @@ use tokio::sync::Notify;
 pub(crate) use lookup::{Search, find_by_time};
 pub(crate) use thread::spawn;
 
+use crate::config::TierConfig;
 use crate::metrics::Counter;
 use crate::net::reactor::Reactor;
 use crate::node::{Node, random_id};
 use crate::partition::Partition;
 
 /// The state of tiering that the threads of a node share.
-#[derive(Default)]
 pub(crate) struct Tier {
+    /// The most partitions on which a task or a request works at a time.
+    pub(crate) concurrency: usize,
     pub(crate) loads: load::Loads,
     /// Notified when a follower waits for records from the store.
     pub(crate) catch_up_wanted: Notify,
@@ -54,6 +57,21 @@ pub(crate) struct Tiered {
 /// The store has not delivered. The cause is logged and shown in the status; clients retry.
 #[derive(Debug)]
 pub(crate) struct Unavailable;
+
+impl Tier {
+    /// Returns `None` for a node without a store.
+    pub(crate) fn of(config: &TierConfig) -> Option<Tier> {
+        let concurrency = config.store.as_ref()?.concurrency;
+        Some(Tier {
+            concurrency,
+            loads: load::Loads::new(config.cache_bytes, concurrency),
+            catch_up_wanted: Notify::new(),
+            copied_bytes: Counter::default(),
+            board: status::Board::default(),
+            client: OnceLock::new(),
+        })
+    }
+}
 
 impl Tiered {
     pub(crate) fn of(node: &Node, image: &Image, id: LogId) -> Option<Arc<Tiered>> {

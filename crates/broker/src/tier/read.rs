@@ -1,6 +1,7 @@
 //! Serves tiered batches from the cache. A read never waits: it requests what is missing and returns without records.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use chronik_log::{Piece, ReadOutcome, ReadRequest};
@@ -11,8 +12,6 @@ use chronik_state::tier::cache::{Need, Served};
 use super::load::{Item, Loaded};
 use super::{Tiered, Unavailable};
 
-/// The chunks that are requested ahead of a sequential reader.
-const CHUNKS_AHEAD: usize = 12;
 /// Limits the part of the cache that one response holds for a partition.
 const CHUNKS_PER_READ: usize = 4;
 
@@ -50,7 +49,7 @@ impl Tiered {
             return Ok(Some((outcome, aborted)));
         }
         let segment = self.log.segments_from(request.offset).next().ok_or(Unavailable)?;
-        let Some(index) = self.cached(Item::index(segment), Need::Now)? else { return Ok(None) };
+        let Some(index) = self.cached(Item::window(segment, request.offset), Need::Now)? else { return Ok(None) };
         let (mut rest, mut is_sequential) = (request, false);
         for entry in index.index.chunks_from(request.offset).iter().take(CHUNKS_PER_READ) {
             let item = Item::chunk(segment, entry);
@@ -71,20 +70,22 @@ impl Tiered {
                 break;
             }
             let is_finished = next_offset >= entry.end_offset;
-            is_sequential |= range.start == 0;
+            if purpose == Purpose::Deliver {
+                let continues = loaded.next_offset.swap(next_offset, Relaxed) == rest.offset;
+                is_sequential |= is_finished && (range.start == 0 || continues);
+                let unfinished = if continues { Served::Part } else { Served::Sample };
+                self.note_served(item, if is_finished { Served::All } else { unfinished });
+            }
             aborted.extend(loaded.chunk.aborted.iter().filter(|one| one.overlaps(rest.offset, next_offset)));
             (outcome.bytes, outcome.next_offset) = (outcome.bytes + range.len(), next_offset);
             let max_bytes = rest.max_bytes.saturating_sub(range.len());
             rest = ReadRequest { offset: next_offset, max_bytes, at_least_one: false, ..rest };
             outcome.pieces.push(Piece::Cached(Bytes::from_owner(Pinned(loaded)).slice(range)));
-            if purpose == Purpose::Deliver {
-                self.note_served(item, if is_finished { Served::All } else { Served::Part });
-            }
             if !is_finished {
                 break;
             }
         }
-        if is_sequential && purpose == Purpose::Deliver {
+        if is_sequential {
             self.read_ahead(outcome.next_offset, request.end_offset);
         }
         aborted.sort_unstable_by_key(|one: &AbortedTransaction| one.last_offset);
@@ -92,22 +93,23 @@ impl Tiered {
         Ok(Some((outcome, aborted)))
     }
 
-    fn read_ahead(&self, offset: Offset, end_offset: Offset) {
-        let mut left = CHUNKS_AHEAD;
-        for segment in self.log.segments_from(offset).take_while(|segment| segment.id.base_offset < end_offset) {
-            let count = match self.cached(Item::index(segment), Need::Ahead) {
+    fn read_ahead(&self, mut offset: Offset, end_offset: Offset) {
+        let mut left = self.chunks_ahead();
+        while left > 0
+            && offset < end_offset
+            && let Some(segment) = self.log.segments_from(offset).next()
+        {
+            let window = Item::window(segment, offset);
+            let count = match self.cached(window, Need::Ahead) {
                 Ok(Some(loaded)) => {
                     let entries = loaded.index.chunks_from(offset);
                     let wanted = entries.iter().take(left).take_while(|entry| entry.end_offset <= end_offset);
                     wanted.for_each(|entry| _ = self.cached(Item::chunk(segment, entry), Need::Ahead));
                     entries.len()
                 }
-                _ => 1 + (segment.bytes >> 20) as usize,
+                _ => 1 + (window.record_bytes_from(offset) >> 20) as usize,
             };
-            left = left.saturating_sub(count);
-            if left == 0 {
-                return;
-            }
+            (left, offset) = (left.saturating_sub(count), window.end_offset());
         }
     }
 }

@@ -44,6 +44,14 @@ pub(super) async fn run(worker: Rc<Worker>) {
                 if is_check {
                     delete_expired(&worker, &partition, settings, &files).await;
                 }
+                let files = by_age_on_disk(&partition, files);
+                if is_check
+                    && settings.uploads
+                    && files.last().is_some_and(|active| settings.local.is_exceeded_by(active))
+                {
+                    // With a producer that never pauses, the whole file would otherwise never be uploaded.
+                    partition.log.roll_at_next_append();
+                }
                 if uploading.contains(&partition.id) {
                     plan_uploads(&worker, &partition, settings, &files, is_check);
                 }
@@ -73,8 +81,16 @@ fn plan_uploads(worker: &Worker, partition: &Arc<Partition>, settings: TierSetti
     let (board, from) = (&worker.tier.board, partition.first_untiered_offset());
     let due_until = partition.log.sealed_end_offset().max(board.due_until(partition.id));
     // The active segment only at a check: records with old timestamps would otherwise be uploaded one by one.
-    let is_due = |span: &Span| span.base_offset < due_until || (is_check && settings.is_due(span, now_ms()));
-    board.set_due(partition.id, files.iter().filter_map(|file| file.rest_from(from)).take_while(is_due));
+    let is_due = |span: &Span| span.base_offset.max(from) < due_until || (is_check && settings.is_due(span, now_ms()));
+    let untiered = files.iter().filter(|file| from < file.end_offset);
+    board.set_due(partition.id, untiered.take_while(|file| is_due(file)).filter_map(|file| file.rest_from(from)));
+}
+
+/// Dates files with a timestamp in the future by their last write, so that local retention does not wait for that time.
+fn by_age_on_disk(partition: &Partition, files: Vec<Span>) -> Vec<Span> {
+    let now_ms = now_ms();
+    let is_ahead = files.iter().any(|file| file.newest_ms > now_ms);
+    if is_ahead { partition.log.spans_until(now_ms).unwrap_or(files) } else { files }
 }
 
 async fn remove_files(worker: &Worker, lsn: Option<Lsn>) {

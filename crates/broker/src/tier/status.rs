@@ -15,6 +15,8 @@ use crate::partition::Partition;
 /// A failure that has not recurred is shown for this long.
 const FAILURE_SHOWN_MS: i64 = 120_000;
 const LOG_INTERVAL_MS: i64 = 10_000;
+/// Stands for the directory of the cluster, from which the metadata leader removes those of deleted topics.
+pub(super) const ROOT: LogId = LogId::METADATA;
 const NO_STORE: &str = "the node has no object store: set [tier] url";
 
 /// The work that can fail.
@@ -30,9 +32,15 @@ pub(crate) enum Work {
 pub(crate) struct Board {
     /// The ranges that wait for their upload, each with the time at which it became due.
     due: Mutex<BTreeMap<LogId, VecDeque<(Span, i64)>>>,
-    failures: Mutex<BTreeMap<(LogId, Work), (String, i64)>>,
+    failures: Mutex<BTreeMap<(LogId, Work), Failure>>,
     logged_ms: Mutex<[Option<i64>; Work::ALL.len()]>,
     pub(crate) failure_counts: [Counter; Work::ALL.len()],
+}
+
+struct Failure {
+    text: String,
+    at_ms: i64,
+    is_owner_missing: bool,
 }
 
 impl Work {
@@ -58,7 +66,13 @@ impl Board {
             *logged_ms = Some(now_ms);
             tracing::warn!(partition = %log, work = work.as_str(), "tiering failed and will be retried: {text}");
         }
-        self.failures.lock().insert((log, work), (text, now_ms));
+        let is_owner_missing = matches!(error, TierError::OwnerMissing { .. });
+        self.failures.lock().insert((log, work), Failure { text, at_ms: now_ms, is_owner_missing });
+    }
+
+    /// Returns whether an upload or a deletion has not found the object `owner`, and has not succeeded since.
+    pub(crate) fn is_owner_missing(&self) -> bool {
+        self.failures.lock().values().any(|failure| failure.is_owner_missing)
     }
 
     /// Replaces the due ranges of a partition.
@@ -85,8 +99,8 @@ impl Board {
     /// Forgets old failures, and the uploads of partitions that are not in `uploading`.
     pub(super) fn expire(&self, uploading: &BTreeSet<LogId>) {
         self.due.lock().retain(|log, _| uploading.contains(log));
-        self.failures.lock().retain(|(log, work), (_, at_ms)| {
-            steady_ms() - *at_ms < FAILURE_SHOWN_MS && (*work != Work::Upload || uploading.contains(log))
+        self.failures.lock().retain(|(log, work), failure| {
+            steady_ms() - failure.at_ms < FAILURE_SHOWN_MS && (*work != Work::Upload || uploading.contains(log))
         });
     }
 }
@@ -101,9 +115,17 @@ pub(crate) fn of(node: &Node, partition: &Partition) -> Option<TierStatus> {
         status.lag_ms = status.lag_ms.max(steady_ms().abs_diff(*since_ms));
     }
     let failures = tier.board.failures.lock();
-    status.error =
-        Work::ALL.iter().find_map(|work| failures.get(&(partition.id, *work))).map(|(text, _)| on_node(node, text));
+    status.error = Work::ALL
+        .iter()
+        .find_map(|work| failures.get(&(partition.id, *work)))
+        .map(|failure| on_node(node, &failure.text));
     Some(status)
+}
+
+/// Returns the failure to delete the objects of deleted topics, which belongs to no partition.
+pub(crate) fn of_deleted_topics(node: &Node) -> Option<String> {
+    let failures = node.tier.as_ref()?.board.failures.lock();
+    failures.get(&(ROOT, Work::Delete)).map(|failure| on_node(node, &failure.text))
 }
 
 fn on_node(node: &Node, text: &str) -> String {

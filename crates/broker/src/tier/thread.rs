@@ -20,8 +20,6 @@ use crate::task::boxed;
 
 /// Uploads get about a tenth of a core that they share with a busy reactor.
 const UPLOAD_NICENESS: i32 = 10;
-/// The threads of each runtime for files and name lookups.
-const BLOCKING_THREADS_MAX: usize = 4;
 const TICK: Duration = Duration::from_secs(1);
 const BACKOFF_TICKS_MAX: u32 = 16;
 
@@ -71,15 +69,18 @@ pub(super) async fn within<T>(
 /// Starts the threads if the node has a store. They end when it stops.
 pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Vec<JoinHandle<()>>> {
     let Some((tier, config)) = node.tier.clone().zip(node.config.tier.store.clone()) else { return Ok(Vec::new()) };
-    let (uploading, upload_runtime) = spawn_uploader(node)?;
+    let (uploading, upload_runtime) = spawn_uploader(node, config.concurrency)?;
     let node = Arc::clone(node);
     let thread = Builder::new().name("tier".to_owned()).spawn(move || {
-        let ended = runtime().build_local(Default::default()).map_err(|error| error.to_string()).and_then(|runtime| {
-            let ended = runtime.block_on(run(Arc::clone(&node), tier, &config, upload_runtime));
-            // A hanging file system must not hold up the stop.
-            runtime.shutdown_background();
-            ended
-        });
+        let ended = runtime(config.concurrency)
+            .build_local(Default::default())
+            .map_err(|error| error.to_string())
+            .and_then(|runtime| {
+                let ended = runtime.block_on(run(Arc::clone(&node), tier, &config, upload_runtime));
+                // A hanging file system must not hold up the stop.
+                runtime.shutdown_background();
+                ended
+            });
         if let Err(error) = ended {
             node.fail(&format_args!("tiering cannot run: {error}"));
         }
@@ -87,14 +88,15 @@ pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Vec<JoinHandle<()>>> {
     Ok(vec![thread, uploading])
 }
 
-fn runtime() -> tokio::runtime::Builder {
+/// A request to a directory takes a thread, and must not spend its timeout waiting for one.
+fn runtime(concurrency: usize) -> tokio::runtime::Builder {
     let mut builder = tokio::runtime::Builder::new_current_thread();
-    builder.enable_all().max_blocking_threads(BLOCKING_THREADS_MAX).thread_name("tier-blocking");
+    builder.enable_all().max_blocking_threads(concurrency).thread_name("tier-blocking");
     builder
 }
 
-fn spawn_uploader(node: &Node) -> io::Result<(JoinHandle<()>, Handle)> {
-    let runtime = runtime().build()?;
+fn spawn_uploader(node: &Node, concurrency: usize) -> io::Result<(JoinHandle<()>, Handle)> {
+    let runtime = runtime(concurrency).build()?;
     let (handle, mut stopping) = (runtime.handle().clone(), node.stopping());
     let thread = Builder::new().name("tier-upload".to_owned()).spawn(move || {
         // On Linux this concerns only the calling thread and the threads that it starts.
@@ -106,8 +108,9 @@ fn spawn_uploader(node: &Node) -> io::Result<(JoinHandle<()>, Handle)> {
 }
 
 async fn run(node: Arc<Node>, tier: Arc<Tier>, config: &StoreConfig, upload_runtime: Handle) -> Result<(), String> {
-    let open = || Store::open(config).map_err(|error| error.to_string());
-    let (store, uploader) = (open()?, Client { store: open()?, runtime: upload_runtime });
+    let store = Store::open(config).map_err(|error| error.to_string())?;
+    let uploader =
+        Client { store: store.open_another(config).map_err(|error| error.to_string())?, runtime: upload_runtime };
     tier.client.get_or_init(|| Client { store: store.clone(), runtime: Handle::current() });
     let reactor = Reactor::new(Arc::clone(&node), node.tier_index());
     let worker = Rc::new(Worker { reactor, node, tier, store, uploader, upload_wanted: Notify::new() });

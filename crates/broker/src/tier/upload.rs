@@ -1,17 +1,20 @@
-//! Uploads the due segments of the partitions that this node leads, one at a time and in turns.
+//! Uploads the due segments of the partitions that this node leads. Partitions take turns, and several upload at a time.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::ReadError;
-use chronik_state::ids::LeaderEpoch;
+use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::configs::{BrokerConfig, known_broker_config};
 use chronik_state::tier::owner::NotOwner;
-use chronik_state::tier::{Action, Change, Outcome, SegmentId, Span, next_upload};
-use chronik_tier::segment::{SegmentUpload, TierError, Uploaded, claim, names};
+use chronik_state::tier::{Action, Change, Outcome, SegmentId, next_upload};
+use chronik_tier::segment::{Retry, SegmentUpload, TierError, UploadBudget, Uploaded, claim, names};
+use futures_util::FutureExt;
 
 use super::status::Work;
 use super::thread::Worker;
+use super::work_queue::WorkQueue;
 use super::{commit, random};
 use crate::node::{Node, now_ms};
 use crate::partition::Partition;
@@ -19,32 +22,60 @@ use crate::partition::Partition;
 const RATE: &BrokerConfig = known_broker_config("remote.log.manager.copy.max.bytes.per.second");
 
 pub(super) async fn run(worker: Rc<Worker>) {
-    let mut failures = 0;
+    let node = Arc::clone(&worker.node);
+    let budget = UploadBudget::new(node.config.tier.cache_bytes / 2, Box::new(move || bytes_per_second(&node)));
+    let (budget, mut queue) = (Arc::new(budget), WorkQueue::new(worker.tier.concurrency));
+    // The failures in a row of each partition.
+    let mut failures = BTreeMap::new();
     loop {
-        let mut has_advanced = false;
-        for partition in worker.tier.board.due_logs().into_iter().filter_map(|id| worker.node.partitions.partition(id))
-        {
-            match upload_next(&worker, &partition).await {
-                Ok(Outcome::Committed) => {
-                    (has_advanced, failures) = (true, 0);
-                    worker.tier.board.note(partition.id, Work::Upload, None);
-                }
-                // Retention, a deletion or another leader has made the upload unnecessary.
-                Ok(_) | Err(TierError::Log(ReadError::Deleted | ReadError::OffsetOutOfRange { .. })) => {}
-                Err(error) => {
-                    worker.tier.board.note(partition.id, Work::Upload, Some(&error));
-                    worker.pause(failures).await;
-                    failures += 1;
-                }
+        let attempt = |log| attempt(&worker, &budget, log, failures.get(&log).copied().unwrap_or(0)).boxed_local();
+        tokio::select! {
+            () = worker.upload_wanted.notified() => {
+                let due = worker.tier.board.due_logs();
+                failures.retain(|log, _| due.binary_search(log).is_ok());
+                due.into_iter().for_each(|log| queue.add(log));
             }
-        }
-        if !has_advanced {
-            worker.upload_wanted.notified().await;
+            Some((log, ended)) = queue.next(attempt) => match ended {
+                Ended::Advanced => {
+                    failures.remove(&log);
+                    queue.add(log);
+                }
+                Ended::Failed => *failures.entry(log).or_insert(0) += 1,
+                Ended::Idle => {}
+            },
         }
     }
 }
 
-async fn upload_next(worker: &Worker, partition: &Partition) -> Result<Outcome, TierError> {
+enum Ended {
+    Advanced,
+    Idle,
+    Failed,
+}
+
+/// Pauses after a failure without giving up its place in the queue, which limits the requests during an outage.
+async fn attempt(worker: &Worker, budget: &Arc<UploadBudget>, log: LogId, failures: u32) -> Ended {
+    let Some(partition) = worker.node.partitions.partition(log) else { return Ended::Idle };
+    match upload_next(worker, budget, &partition).await {
+        Ok(Outcome::Committed) => {
+            worker.tier.board.note(log, Work::Upload, None);
+            Ended::Advanced
+        }
+        // Retention, a deletion or another leader has made the upload unnecessary.
+        Ok(_) | Err(TierError::Log(ReadError::Deleted | ReadError::OffsetOutOfRange { .. })) => Ended::Idle,
+        Err(error) => {
+            worker.tier.board.note(log, Work::Upload, Some(&error));
+            worker.pause(failures).await;
+            Ended::Failed
+        }
+    }
+}
+
+async fn upload_next(
+    worker: &Worker,
+    budget: &Arc<UploadBudget>,
+    partition: &Arc<Partition>,
+) -> Result<Outcome, TierError> {
     // Before the log is looked at: the commit is refused if the leadership has ended since.
     let Some(leader_epoch) = partition.leads_in() else { return Ok(Outcome::NotSent) };
     let (log, image) = (partition.id, worker.node.metadata.image());
@@ -58,12 +89,22 @@ async fn upload_next(worker: &Worker, partition: &Partition) -> Result<Outcome, 
         return Ok(commit(&worker.reactor, &Change { log, leader_epoch, action: Action::Open }).await);
     };
     let store_id = claim(&worker.store, image.tier(), random()).await?;
-    let upload = prepare(worker, partition, directory, span, leader_epoch);
+    let retry = retry(worker, partition, leader_epoch, offset);
+    let upload = SegmentUpload {
+        log: Arc::clone(&partition.log),
+        directory,
+        id: SegmentId::new(span.base_offset, leader_epoch, random()),
+        span,
+        previous: partition.tiered_log().segment_before(span.base_offset).copied(),
+        now_ms: now_ms(),
+        budget: Arc::clone(budget),
+        retry: retry.clone(),
+    };
     let objects = names::segment(&upload.directory, upload.id);
     let result = async {
         let Uploaded { segment, epochs } = worker.uploader.run(|store| async move { upload.run(&store).await }).await?;
         // A directory may have been unmounted meanwhile.
-        if claim(&worker.store, image.tier(), random()).await? != store_id {
+        if retry.run(|| claim(&worker.store, image.tier(), random())).await? != store_id {
             return Err(NotOwner::OtherStore.into());
         }
         let action = Action::Append { generation, store_id, segment, epochs: epochs.entries().to_vec() };
@@ -78,17 +119,13 @@ async fn upload_next(worker: &Worker, partition: &Partition) -> Result<Outcome, 
     result
 }
 
-fn prepare(worker: &Worker, partition: &Partition, directory: String, span: Span, epoch: LeaderEpoch) -> SegmentUpload {
-    let node = Arc::clone(&worker.node);
-    SegmentUpload {
-        log: Arc::clone(&partition.log),
-        directory,
-        id: SegmentId::new(span.base_offset, epoch, random()),
-        span,
-        previous: partition.tiered_log().segment_before(span.base_offset).copied(),
-        now_ms: now_ms(),
-        bytes_per_second: Box::new(move || bytes_per_second(&node)),
-    }
+/// Shows the failures of single requests in the status, and repeats them while the upload can still be committed.
+fn retry(worker: &Worker, partition: &Arc<Partition>, epoch: LeaderEpoch, offset: Offset) -> Retry {
+    let (tier, partition) = (Arc::clone(&worker.tier), Arc::clone(partition));
+    Retry(Arc::new(move |error: Option<&TierError>| {
+        tier.board.note(partition.id, Work::Upload, error);
+        partition.leads_in() == Some(epoch) && offset < tier.board.due_until(partition.id)
+    }))
 }
 
 /// Repeats an unanswered commit, which is cheaper than another upload.

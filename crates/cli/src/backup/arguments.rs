@@ -1,6 +1,7 @@
 //! The arguments of `backup`.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use chronik_tier::Location;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
@@ -34,7 +35,7 @@ pub(crate) enum BackupCommand {
 /// The options of all subcommands.
 #[derive(Debug, Args)]
 pub(crate) struct CommonArguments {
-    /// s3://BUCKET/PREFIX, or a directory on this machine [default: `tier.url` of the configuration]
+    /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX, or a directory on this machine [default: `tier.url` of the configuration]
     #[arg(short, long, value_name = "URL", value_parser = location)]
     pub(super) store: Option<Location>,
     #[command(flatten)]
@@ -47,6 +48,9 @@ pub(crate) struct OfflineArguments {
     /// Configuration file with a [tier] table [env: CHRONIK_CONFIG]
     #[arg(short, long, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
+    /// Time for which a request is repeated while the store is unavailable [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = crate::connection::settings::time)]
+    pub(super) timeout: Option<Duration>,
     #[command(flatten)]
     pub(super) common: CommonArguments,
 }
@@ -63,9 +67,10 @@ pub(crate) struct TransferArguments {
     /// Estimate the requests and bytes, and change nothing
     #[arg(long)]
     pub(super) dry_run: bool,
-    /// Partitions to copy at the same time. Each takes about 25 MiB of memory
-    #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..))]
-    pub(super) parallel: u8,
+    /// Partitions to copy at the same time. Each takes up to 25 MiB of memory [default: as many as fit into 100 MiB, up
+    /// to `tier.concurrency`]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
+    pub(super) parallel: Option<u8>,
     #[command(flatten)]
     pub(super) common: CommonArguments,
     #[command(flatten)]

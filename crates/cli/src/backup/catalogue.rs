@@ -13,8 +13,6 @@ use crate::exit::Exit;
 use crate::print::{self, Column};
 use crate::text::escaped;
 
-const PARALLEL_READS: usize = 8;
-
 /// The backups of a store, oldest first.
 #[derive(Default)]
 pub(super) struct Catalogue {
@@ -25,7 +23,8 @@ pub(super) struct Catalogue {
 impl Catalogue {
     pub(super) async fn load(repository: &Repository) -> Result<Catalogue, Failure> {
         let (ids, mut catalogue) = (repository.ids().await?, Catalogue::default());
-        let mut summaries = stream::iter(&ids).map(|id| repository.summary(id)).buffered(PARALLEL_READS);
+        let mut summaries =
+            stream::iter(&ids).map(|id| repository.summary(id)).buffered(repository.store.concurrency());
         while let Some(summary) = summaries.next().await {
             match summary {
                 Ok(summary) => catalogue.summaries.push(summary),

@@ -17,7 +17,7 @@ pub(super) async fn run(arguments: &DeleteArguments, repository: &Repository) ->
     let ids = choose(arguments, repository).await?;
     let (report, chunks) = if arguments.dry_run {
         let chunks = repository.unused_without(&ids).await?;
-        let requests = ids.len().div_ceil(1000) + chunks.len().div_ceil(1000);
+        let requests = repository.store.deletion_requests(ids.len()) + repository.store.deletion_requests(chunks.len());
         (Report::new("would be deleted").planning_lease().planning(Operation::Delete, requests as u64, 0), chunks)
     } else {
         if !arguments.yes && !ids.is_empty() {

@@ -4,6 +4,7 @@
 
 mod access;
 pub(crate) mod arguments;
+mod budget;
 mod catalogue;
 mod configs;
 mod create;
@@ -38,7 +39,9 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) fn run(command: &BackupCommand, old: &OldFlags) -> Exit {
     crate::private::restrict_new_files();
-    let offline = |arguments: &OfflineArguments| open(&arguments.common, &arguments.config, PATIENCE, old);
+    let offline = |arguments: &OfflineArguments| {
+        open(&arguments.common, &arguments.config, arguments.timeout.unwrap_or(PATIENCE), old)
+    };
     let online = |TransferArguments { common, connection, .. }: &TransferArguments| {
         open(common, &connection.config, connection.brokers.timeout.unwrap_or(PATIENCE), old)
     };
@@ -88,7 +91,9 @@ fn open(
     if let Location::Directory(path) = &config.location {
         print::problems(crate::private::exposed_store(path).as_slice());
     }
-    Ok(Repository { store: Store::open(&config).map_err(|error| Failure::from(error).print())?, patience })
+    Ok(Repository {
+        store: Store::open(&config).map_err(|error| Failure::from(error).print())?.with_patience(patience),
+    })
 }
 
 /// Creates the directory of `--store`, but not its parents, which may be a missing mount. The first request reports a failure.

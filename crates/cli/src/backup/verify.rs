@@ -5,6 +5,7 @@ use chronik_tier::backup::{BackupError, Repository};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::arguments::VerifyArguments;
+use super::budget::Budget;
 use super::catalogue;
 use super::progress::Progress;
 use super::report::Report;
@@ -12,8 +13,6 @@ use crate::config::problem::Place;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;
-
-const PARALLEL_READS: usize = 4;
 
 pub(super) async fn run(arguments: &VerifyArguments, repository: &Repository) -> Result<Exit, Failure> {
     let manifest = catalogue::manifest(repository, arguments.backup.as_deref()).await?;
@@ -24,10 +23,11 @@ pub(super) async fn run(arguments: &VerifyArguments, repository: &Repository) ->
         report("would be verified").planning(Operation::Get, chunks.count() as u64, summary.size_bytes).print(output);
         return Ok(Exit::Done);
     }
-    let progress = &Progress::default();
+    let (progress, budget) = (&Progress::default(), &Budget::new(repository, None));
     progress.revise(0, summary.size_bytes);
     let reads = stream::iter(chunks).map(|(topic, (partition, chunk))| async move {
         let key = chunk.key(&topic.id, partition);
+        let _memory = budget.for_chunk(chunk.size_bytes).await;
         let result = repository.read_chunk(&key, chunk).await;
         progress.advance(chunk.size_bytes);
         let mut failure = match result {
@@ -40,7 +40,7 @@ pub(super) async fn run(arguments: &VerifyArguments, repository: &Repository) ->
         failure.problem.places.push(Place::Given(place));
         Ok(Some((key, failure)))
     });
-    let faults: Vec<_> = progress.during(Box::pin(reads.buffered(PARALLEL_READS).try_collect())).await?;
+    let faults: Vec<_> = progress.during(Box::pin(reads.buffered(budget.parallel).try_collect())).await?;
     let (keys, failures): (Vec<String>, Vec<Failure>) = faults.into_iter().flatten().unzip();
     report(if keys.is_empty() { "intact" } else { "damaged" }).with("damaged", keys).print(output);
     Ok(failures.into_iter().fold(Exit::Done, |_, failure| failure.print()))

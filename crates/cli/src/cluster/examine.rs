@@ -39,6 +39,7 @@ pub(super) fn examine(found: &Found) -> Health {
     for (id, own) in found.own.iter().filter_map(|(id, own)| Some((*id, own.as_ref().ok()?))) {
         own.damaged.iter().for_each(|(topic, partition)| examination.damaged(topic, *partition, id));
         own.tiered.iter().for_each(|((topic, partition), status)| examination.tiered(topic, *partition, status));
+        own.tier_failure.iter().for_each(|error| examination.tier_deletion_fails(error));
         for ((topic, partition), age_ms) in &own.transaction_ages_ms {
             examination.open_transaction(topic, *partition, *age_ms);
         }

@@ -110,6 +110,7 @@ pub(super) struct Own {
     /// The age of the oldest open transaction, for the partitions that it leads.
     pub(super) transaction_ages_ms: BTreeMap<(String, i32), u64>,
     pub(super) tiered: BTreeMap<(String, i32), TierStatus>,
+    pub(super) tier_failure: Option<String>,
     /// Its observations of the connections between nodes.
     pub(super) report: MemberReport,
 }
@@ -462,6 +463,7 @@ async fn ask_own(id: i32, cluster_id: &str, address: &str, settings: &Settings, 
     }
     own.disk_reserve_bytes = disk_reserve(&mut speaker, id).await;
     own.take_ends(&mut speaker, led).await;
+    own.tier_failure = super::tier_failure::ask(&mut speaker, id).await;
     own.version = versions::ask(&mut speaker, id).await;
     own.open_ports = open_ports::ask(&mut speaker, id).await;
     Ok((speaker, own))

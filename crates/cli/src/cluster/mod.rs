@@ -13,6 +13,7 @@ pub(crate) mod reassign;
 pub(crate) mod recover;
 mod report;
 mod speaker;
+mod tier_failure;
 mod versions;
 
 use chronik_client::Settings;

@@ -53,7 +53,7 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         cluster,
         one_leader,
         stops_on_hangup: false,
-        tier: chronik_broker::config::TierConfig { store: super::store::config(settings, None, problems) },
+        tier: super::store::of_node(settings, problems),
         metrics: MetricsConfig {
             detail: match settings.text(&schema::METRICS_DETAIL) {
                 "node" => Detail::Node,

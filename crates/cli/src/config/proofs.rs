@@ -78,6 +78,8 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("tier.url", STORE),
     ("tier.endpoint", STORE),
     ("tier.request_timeout", STORE),
+    ("tier.concurrency", ("tests/e2e/cases/store_parallel.py", "tiering_on_one_node")),
+    ("tier.cache_size", ("tests/e2e/cases/store_parallel.py", "tiering_on_one_node")),
     ("tier.region", CREDENTIALS),
     ("tier.credentials_file", CREDENTIALS),
     ("tier.profile", CREDENTIALS),

@@ -453,6 +453,8 @@ pub(crate) static KEYS: &[&Key] = &[
     &super::store::CREDENTIALS_FILE,
     &super::store::PROFILE,
     &super::store::REQUEST_TIMEOUT,
+    &super::store::CONCURRENCY,
+    &super::store::CACHE_SIZE,
     &MAX_CONNECTIONS,
     &REQUEST_MEMORY,
     &THREADS,

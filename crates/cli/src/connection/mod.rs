@@ -12,7 +12,7 @@ pub(crate) mod jaas;
 pub(crate) mod node_login;
 pub(crate) mod properties;
 pub(crate) mod security;
-mod settings;
+pub(crate) mod settings;
 mod spelling;
 pub(crate) mod targets;
 pub(crate) mod tls;

@@ -22,13 +22,29 @@ impl PartitionLog {
 
     /// Returns the segment files from the oldest to the active one.
     pub fn spans(&self) -> Result<Vec<Span>, ReadError> {
+        self.spans_until(TimestampMs::MAX)
+    }
+
+    /// As [`spans`](Self::spans). A file with a timestamp after `now_ms` has the time of its last write instead.
+    pub fn spans_until(&self, now_ms: TimestampMs) -> Result<Vec<Span>, ReadError> {
         let stretch = self.stretch()?;
         let spans = stretch.segments.iter().map(|(segment, next_base)| {
             let bounds = SegmentView::of(Arc::clone(segment), *next_base, stretch.active, &stretch.context)?.bounds;
-            let newest_ms = segment.newest_ms(bounds, stretch.context.disk.as_ref());
+            let disk = stretch.context.disk.as_ref();
+            let written_ms = || segment.data(disk).and_then(|file| file.modified_ms()).ok().flatten();
+            let newest_ms = match segment.newest_ms(bounds, disk) {
+                future_ms if future_ms > now_ms => written_ms().unwrap_or(future_ms),
+                newest_ms => newest_ms,
+            };
             Ok(Span { base_offset: segment.base, end_offset: bounds.end, bytes: bounds.length, newest_ms })
         });
         spans.collect()
+    }
+
+    /// Makes the next record open a new segment.
+    pub fn roll_at_next_append(&self) {
+        let mut state = self.state.lock();
+        state.roll_next |= state.active.is_some();
     }
 
     /// As [`advance_log_start`](Self::advance_log_start). The active segment goes too if none of its records stays.

@@ -29,6 +29,11 @@ impl Examination {
             known.error = known.error.take().or_else(|| status.error.clone());
         }
     }
+
+    /// A node cannot delete the objects of topics that are deleted or no longer tiered.
+    pub fn tier_deletion_fails(&mut self, error: &str) {
+        self.tiered.entry("deleted topics".into()).or_default().error = Some(error.into());
+    }
 }
 
 pub(super) fn problem(examination: &Examination) -> Option<Problem> {

@@ -18,10 +18,12 @@ mod replica;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod window;
 
 pub use catalog::{Catalog, Root, TierRecord};
 pub use decide::{Action, Change, Outcome};
 pub use log::{SegmentId, TieredLog, TieredSegment};
 pub use replica::{CatchUp, LocalLog, Retention, Span, next_upload};
 pub(crate) use settings::is_true;
-pub use settings::{STORE_CONFIG, TierSettings, is_enabled};
+pub use settings::{FAILURE_CONFIG, STORE_CONFIG, TierSettings, is_enabled};
+pub use window::{WINDOW_BYTES, index_window};

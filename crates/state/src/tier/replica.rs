@@ -5,6 +5,9 @@ use crate::ids::{Offset, TimestampMs};
 use crate::partition::epochs::LeaderEpochs;
 use crate::rule::{Rule, upheld};
 
+/// An active segment up to this size stays whatever `local.retention.bytes` is, so that a low limit makes no tiny objects.
+const ACTIVE_KEPT_BYTES: u64 = 1 << 20;
+
 /// The records on the disk of a replica.
 #[derive(Debug, Clone, Copy)]
 pub struct LocalLog<'a> {
@@ -59,6 +62,11 @@ impl Span {
 }
 
 impl Retention {
+    /// Returns whether the active segment alone is above the limit of bytes.
+    pub fn is_exceeded_by(self, active: &Span) -> bool {
+        self.bytes.is_some_and(|kept| active.bytes > kept.max(ACTIVE_KEPT_BYTES))
+    }
+
     /// Returns the end of the oldest `spans` that are not kept and end at or before `limit`; 0 if there are none.
     fn expired_until(
         self,
@@ -83,7 +91,7 @@ impl Retention {
 impl TierSettings {
     /// Returns whether local retention would delete the active segment, so that it has to be uploaded unsealed.
     pub fn is_due(&self, active: &Span, now_ms: TimestampMs) -> bool {
-        self.local.expired_until([*active].into_iter(), 0, Offset::MAX, now_ms) > 0
+        self.local.is_exceeded_by(active) || self.local.expired_until([*active].into_iter(), 0, Offset::MAX, now_ms) > 0
     }
 }
 
@@ -123,7 +131,11 @@ impl TieredLog {
         }
         let uploaded = if upheld(Rule::LocalRecordsAwaitUpload) { self.end_offset() } else { Offset::MAX };
         let bytes = files.iter().map(|file| file.bytes).sum();
-        let expired = retention.expired_until(files.iter().copied(), bytes, uploaded.min(local.high_watermark), now_ms);
+        let limit = uploaded.min(local.high_watermark);
+        let expired = match files.last() {
+            Some(active) if retention.is_exceeded_by(active) && active.end_offset <= limit => active.end_offset,
+            _ => retention.expired_until(files.iter().copied(), bytes, limit, now_ms),
+        };
         expired.max(self.start_offset().min(local.high_watermark)).max(local.start_offset)
     }
 
@@ -142,7 +154,10 @@ impl TieredLog {
         if local.end_offset >= self.end_offset() || self.segment_count() == 0 {
             return None;
         }
-        let expired = retention.expired_until(self.segments_from(0).map(Span::of), self.bytes(), Offset::MAX, now_ms);
+        // A timestamp in the future says nothing about the age, and must not make the follower copy all later segments.
+        let undated = |span: Span| if span.newest_ms > now_ms { Span { newest_ms: 0, ..span } } else { span };
+        let spans = self.segments_from(0).map(Span::of).map(undated);
+        let expired = retention.expired_until(spans, self.bytes(), Offset::MAX, now_ms);
         let kept_from = expired.max(self.start_offset());
         let is_prefix = self.agrees_before(local.end_offset, local) || !upheld(Rule::CopiesContinueOneHistory);
         Some(if is_prefix && local.end_offset > kept_from { CatchUp::Continue } else { CatchUp::RestartAt(kept_from) })

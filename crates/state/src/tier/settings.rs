@@ -10,6 +10,8 @@ use crate::metadata::{Controller, MetadataError, topic_name};
 
 /// The broker config that is true on a node with a store.
 pub const STORE_CONFIG: &str = "remote.log.storage.system.enable";
+/// The broker config with a node's failure to delete the objects of deleted topics. DescribeConfigs returns it only by name.
+pub const FAILURE_CONFIG: &str = "chronik.tier.failure";
 const ENABLE: &str = "remote.storage.enable";
 /// As a local retention: the same as the retention of the whole partition.
 const AS_TOTAL: i64 = -2;

@@ -88,7 +88,7 @@ fn an_epoch_that_began_before_the_disk_keeps_its_start() {
 
 #[test]
 fn the_cache_keeps_its_bound_and_the_entries_that_readers_need() {
-    let mut cache = Cache::new(4096);
+    let mut cache = Cache::new(4096, 512);
     assert_eq!([0, 1, 2, 3].map(|key| cache.admit(key, 1024, Need::Ahead, 0)), [true, true, true, false]);
     assert!(cache.admit(3, 1024, Need::Now, 0));
     (0..4).for_each(|key| cache.finish(&key, Some(()), 0));
@@ -105,4 +105,79 @@ fn the_cache_keeps_its_bound_and_the_entries_that_readers_need() {
     assert_eq!(cache.slot(&4), Some(&Slot::Failed));
     cache.expire(11_000);
     assert_eq!((cache.slot(&4), cache.slot(&5)), (None, Some(&Slot::Loading)));
+}
+
+/// Returns the loads for one consumer that reads `pieces` pieces of each of 3 chunks of 200 partitions, with 20 chunks of cache.
+fn loads_of_a_wide_consumer(pieces: u32, pause_ms: i64) -> usize {
+    let (mut cache, mut loads, mut now_ms) = (Cache::new(20 << 10, 512), 0, 0);
+    let mut session: Vec<(u32, u32)> = (0..200).map(|partition| (partition, 0)).collect();
+    while !session.is_empty() {
+        let (mut served, mut started) = (Vec::new(), Vec::new());
+        session.retain(|&(partition, piece)| {
+            let key = (partition, piece / pieces);
+            let is_ready = cache.slot(&key).is_some();
+            let wanted = if is_ready { (partition, key.1 + 1) } else { key };
+            if is_ready {
+                let how = match piece % pieces {
+                    last if last + 1 == pieces => Served::All,
+                    0 => Served::Sample,
+                    _ => Served::Part,
+                };
+                cache.note_served(&key, how, now_ms);
+                served.extend((piece + 1 < 3 * pieces).then_some((partition, piece + 1)));
+            }
+            let need = if is_ready { Need::Ahead } else { Need::Now };
+            if wanted.1 < 3 && cache.slot(&wanted).is_none() && cache.admit(wanted, 1 << 10, need, now_ms) {
+                started.push(wanted);
+            }
+            !is_ready
+        });
+        // As a fetch session does.
+        session.extend(served);
+        started.iter().for_each(|key| cache.finish(key, Some(()), now_ms));
+        (loads, now_ms) = (loads + started.len(), now_ms + pause_ms);
+    }
+    loads
+}
+
+#[test]
+fn a_consumer_of_more_partitions_than_the_cache_holds_loads_each_chunk_once() {
+    for (pieces, pause_ms) in [(1, 50), (1, 10_000), (16, 50)] {
+        assert_eq!(loads_of_a_wide_consumer(pieces, pause_ms), 600, "{pieces} pieces, {pause_ms} ms between fetches");
+    }
+}
+
+#[test]
+fn the_windows_of_an_index_cover_its_segment() {
+    let segment = |bytes| TieredSegment { id: SegmentId::new(100, 0, 1), end_offset: 200, bytes, ..Default::default() };
+    assert_eq!(index_window(&segment(WINDOW_BYTES), 150), 100..200);
+    let windows = [0, 133, 134, 199, 200].map(|offset| index_window(&segment(3 * WINDOW_BYTES), offset));
+    assert_eq!(windows, [100..134, 100..134, 134..168, 168..200, 168..200]);
+}
+
+#[test]
+fn an_active_segment_above_the_local_limit_leaves_the_disk_after_its_upload() {
+    let retention = Retention { ms: None, bytes: Some(2 << 20) };
+    let settings = TierSettings { uploads: true, local: retention, total: Retention::default() };
+    let active = |bytes| Span { base_offset: 0, end_offset: 100, bytes, newest_ms: 0 };
+    assert_eq!([2 << 20, 3 << 20].map(|bytes| settings.is_due(&active(bytes), 0)), [false, true]);
+    let mut epochs = LeaderEpochs::default();
+    epochs.assign(0, 0);
+    let local = LocalLog { start_offset: 0, end_offset: 100, high_watermark: 100, epochs: &epochs };
+    for (uploaded, start) in [(99, 0), (100, 100)] {
+        let mut tiered = TieredLog::default();
+        tiered.push(TieredSegment { end_offset: uploaded, ..Default::default() }, epochs.entries());
+        assert_eq!(tiered.local_start(retention, local, &[active(3 << 20)], 0), start);
+    }
+}
+
+#[test]
+fn a_timestamp_in_the_future_does_not_make_a_follower_copy_old_segments() {
+    let (mut tiered, epochs) = (TieredLog::default(), LeaderEpochs::default());
+    for (base_offset, newest_ms) in [(0, 99_000), (10, 1_000), (20, 9_900)] {
+        let id = SegmentId::new(base_offset, 0, 1);
+        tiered.push(TieredSegment { id, end_offset: base_offset + 10, newest_ms, ..Default::default() }, &[]);
+    }
+    let local = LocalLog { start_offset: 0, end_offset: 0, high_watermark: 0, epochs: &epochs };
+    assert_eq!(tiered.catch_up(Retention { ms: Some(500), bytes: None }, local, 10_000), Some(CatchUp::RestartAt(20)));
 }

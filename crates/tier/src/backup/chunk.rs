@@ -48,6 +48,14 @@ impl Chunk {
     pub fn key(&self, topic_id: &str, partition: i32) -> String {
         format!("{DATA}/{topic_id}/{partition}/{:020}-{}", self.end_offset, self.checksum)
     }
+
+    /// Returns whether `key` has the form of [`Chunk::key`].
+    pub(super) fn is_key(key: &str) -> bool {
+        let fields: Vec<&str> = key.strip_prefix(DATA).unwrap_or_default().split(['/', '-']).collect();
+        let is_number = |text: &str, digits| text.len() == digits && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        matches!(fields[..], ["", topic, partition, end_offset, checksum]
+            if is_number(topic, 32) && partition.parse::<u32>().is_ok() && is_number(end_offset, 20) && is_number(checksum, 32))
+    }
 }
 
 impl LastBatch {

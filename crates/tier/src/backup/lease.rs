@@ -16,6 +16,8 @@ const LEASES: &str = "backups/leases";
 /// The lease of a killed command ends after this time, by the clock of the store.
 pub const LEASE_DURATION: Duration = Duration::from_secs(600);
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
+/// Short, because the command may be ending after Ctrl-C or a long outage.
+const RELEASE_PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Copy, Debug)]
 pub enum Purpose {
@@ -59,13 +61,13 @@ impl<'a> Lease<'a> {
 
     /// A lease that cannot be deleted expires.
     pub async fn release(self) {
-        let _ = self.store.delete(&self.key).await;
+        let _ = self.store.with_patience(RELEASE_PATIENCE).delete(&self.key).await;
     }
 
     async fn check_others(&self, own_prefix: &str) -> Result<(), BackupError> {
         let now_ms = self.store.head(&self.key).await?.modified_ms;
         let mut expired = Vec::new();
-        for other in self.store.list(LEASES).await? {
+        for other in self.store.list(LEASES).await?.into_iter().filter(|object| is_lease(&object.key)) {
             if now_ms - other.modified_ms > LEASE_DURATION.as_millis() as i64 {
                 expired.push(other.key);
             } else if !other.key.starts_with(own_prefix) {
@@ -73,7 +75,17 @@ impl<'a> Lease<'a> {
             }
         }
         // A backup must also work without the permission to delete.
-        let _ = self.store.delete_all(&expired).await;
+        let _ = self.store.with_patience(Duration::ZERO).delete_all(&expired).await;
         Ok(())
     }
+}
+
+/// Returns whether `key` has a purpose and a number, as [`Lease::acquire`] writes them.
+fn is_lease(key: &str) -> bool {
+    let name = key.strip_prefix(LEASES).and_then(|rest| rest.strip_prefix('/')?.split_once('-'));
+    name.is_some_and(|(purpose, number)| {
+        purpose.bytes().all(|byte| byte.is_ascii_lowercase())
+            && number.len() == 16
+            && u64::from_str_radix(number, 16).is_ok()
+    })
 }

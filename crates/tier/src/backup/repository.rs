@@ -1,10 +1,9 @@
-//! The objects of all backups in one store.
+//! The objects of all backups in one store. Objects of other programs are neither read nor deleted.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep};
+use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::{BackupError, Chunk, LEASE_DURATION, Manifest, Summary, checksum};
 use crate::{ErrorKind, Store, StoreError};
@@ -14,23 +13,35 @@ const MANIFESTS: &str = "backups/manifests";
 pub(super) const DATA: &str = "backups/data";
 /// A listing reads so much of a manifest, and the rest only if the first line is longer.
 const SUMMARY_BYTES: u64 = 4096;
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// A manifest can have many MiB.
+const PARALLEL_MANIFESTS: usize = 8;
 
 /// The sizes of chunks by their keys.
 pub type Inventory = BTreeMap<String, u64>;
 
 pub struct Repository {
     pub store: Store,
-    /// For so long a transfer is repeated while the store is unavailable.
-    pub patience: Duration,
 }
 
 impl Repository {
     /// Returns the IDs of all backups, oldest first.
     pub async fn ids(&self) -> Result<Vec<String>, StoreError> {
         let objects = self.store.list(MANIFESTS).await?;
-        let names = objects.iter().filter_map(|object| object.key[MANIFESTS.len() + 1..].strip_suffix(".manifest"));
-        Ok(names.map(str::to_owned).collect())
+        let names = objects
+            .iter()
+            .filter_map(|object| object.key.strip_prefix(MANIFESTS)?.strip_prefix('/')?.strip_suffix(".manifest"));
+        let mut ids = Vec::new();
+        for name in names {
+            // A manifest that an operator has renamed must still keep its chunks.
+            let is_own = is_id(name)
+                || match self.summary(name).await {
+                    Ok(_) | Err(BackupError::Version { .. }) => true,
+                    Err(BackupError::Store(error)) => return Err(error),
+                    Err(_) => false,
+                };
+            ids.extend(is_own.then(|| name.to_owned()));
+        }
+        Ok(ids)
     }
 
     pub async fn summary(&self, id: &str) -> Result<Summary, BackupError> {
@@ -50,25 +61,27 @@ impl Repository {
     /// Completes a backup, after a check that all its chunks exist.
     pub async fn commit(&self, manifest: &Manifest) -> Result<(), BackupError> {
         let inventory = self.inventory().await?;
-        for topic in &manifest.contents.topics {
-            for key in topic.chunks().map(|(partition, chunk)| chunk.key(&topic.id, partition)) {
-                // Some stores list a new object late.
-                if !inventory.contains_key(&key) {
-                    self.retry(async || self.store.head(&key).await).await.map_err(|error| missing(&key, error))?;
-                }
-            }
-        }
-        let (key, bytes) = (manifest_key(&manifest.summary.id), Bytes::from(manifest.encode()));
-        Ok(self.retry(async || self.store.put_new(&key, bytes.clone()).await).await?)
+        let topics = manifest.contents.topics.iter();
+        let keys = topics.flat_map(|topic| topic.chunks().map(|(partition, chunk)| chunk.key(&topic.id, partition)));
+        // Some stores list a new object late.
+        let unlisted = stream::iter(keys.filter(|key| !inventory.contains_key(key)));
+        let heads = unlisted
+            .map(|key| async move { self.store.head(&key).await.map(drop).map_err(|error| missing(&key, error)) });
+        heads.buffer_unordered(self.store.concurrency()).try_collect::<()>().await?;
+        Ok(self.store.put_new(&manifest_key(&manifest.summary.id), manifest.encode().into()).await?)
     }
 
     pub async fn inventory(&self) -> Result<Inventory, StoreError> {
-        let objects = self.retry(async || self.store.list(DATA).await).await?;
-        Ok(objects.into_iter().map(|object| (object.key, object.size_bytes)).collect())
+        let objects = self.store.list(DATA).await?;
+        Ok(objects
+            .into_iter()
+            .filter(|object| Chunk::is_key(&object.key))
+            .map(|object| (object.key, object.size_bytes))
+            .collect())
     }
 
     pub async fn write_chunk(&self, key: &str, bytes: Bytes) -> Result<(), StoreError> {
-        self.retry(async || self.store.put(key, bytes.clone()).await).await
+        self.store.put(key, bytes).await
     }
 
     /// Reads a chunk and compares it with its entry in the manifest.
@@ -90,8 +103,11 @@ impl Repository {
     /// Returns the chunks that no backup needs, apart from the backups `ids`. Fails if another manifest cannot be read.
     pub async fn unused_without(&self, ids: &[String]) -> Result<Inventory, BackupError> {
         let mut unused = self.inventory().await?;
-        for id in self.ids().await?.iter().filter(|id| !ids.contains(id)) {
-            for topic in self.manifest(id).await?.contents.topics {
+        let all = self.ids().await?;
+        let kept = all.iter().filter(|id| !ids.contains(id));
+        let mut manifests = stream::iter(kept).map(|id| self.manifest(id)).buffer_unordered(PARALLEL_MANIFESTS);
+        while let Some(manifest) = manifests.try_next().await? {
+            for topic in manifest.contents.topics {
                 topic.chunks().for_each(|(partition, chunk)| _ = unused.remove(&chunk.key(&topic.id, partition)));
             }
         }
@@ -109,20 +125,14 @@ impl Repository {
     }
 
     async fn read(&self, key: &str) -> Result<Bytes, BackupError> {
-        self.retry(async || self.store.read(key).await).await.map_err(|error| missing(key, error))
+        self.store.read(key).await.map_err(|error| missing(key, error))
     }
+}
 
-    async fn retry<T>(&self, request: impl AsyncFn() -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let mut failing_since = None;
-        loop {
-            let result = request().await;
-            let is_unavailable = result.as_ref().is_err_and(|error| error.kind == ErrorKind::Unavailable);
-            if !is_unavailable || failing_since.get_or_insert_with(Instant::now).elapsed() >= self.patience {
-                return result;
-            }
-            sleep(RETRY_PAUSE).await;
-        }
-    }
+/// Returns whether `name` has the form 20261220T100000.000Z.
+fn is_id(name: &str) -> bool {
+    let form = name.replace(|letter: char| letter.is_ascii_digit(), "0");
+    ["00000000T000000.000Z", "00000000T000000Z"].contains(&&*form)
 }
 
 fn manifest_key(id: &str) -> String {

@@ -130,3 +130,24 @@ async fn creation_and_deletion_exclude_each_other_until_a_lease_expires() {
     deletion.release().await;
     assert_eq!(store.list("").await.unwrap(), []);
 }
+
+#[tokio::test]
+async fn objects_of_other_programs_are_neither_backups_nor_leases_nor_garbage() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Store::open(&StoreConfig::new(Location::Directory(root.path().to_owned()))).unwrap();
+    let foreign = ["data/notes.txt", "leases/.DS_Store", "manifests/._20261220T100000.000Z.manifest", "manifests/a/b"];
+    let foreign = foreign.map(|key| format!("backups/{key}"));
+    let unused = Chunk { checksum: checksum(b""), ..Chunk::default() }.key(&"a".repeat(32), 0);
+    for key in foreign.iter().chain([&unused]) {
+        store.put(key, "text".into()).await.unwrap();
+    }
+    Lease::acquire(&store, Purpose::Delete).await.unwrap().release().await;
+    let repository = Repository { store };
+    assert!(repository.ids().await.unwrap().is_empty());
+    assert_eq!(Vec::from_iter(repository.delete(&[]).await.unwrap().into_keys()), [unused]);
+    assert_eq!(Vec::from_iter(repository.store.list("").await.unwrap().into_iter().map(|object| object.key)), foreign);
+
+    let renamed = include_bytes!("../../testdata/version-1/backups/manifests/20261225T132921.652Z.manifest");
+    repository.store.put("backups/manifests/keep.manifest", renamed[..].into()).await.unwrap();
+    assert_eq!(repository.ids().await.unwrap(), ["keep"]);
+}

@@ -2,6 +2,8 @@
 
 use std::ops::Add;
 
+use chronik_state::tier::WINDOW_BYTES;
+
 use super::upload::{CHUNK_BYTES, PART_BYTES};
 
 /// The index, and the state of the producers.
@@ -32,7 +34,7 @@ impl Cost {
             bytes,
             upload_puts: pieces(PART_BYTES) + segments * FURTHER_PUTS_PER_SEGMENT,
             upload_gets: segments * UPLOAD_GETS_PER_SEGMENT,
-            read_gets: pieces(CHUNK_BYTES) + segments,
+            read_gets: pieces(CHUNK_BYTES) + pieces(WINDOW_BYTES as usize),
         }
     }
 }

@@ -48,6 +48,13 @@ impl Index {
         &self.chunks[self.chunks.partition_point(|chunk| chunk.end_offset <= offset)..]
     }
 
+    /// Returns the index of the chunks that have records in `offsets`.
+    pub fn of_range(&self, offsets: Range<Offset>) -> Index {
+        let from = self.chunks_from(offsets.start);
+        let count = from.partition_point(|chunk| chunk.end_offset < offsets.end) + 1;
+        Index { chunks: from[..count.min(from.len())].to_vec(), ..*self }
+    }
+
     pub(super) fn encode(&self) -> Bytes {
         let mut out = MAGIC.to_vec();
         out.put_u32(self.producers_checksum.is_some().into());

@@ -8,6 +8,7 @@ mod read;
 #[cfg(test)]
 mod tests;
 mod upload;
+mod upload_budget;
 
 use chronik_log::ReadError;
 use chronik_state::tier::owner::NotOwner;
@@ -16,7 +17,8 @@ pub use cost::Cost;
 pub use format::{Chunk, ChunkEntry, Index};
 pub use owner::claim;
 pub use read::{read_checked, read_chunk, read_index, read_producers};
-pub use upload::{SegmentUpload, Uploaded};
+pub use upload::{Retry, SegmentUpload, Uploaded};
+pub use upload_budget::UploadBudget;
 
 use crate::{ErrorKind, StoreError};
 
@@ -31,6 +33,11 @@ pub enum TierError {
     TimedOut,
     #[error("{0}")]
     NotOwner(#[from] NotOwner),
+    #[error(
+        "the object {key} is missing. Either this is not the store that has the cluster's segments: give all nodes the \
+         same [tier] url. Or the object was deleted: write it again with the contents {contents:?}"
+    )]
+    OwnerMissing { key: String, contents: String },
     #[error("the local log cannot be read: {0}")]
     Log(#[from] ReadError),
     #[error("the local log has changed during the upload")]

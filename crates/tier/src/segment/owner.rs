@@ -2,37 +2,53 @@
 
 use chronik_state::tier::Catalog;
 use chronik_state::tier::owner::{self, NotOwner, Owner};
+use tokio::sync::Mutex;
 
 use super::{TierError, names};
 use crate::{ErrorKind, Store};
 
 const HEADER: &str = "chronik-tier 1\nstore ";
 
+/// Of the parallel uploads of a node, one writes the marker and the others read it again.
+static WRITING: Mutex<()> = Mutex::const_new(());
+
 /// Checks that this cluster may change the store, and writes the marker if necessary. Returns the id of the store.
 pub async fn claim(store: &Store, catalog: &Catalog, random: u64) -> Result<u64, TierError> {
     let key = format!("{}/owner", names::root(catalog).ok_or(NotOwner::OtherStore)?);
-    match claim_once(store, &key, catalog, random).await {
-        // Another node was faster.
-        Err(TierError::Store(error)) if error.kind == ErrorKind::AlreadyExists => {
-            claim_once(store, &key, catalog, random).await
+    let mut has_lost = false;
+    loop {
+        let found = match store.read(&key).await {
+            Err(error) if error.kind == ErrorKind::NotFound => None,
+            read => Some(parse(&read?).ok_or_else(|| TierError::Damaged(key.clone()))?),
+        };
+        let wanted = match (owner::claim(catalog, found, random), found, catalog.root()) {
+            (Err(NotOwner::OtherStore), None, Some(root)) => {
+                let contents = text(Owner { store_id: root.store_id, epoch: root.owner_epoch });
+                return Err(TierError::OwnerMissing { key, contents });
+            }
+            (wanted, ..) => wanted?,
+        };
+        if found == Some(wanted) {
+            return Ok(wanted.store_id);
         }
-        claimed => claimed,
+        let Ok(_writing) = WRITING.try_lock() else {
+            drop(WRITING.lock().await);
+            continue;
+        };
+        let written = match found {
+            None => store.put_new(&key, text(wanted).into()).await,
+            Some(_) => store.put(&key, text(wanted).into()).await,
+        };
+        match written {
+            // Another node was faster.
+            Err(error) if error.kind == ErrorKind::AlreadyExists && !std::mem::replace(&mut has_lost, true) => {}
+            written => return Ok(written.map(|()| wanted.store_id)?),
+        }
     }
 }
 
-async fn claim_once(store: &Store, key: &str, catalog: &Catalog, random: u64) -> Result<u64, TierError> {
-    let found = match store.read(key).await {
-        Err(error) if error.kind == ErrorKind::NotFound => None,
-        read => Some(parse(&read?).ok_or_else(|| TierError::Damaged(key.to_owned()))?),
-    };
-    let wanted = owner::claim(catalog, found, random)?;
-    let text = format!("{HEADER}{:016x}\nepoch {}\n", wanted.store_id, wanted.epoch);
-    match found {
-        None => store.put_new(key, text.into()).await?,
-        Some(found) if found != wanted => store.put(key, text.into()).await?,
-        Some(_) => {}
-    }
-    Ok(wanted.store_id)
+fn text(owner: Owner) -> String {
+    format!("{HEADER}{:016x}\nepoch {}\n", owner.store_id, owner.epoch)
 }
 
 fn parse(bytes: &[u8]) -> Option<Owner> {

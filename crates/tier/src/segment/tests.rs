@@ -32,3 +32,20 @@ fn names_have_the_documented_form() {
     assert_eq!(names::parse_segment(name), Some(id));
     assert_eq!(names::parse_segment(&format!("{name}-copy")), None);
 }
+
+#[test]
+fn a_window_has_the_chunks_that_overlap_it() {
+    let chunk = |end_offset| ChunkEntry {
+        end_offset,
+        max_timestamp: 0,
+        part: 0,
+        position: 0,
+        batches_bytes: 0,
+        aborted_count: 0,
+        checksum: 0,
+    };
+    let index = Index { chunks: [10, 20, 30, 40].map(chunk).into(), producers_checksum: None };
+    for (offsets, ends) in [(0..10, &[10][..]), (10..21, &[20, 30]), (12..13, &[20]), (35..40, &[40])] {
+        assert_eq!(Vec::from_iter(index.of_range(offsets).chunks.iter().map(|chunk| chunk.end_offset)), ends);
+    }
+}

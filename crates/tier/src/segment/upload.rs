@@ -15,17 +15,28 @@ use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::producers::Producers;
 use chronik_state::tier::{SegmentId, Span, TieredSegment};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep};
 
 use super::format::ABORTED_BYTES;
-use super::{Chunk, ChunkEntry, Index, TierError, names, read_producers};
-use crate::{Store, StoreError};
+use super::{Chunk, ChunkEntry, Index, TierError, UploadBudget, names, read_producers};
+use crate::{ErrorKind, Store};
 
 /// The default of a consumer's `max.partition.fetch.bytes`.
 pub(super) const CHUNK_BYTES: usize = 1 << 20;
 pub(super) const PART_BYTES: usize = 4 * CHUNK_BYTES;
-const REQUESTS_MAX: usize = 3;
+/// An upload keeps its finished parts and repeats a request for so long while the store is unavailable.
+const OUTAGE_MAX: Duration = Duration::from_secs(600);
+/// The same after a refusal, which more often lasts, and must not keep the buffers from other partitions.
+const REFUSAL_MAX: Duration = Duration::from_secs(15);
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+/// Repeats the failed requests of an upload. The function gets each failure, and `None` when a repeated request has
+/// succeeded. It returns whether the upload is still wanted.
+#[derive(Clone)]
+pub struct Retry(pub Arc<dyn Fn(Option<&TierError>) -> bool + Send + Sync>);
 
 /// One attempt to upload a segment.
 pub struct SegmentUpload {
@@ -38,8 +49,8 @@ pub struct SegmentUpload {
     /// The tiered segment that ends where this one begins.
     pub previous: Option<TieredSegment>,
     pub now_ms: TimestampMs,
-    /// Returns the present limit, which may change during an upload.
-    pub bytes_per_second: Box<dyn Fn() -> u64 + Send + Sync>,
+    pub budget: Arc<UploadBudget>,
+    pub retry: Retry,
 }
 
 /// An upload whose objects the store has all confirmed.
@@ -52,8 +63,10 @@ struct Writer<'a> {
     upload: &'a SegmentUpload,
     store: &'a Store,
     directory: String,
-    requests: JoinSet<Result<(), StoreError>>,
+    requests: JoinSet<Result<(), TierError>>,
     part: Vec<u8>,
+    /// The share of `part` in the budget.
+    memory: Option<OwnedSemaphorePermit>,
     part_number: u32,
     index: Index,
     epochs: LeaderEpochs,
@@ -63,12 +76,14 @@ struct Writer<'a> {
 impl SegmentUpload {
     /// Writes all objects. The reads of the local log block the calling thread.
     pub async fn run(&self, store: &Store) -> Result<Uploaded, TierError> {
+        let _turn = self.budget.turn(self.span.bytes).await;
         let mut writer = Writer {
             upload: self,
             store,
             directory: names::segment(&self.directory, self.id),
             requests: JoinSet::new(),
             part: Vec::new(),
+            memory: None,
             part_number: 0,
             index: Index::default(),
             epochs: LeaderEpochs::default(),
@@ -79,7 +94,7 @@ impl SegmentUpload {
             let began = Instant::now();
             let chunk = writer.add_chunk(offset).await?;
             offset = chunk.end_offset;
-            self.pace(began, chunk.bytes()).await;
+            self.budget.pace(began, chunk.bytes()).await;
         }
         writer.finish().await
     }
@@ -94,13 +109,30 @@ impl SegmentUpload {
             read => read,
         }
     }
+}
 
-    async fn pace(&self, began: Instant, bytes: usize) {
-        // Lets the requests in flight proceed.
-        tokio::task::yield_now().await;
-        let due = || began + Duration::from_secs_f64(bytes as f64 / (self.bytes_per_second)().max(1) as f64);
-        while Instant::now() < due() {
-            sleep_until(due().min(Instant::now() + Duration::from_secs(1))).await;
+impl Retry {
+    /// Returns the result of `request`, or its last failure once the upload is given up.
+    pub async fn run<T, F>(&self, request: impl Fn() -> F) -> Result<T, TierError>
+    where
+        F: Future<Output = Result<T, TierError>>,
+    {
+        let (mut failing_since, mut pause) = (None, PAUSE_MIN);
+        loop {
+            let result = request().await;
+            let Err(error @ TierError::Store(failure)) = &result else {
+                if result.is_ok() && failing_since.is_some() {
+                    (self.0)(None);
+                }
+                return result;
+            };
+            let limit = if failure.kind == ErrorKind::Unavailable { OUTAGE_MAX } else { REFUSAL_MAX };
+            if failing_since.get_or_insert_with(Instant::now).elapsed() >= limit || !(self.0)(Some(error)) {
+                return result;
+            }
+            drop(result);
+            sleep(pause).await;
+            pause = (2 * pause).min(PAUSE_MAX);
         }
     }
 }
@@ -116,8 +148,10 @@ impl Writer<'_> {
         }
         let bytes = read.bytes + aborted.len() * ABORTED_BYTES;
         if self.part.len() + bytes > self.part.capacity() {
-            self.put_part().await?;
-            self.part.reserve_exact(bytes.max(PART_BYTES));
+            self.put_part()?;
+            let capacity = bytes.max(self.next_part_bytes());
+            self.memory = self.upload.budget.reserve(capacity).await;
+            self.part.reserve_exact(capacity);
         }
         let position = self.part.len();
         let copied = read.pieces.iter().try_for_each(|piece| piece.copy_to(&mut self.part));
@@ -146,12 +180,12 @@ impl Writer<'_> {
 
     async fn finish(mut self) -> Result<Uploaded, TierError> {
         let SegmentUpload { ref log, id, span, now_ms, .. } = *self.upload;
-        self.put_part().await?;
+        self.put_part()?;
         self.producers.keep_for_restart(|id| log.with_producers(|live| live.knows(id)));
         if !self.producers.is_empty() {
             let bytes = self.producers.snapshot();
             self.index.producers_checksum = Some(crc32c::crc32c(&bytes));
-            self.put(names::producers(&self.directory), bytes.into()).await?;
+            self.put(names::producers(&self.directory), bytes.into());
         }
         let index = self.index.encode();
         let segment = TieredSegment {
@@ -162,30 +196,41 @@ impl Writer<'_> {
             newest_ms: if span.newest_ms < 0 { now_ms } else { span.newest_ms },
             index_checksum: crc32c::crc32c(&index),
         };
-        self.put(names::index(&self.directory), index).await?;
-        self.until_in_flight(0).await?;
+        self.put(names::index(&self.directory), index);
+        while let Some(ended) = self.requests.join_next().await {
+            ended.map_err(|_| TierError::TimedOut)??;
+        }
         Ok(Uploaded { segment, epochs: self.epochs })
     }
 
-    async fn put_part(&mut self) -> Result<(), TierError> {
+    /// Returns the size of the next part. A small segment takes little of the budget, so that many upload at a time.
+    fn next_part_bytes(&self) -> usize {
+        let written: u64 = self.index.chunks.iter().map(|chunk| u64::from(chunk.batches_bytes)).sum();
+        match self.upload.span.bytes.saturating_sub(written) {
+            // The size of a span can be an estimate, and omits the aborted transactions.
+            0 => PART_BYTES,
+            left => (left + left / 16).min(PART_BYTES as u64) as usize,
+        }
+    }
+
+    /// Sends the part. Fails if an earlier request was given up.
+    fn put_part(&mut self) -> Result<(), TierError> {
+        while let Some(ended) = self.requests.try_join_next() {
+            ended.map_err(|_| TierError::TimedOut)??;
+        }
         let part = mem::take(&mut self.part);
         if !part.is_empty() {
-            self.put(names::part(&self.directory, self.part_number), part.into()).await?;
+            self.put(names::part(&self.directory, self.part_number), part.into());
             self.part_number += 1;
         }
         Ok(())
     }
 
-    async fn put(&mut self, key: String, bytes: Bytes) -> Result<(), TierError> {
-        let (store, is_oversized) = (self.store.clone(), bytes.len() > PART_BYTES);
-        self.requests.spawn(async move { store.put(&key, bytes).await });
-        self.until_in_flight(if is_oversized { 0 } else { REQUESTS_MAX - 1 }).await
-    }
-
-    async fn until_in_flight(&mut self, count: usize) -> Result<(), TierError> {
-        while self.requests.len() > count {
-            self.requests.join_next().await.and_then(Result::ok).ok_or(TierError::TimedOut)??;
-        }
-        Ok(())
+    fn put(&mut self, key: String, bytes: Bytes) {
+        let (store, retry, memory) = (self.store.clone(), self.upload.retry.clone(), self.memory.take());
+        self.requests.spawn(async move {
+            let _memory = memory;
+            retry.run(|| async { Ok(store.put(&key, bytes.clone()).await?) }).await
+        });
     }
 }

@@ -5,13 +5,33 @@ use std::hash::{BuildHasher, RandomState};
 use bytes::Bytes;
 use object_store::PutMode;
 
-use super::{ErrorKind, Store, StoreError};
+use super::{ErrorKind, Location, Operation, Store, StoreError};
 
 const DIRECTORY: &str = "check";
 const CONTENTS: Bytes = Bytes::from_static(b"written by chronik-server config check --online\n");
 
-/// The name of a request, the S3 permission that it needs, and its result.
-type Step = (&'static str, &'static str, Result<(), StoreError>);
+/// The name of a request, its kind, and its result.
+type Step = (&'static str, Operation, Result<(), StoreError>);
+
+impl Location {
+    /// Returns the provider's name of the permission that a request needs.
+    pub fn permission(&self, operation: Operation) -> Option<&'static str> {
+        let [put, get, list, delete] = match self {
+            Location::S3 { .. } => ["s3:PutObject", "s3:GetObject", "s3:ListBucket", "s3:DeleteObject"],
+            Location::Google { .. } => {
+                ["storage.objects.create", "storage.objects.get", "storage.objects.list", "storage.objects.delete"]
+            }
+            Location::Azure { .. } => ["blobs/write", "blobs/read", "blobs/read", "blobs/delete"],
+            Location::Directory(_) => return None,
+        };
+        Some(match operation {
+            Operation::Put => put,
+            Operation::Get | Operation::Head => get,
+            Operation::List => list,
+            Operation::Delete => delete,
+        })
+    }
+}
 
 impl Store {
     /// Writes, reads and deletes one small object. Omits the steps that an earlier failure makes meaningless.
@@ -19,23 +39,23 @@ impl Store {
         let key = format!("{DIRECTORY}/{:016x}", RandomState::new().hash_one(0));
         let written = self.put(&key, CONTENTS).await;
         let failure = written.as_ref().err().map(|error| error.kind);
-        let mut steps = vec![("put", "s3:PutObject", written)];
+        let mut steps = vec![("put", Operation::Put, written)];
         match failure {
             None => steps.extend([
-                ("conditional put", "s3:PutObject", self.check_condition(&key).await),
-                ("range", "s3:GetObject", self.check_range(&key).await),
+                ("conditional put", Operation::Put, self.check_condition(&key).await),
+                ("range", Operation::Get, self.check_range(&key).await),
             ]),
             Some(ErrorKind::Forbidden | ErrorKind::Full) => {}
             Some(_) => return steps,
         }
-        steps.push(("list", "s3:ListBucket", self.list(DIRECTORY).await.map(drop)));
-        steps.push(("delete", "s3:DeleteObject", self.delete(&key).await));
+        steps.push(("list", Operation::List, self.list(DIRECTORY).await.map(drop)));
+        steps.push(("delete", Operation::Delete, self.delete(&key).await));
         steps
     }
 
     async fn check_condition(&self, key: &str) -> Result<(), StoreError> {
         match self.write(key, CONTENTS, PutMode::Create).await {
-            Ok(()) => Err(self.defect("ignores If-None-Match, and has replaced an object")),
+            Ok(()) => Err(self.defect("ignores the condition of a write, and has replaced an object")),
             Err(error) if error.kind == ErrorKind::AlreadyExists => Ok(()),
             Err(error) => Err(error),
         }

@@ -1,36 +1,33 @@
-//! The address of a store, and the settings of its client.
+//! The settings of a store's client.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
-use std::str::FromStr;
+
+use super::{ErrorKind, Location, StoreError};
 
 /// The settings of a store. Those that are set override the variables.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreConfig {
     pub location: Location,
-    /// The URL of a service other than Amazon's.
+    /// The URL of the service, if it is not the provider's own.
     pub endpoint: Option<String>,
+    /// Only for S3.
     pub region: Option<String>,
-    /// A section of the credentials file.
+    /// A section of the credentials file. Only for S3.
     pub profile: Option<String>,
-    /// A file in the format of `~/.aws/credentials`.
+    /// In the format of `~/.aws/credentials`, Google's JSON, or an Azure connection string.
     pub credentials_file: Option<PathBuf>,
-    /// Of one request.
+    /// Of one attempt of a request.
     pub timeout_ms: u64,
+    /// The most requests in flight; at least 1.
+    pub concurrency: usize,
     pub variables: Variables,
 }
 
-/// A parsed `s3://` or `file://` URL.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Location {
-    S3 { bucket: String, prefix: String },
-    Directory(PathBuf),
-}
-
-/// `HOME` and the `AWS_*` variables of the process. `Debug` shows only their names.
+/// `HOME` and the variables of the three providers. `Debug` shows only their names.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Variables(pub(super) BTreeMap<String, String>);
+pub struct Variables(BTreeMap<String, String>);
 
 impl StoreConfig {
     pub fn new(location: Location) -> StoreConfig {
@@ -41,46 +38,30 @@ impl StoreConfig {
             profile: None,
             credentials_file: None,
             timeout_ms: 30_000,
+            concurrency: 32,
             variables: Variables::default(),
         }
     }
-}
 
-impl FromStr for Location {
-    /// It does not repeat the URL, which may contain a password by mistake.
-    type Err = &'static str;
-
-    fn from_str(url: &str) -> Result<Location, Self::Err> {
-        match url.split_once("://") {
-            Some(("file", path)) if path.starts_with('/') => {
-                Ok(Location::Directory(PathBuf::from(path).components().collect()))
-            }
-            Some(("file", _)) => Err("a file URL has an absolute path, and so three slashes"),
-            Some(("s3", path)) => {
-                let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
-                if bucket.is_empty()
-                    || !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
-                {
-                    return Err("the name of a bucket has only letters, digits, `.`, `-` and `_`");
-                }
-                match object_store::path::Path::parse(prefix) {
-                    Ok(path) if !prefix.contains(['?', '#']) => {
-                        Ok(Location::S3 { bucket: bucket.to_owned(), prefix: path.into() })
-                    }
-                    _ => Err("the prefix is not a plain path"),
-                }
-            }
-            _ => Err("the URL of a store begins with s3:// or file://"),
+    /// Checks the URL of a service. The HTTP client panics on a malformed one.
+    pub fn check_endpoint(endpoint: &str) -> Result<(), &'static str> {
+        let has_scheme = endpoint.starts_with("https://") || endpoint.starts_with("http://");
+        let is_plain = endpoint.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":/.-_[]".contains(&byte));
+        match has_scheme && is_plain && !endpoint.contains("///") && reqwest::Url::parse(endpoint).is_ok() {
+            true => Ok(()),
+            false => Err("an endpoint has the form https://HOST[:PORT] or http://HOST[:PORT]"),
         }
     }
-}
 
-impl fmt::Display for Location {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Location::S3 { bucket, prefix } if prefix.is_empty() => write!(f, "s3://{bucket}"),
-            Location::S3 { bucket, prefix } => write!(f, "s3://{bucket}/{prefix}"),
-            Location::Directory(path) => write!(f, "file://{}", path.display()),
+    pub(super) fn invalid(&self, why: impl fmt::Display) -> StoreError {
+        StoreError::new(ErrorKind::Invalid, format!("cannot use {}: {why}", self.location))
+    }
+
+    /// Refuses the keys that another provider would ignore.
+    pub(super) fn refuse_keys_of_s3(&self) -> Result<(), StoreError> {
+        match self.region.is_some() || self.profile.is_some() {
+            true => Err(self.invalid("`tier.region` and `tier.profile` apply only to s3:// URLs; remove them")),
+            false => Ok(()),
         }
     }
 }
@@ -88,13 +69,25 @@ impl fmt::Display for Location {
 impl Variables {
     /// Keeps the variables that concern a store and are not empty.
     pub fn select(all: impl Iterator<Item = (String, String)>) -> Variables {
-        Variables(
-            all.filter(|(name, value)| (name == "HOME" || name.starts_with("AWS_")) && !value.is_empty()).collect(),
-        )
+        let is_wanted =
+            |name: &str| name == "HOME" || ["AWS_", "GOOGLE_", "AZURE_"].iter().any(|start| name.starts_with(start));
+        // A secret that was stored with `echo` ends with a line break.
+        let trimmed = all.filter(|(name, _)| is_wanted(name)).map(|(name, value)| (name, value.trim().to_owned()));
+        Variables(trimmed.filter(|(_, value)| !value.is_empty()).collect())
     }
 
     pub(super) fn value(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
+    }
+
+    pub(super) fn is_true(&self, name: &str) -> bool {
+        self.value(name).is_some_and(|value| ["true", "1", "on", "yes", "y"].contains(&&*value.to_ascii_lowercase()))
+    }
+
+    /// Returns the variables of one provider that `object_store` knows. `tier.request_timeout` replaces its timeouts.
+    pub(super) fn parsed<Key: std::str::FromStr>(&self, start: &str) -> impl Iterator<Item = (Key, &str)> {
+        let own = self.0.iter().filter(move |(name, _)| name.starts_with(start) && !name.ends_with("_TIMEOUT"));
+        own.filter_map(|(name, value)| Some((name.to_ascii_lowercase().parse().ok()?, value.as_str())))
     }
 }
 

@@ -8,8 +8,25 @@ use futures_util::future::{BoxFuture, ready};
 use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 
-use super::StoreConfig;
 use super::error::{ErrorKind, own};
+use super::{StoreConfig, Variables, instance};
+
+const WEB_IDENTITY: [&str; 2] = ["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"];
+const RELATIVE_URI: &str = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
+const FULL_URI: [&str; 2] = ["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"];
+
+/// Returns what the variables lack, if `object_store` would find no source in them and ask the instance.
+pub(super) fn lack(variables: &Variables) -> Option<&'static str> {
+    let has = |name: &str| variables.value(name).is_some();
+    let has_key = has("AWS_ACCESS_KEY_ID") || has("AWS_SECRET_ACCESS_KEY");
+    if has_key || WEB_IDENTITY.into_iter().all(has) || has(RELATIVE_URI) || FULL_URI.into_iter().all(has) {
+        return None;
+    }
+    Some(match has(WEB_IDENTITY[0]) {
+        true => "AWS_WEB_IDENTITY_TOKEN_FILE also needs AWS_ROLE_ARN",
+        false => "AWS_CONTAINER_CREDENTIALS_FULL_URI also needs AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+    })
+}
 
 /// A profile. Its files are read for each request, so that keys can be rotated without a restart.
 #[derive(Debug)]
@@ -39,15 +56,10 @@ impl Profile {
         if config.profile.is_some() || config.credentials_file.is_some() {
             return true;
         }
-        if has("AWS_ACCESS_KEY_ID") || has("AWS_SECRET_ACCESS_KEY") || has("AWS_WEB_IDENTITY_TOKEN_FILE") {
+        if has("AWS_ACCESS_KEY_ID") || has("AWS_SECRET_ACCESS_KEY") || has(WEB_IDENTITY[0]) {
             return false;
         }
-        let has_role = has("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
-            || has("AWS_CONTAINER_CREDENTIALS_FULL_URI")
-            || !config
-                .variables
-                .value("AWS_EC2_METADATA_DISABLED")
-                .is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        let has_role = has(RELATIVE_URI) || has(FULL_URI[0]) || !instance::is_disabled(&config.variables);
         has("AWS_PROFILE") || !has_role || self.credential().is_ok()
     }
 

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::io;
 
-use super::Operation;
+use super::{Operation, instance};
 
 const REASON_LETTERS_MAX: usize = 300;
 
@@ -53,12 +53,18 @@ impl ErrorKind {
         let text = cause.to_string();
         let says = |words: &[&str]| words.iter().any(|word| text.contains(word));
         match (error, cause.downcast_ref::<io::Error>().map(io::Error::kind)) {
-            _ if is_of_instance_role(error) => ErrorKind::Forbidden,
+            _ if instance::has_failed(error) => ErrorKind::Forbidden,
             (_, Some(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)) => ErrorKind::Full,
             (_, Some(io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)) => ErrorKind::Forbidden,
             _ if says(&["507 Insufficient Storage", "QuotaExceeded"]) => ErrorKind::Full,
-            _ if says(&["NoSuchBucket", "501 Not Implemented", "configured region"]) => ErrorKind::Invalid,
-            _ if says(&["403 Forbidden", "AccessDenied", "ExpiredToken"]) => ErrorKind::Forbidden,
+            _ if says(&["NoSuchBucket", "ContainerNotFound", "501 Not Implemented", "configured region"]) => {
+                ErrorKind::Invalid
+            }
+            _ if says(&["401 Unauthorized", "403 Forbidden", "AccessDenied", "ExpiredToken"]) => ErrorKind::Forbidden,
+            _ if says(&["invalid_grant", "invalid_client", "unauthorized_client"]) => ErrorKind::Forbidden,
+            _ if says(&["InvalidRequest", "InvalidArgument", "KMS.NotFound", "KMS.Disabled"]) => ErrorKind::Invalid,
+            // S3 answers 409 to a write that overlaps another one, and asks for a retry.
+            _ if says(&["ConditionalRequestConflict", "OperationAborted"]) => ErrorKind::Unavailable,
             (PermissionDenied { .. } | Unauthenticated { .. }, _) => ErrorKind::Forbidden,
             (NotFound { .. }, _) => ErrorKind::NotFound,
             (AlreadyExists { .. }, _) => ErrorKind::AlreadyExists,
@@ -81,15 +87,12 @@ fn reason(error: &object_store::Error) -> String {
         Some(response) => response.split(':').next(),
         None => text.split('<').next(),
     };
-    let role = is_of_instance_role(error)
-        .then_some("no credentials in variables or a profile, and none from an instance role");
-    let parts: Vec<&str> = [role, head, element("Code"), element("Message")].into_iter().flatten().collect();
+    let role =
+        instance::has_failed(error).then_some("no credentials in variables or a file, and none from an instance role");
+    // Azure adds lines with the id and the time of the request.
+    let message = element("Message").and_then(|message| message.lines().next());
+    let parts: Vec<&str> = [role, head, element("Code"), message].into_iter().flatten().collect();
     parts.join(": ").chars().filter(|letter| !letter.is_control()).take(REASON_LETTERS_MAX).collect()
-}
-
-fn is_of_instance_role(error: &object_store::Error) -> bool {
-    let text = error.to_string();
-    text.contains("/latest/api/token") || text.contains("/latest/meta-data/")
 }
 
 fn root_cause<'a>(error: &'a (dyn Error + 'static)) -> &'a (dyn Error + 'static) {

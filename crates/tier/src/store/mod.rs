@@ -1,13 +1,20 @@
-//! An S3-compatible store or a directory behind one interface.
+//! S3, Google Cloud Storage, Azure Blob Storage or a directory behind one interface.
 //!
 //! Keys are paths below the configured prefix. An object appears whole or not at all, and is durable when its write returns.
 //! A write that has failed may still have taken effect.
 
+mod azure;
+mod budget;
 mod check;
 mod config;
 mod credentials;
 mod directory;
 mod error;
+mod google;
+mod http;
+mod instance;
+mod listing;
+mod location;
 mod s3;
 #[cfg(test)]
 mod tests;
@@ -16,32 +23,50 @@ mod usage;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode};
+use object_store::prefix::PrefixStore;
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 
-pub use config::{Location, StoreConfig, Variables};
+use budget::Budget;
+pub use config::{StoreConfig, Variables};
 pub use error::{ErrorKind, StoreError};
+pub use location::Location;
 pub use usage::{Operation, Usage};
+
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// A handle of a store. Clones share their connections, which belong to the tokio runtime that first used them.
 #[derive(Clone)]
-pub struct Store(Arc<Shared>);
+pub struct Store {
+    shared: Arc<Shared>,
+    patience: Duration,
+}
 
 struct Shared {
     backend: Backend,
     url: String,
     timeout: Duration,
+    concurrency: usize,
+    /// The most objects that one request deletes.
+    deletions_max: usize,
+    budget: Arc<Budget>,
+    has_answered: AtomicBool,
 }
 
 enum Backend {
-    S3(Arc<dyn ObjectStore>),
+    Service(Arc<dyn ObjectStore>),
     Directory(PathBuf),
 }
+
+type Attempt<'a, T> = BoxFuture<'a, object_store::Result<T>>;
 
 /// An entry of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,16 +80,36 @@ pub struct Object {
 impl Store {
     /// Checks the configuration. It does not access the store.
     pub fn open(config: &StoreConfig) -> Result<Store, StoreError> {
-        let backend = match &config.location {
-            Location::S3 { bucket, prefix } => Backend::S3(s3::open(config, bucket, prefix)?),
-            Location::Directory(root) => Backend::Directory(root.clone()),
-        };
-        let timeout = Duration::from_millis(config.timeout_ms);
-        Ok(Store(Arc::new(Shared { backend, url: config.location.to_string(), timeout })))
+        Store::open_within(config, Arc::new(Budget::new(config.concurrency)))
+    }
+
+    /// Opens a handle for another runtime. The requests of both count against the same `concurrency`.
+    pub fn open_another(&self, config: &StoreConfig) -> Result<Store, StoreError> {
+        Store::open_within(config, Arc::clone(&self.shared.budget))
+    }
+
+    /// Returns a handle that repeats each request for so long while the store is unavailable.
+    pub fn with_patience(&self, patience: Duration) -> Store {
+        Store { shared: Arc::clone(&self.shared), patience }
     }
 
     pub fn url(&self) -> &str {
-        &self.0.url
+        &self.shared.url
+    }
+
+    /// Returns the most requests that are in flight at a time. Further ones wait.
+    pub fn concurrency(&self) -> usize {
+        self.shared.concurrency
+    }
+
+    /// Returns the timeout of one attempt of a request.
+    pub fn timeout(&self) -> Duration {
+        self.shared.timeout
+    }
+
+    /// Returns the number of requests that delete so many objects.
+    pub fn deletion_requests(&self, objects: usize) -> usize {
+        objects.div_ceil(self.shared.deletions_max)
     }
 
     /// Writes or replaces an object.
@@ -82,8 +127,8 @@ impl Store {
     }
 
     pub async fn read(&self, key: &str) -> Result<Bytes, StoreError> {
-        let request = async { self.backend().await?.get(&Path::parse(key)?).await?.bytes().await };
-        self.run(Operation::Get, key, Box::pin(request)).await.inspect(|bytes| Operation::Get.count_bytes(bytes.len()))
+        let request = || async { self.backend().await?.get(&Path::parse(key)?).await?.bytes().await }.boxed();
+        self.run(Operation::Get, key, &request).await.inspect(|bytes| Operation::Get.count_bytes(bytes.len()))
     }
 
     /// Reads a range that begins inside the object. It may end beyond the object.
@@ -91,30 +136,34 @@ impl Store {
         if range.is_empty() {
             return Ok(Bytes::new());
         }
-        let request = async { self.backend().await?.get_range(&Path::parse(key)?, range).await };
-        self.run(Operation::Get, key, Box::pin(request)).await.inspect(|bytes| Operation::Get.count_bytes(bytes.len()))
+        let request = || async { self.backend().await?.get_range(&Path::parse(key)?, range.clone()).await }.boxed();
+        self.run(Operation::Get, key, &request).await.inspect(|bytes| Operation::Get.count_bytes(bytes.len()))
     }
 
     pub async fn head(&self, key: &str) -> Result<Object, StoreError> {
-        let request = async { self.backend().await?.head(&Path::parse(key)?).await };
-        self.run(Operation::Head, key, Box::pin(request)).await.map(object)
+        let request = || async { self.backend().await?.head(&Path::parse(key)?).await }.boxed();
+        self.run(Operation::Head, key, &request).await.map(object)
     }
 
     /// Returns all objects below `directory`, at any depth, sorted by key.
     pub async fn list(&self, directory: &str) -> Result<Vec<Object>, StoreError> {
-        let request = async {
-            let objects = self.backend().await?.list(Some(&Path::parse(directory)?));
-            objects.map_ok(object).try_collect::<Vec<_>>().await
+        let request = || {
+            async {
+                let objects = self.backend().await?.list(Some(&Path::parse(directory)?));
+                objects.map_ok(object).try_collect::<Vec<_>>().await
+            }
+            .boxed()
         };
-        let mut objects = self.run(Operation::List, directory, Box::pin(request)).await?;
+        let mut objects = self.run(Operation::List, directory, &request).await?;
         objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         Ok(objects)
     }
 
     /// Returns the sorted names, without a path, of the directories in `directory`.
     pub async fn directories(&self, directory: &str) -> Result<Vec<String>, StoreError> {
-        let request = async { self.backend().await?.list_with_delimiter(Some(&Path::parse(directory)?)).await };
-        let paths = self.run(Operation::List, directory, Box::pin(request)).await?.common_prefixes;
+        let request =
+            || async { self.backend().await?.list_with_delimiter(Some(&Path::parse(directory)?)).await }.boxed();
+        let paths = self.run(Operation::List, directory, &request).await?.common_prefixes;
         let mut names: Vec<String> = paths.iter().filter_map(Path::filename).map(str::to_owned).collect();
         names.sort_unstable();
         Ok(names)
@@ -125,11 +174,81 @@ impl Store {
         self.delete_all(&[key.to_owned()]).await
     }
 
-    /// Deletes those of the objects that exist, in any order, with one request for each thousand.
+    /// Deletes those of the objects that exist, in any order.
     pub async fn delete_all(&self, keys: &[String]) -> Result<(), StoreError> {
-        for keys in keys.chunks(1000) {
+        let mut requests = FuturesUnordered::new();
+        for keys in keys.chunks(self.shared.deletions_max) {
+            if requests.len() == self.concurrency() {
+                requests.try_next().await?;
+            }
+            requests.push(self.delete_together(keys));
+        }
+        requests.try_collect().await
+    }
+
+    /// Deletes everything below `directory`, including unfinished writes.
+    pub async fn delete_directory(&self, directory: &str) -> Result<(), StoreError> {
+        let keys: Vec<String> = self.list(directory).await?.into_iter().map(|object| object.key).collect();
+        self.delete_unfinished(directory, Duration::ZERO).await?;
+        self.delete_all(&keys).await?;
+        if let Backend::Directory(root) = &self.shared.backend {
+            // It remains if it had no finished object.
+            let path = root.join(directory);
+            let removal = tokio::task::spawn_blocking(|| std::fs::remove_dir(path));
+            let _ = tokio::time::timeout(self.timeout(), removal).await;
+        }
+        Ok(())
+    }
+
+    /// Deletes the files that killed writers have left below `directory`, if they have not changed for `age`. Listings omit
+    /// such files. Only a directory has them.
+    pub async fn delete_unfinished(&self, directory: &str, age: Duration) -> Result<(), StoreError> {
+        let Backend::Directory(root) = &self.shared.backend else { return Ok(()) };
+        self.run(Operation::List, directory, &|| directory::delete_unfinished(root.join(directory), age).boxed()).await
+    }
+
+    fn open_within(config: &StoreConfig, budget: Arc<Budget>) -> Result<Store, StoreError> {
+        let below = |prefix: &str, store: Arc<dyn ObjectStore>| {
+            let prefix = Path::parse(prefix).map_err(|error| config.invalid(error))?;
+            Ok::<_, StoreError>(Backend::Service(Arc::new(PrefixStore::new(store, prefix))))
+        };
+        let (backend, deletions_max) = match &config.location {
+            Location::S3 { bucket, prefix } => {
+                let deletions_max = if config.variables.is_true("AWS_DISABLE_BULK_DELETE") { 1 } else { 1000 };
+                (below(prefix, Arc::new(s3::open(config, bucket)?))?, deletions_max)
+            }
+            Location::Google { bucket, prefix } => (below(prefix, Arc::new(google::open(config, bucket)?))?, 1),
+            Location::Azure { account, container, prefix } => {
+                (below(prefix, Arc::new(azure::open(config, account.as_deref(), container)?))?, 256)
+            }
+            Location::Directory(root) => (Backend::Directory(root.clone()), 1000),
+        };
+        let shared = Shared {
+            backend,
+            url: config.location.to_string(),
+            timeout: Duration::from_millis(config.timeout_ms),
+            concurrency: config.concurrency,
+            deletions_max,
+            budget,
+            has_answered: AtomicBool::new(false),
+        };
+        Ok(Store { shared: Arc::new(shared), patience: Duration::ZERO })
+    }
+
+    async fn write(&self, key: &str, bytes: Bytes, mode: PutMode) -> Result<(), StoreError> {
+        let mut options = PutOptions::from(mode);
+        options.extensions.insert(http::Contents(bytes.clone()));
+        let request = || {
+            async { self.backend().await?.put_opts(&Path::parse(key)?, bytes.clone().into(), options.clone()).await }
+                .boxed()
+        };
+        self.run(Operation::Put, key, &request).await.map(|_| Operation::Put.count_bytes(bytes.len()))
+    }
+
+    async fn delete_together(&self, keys: &[String]) -> Result<(), StoreError> {
+        let request = || {
             let paths: Vec<_> = keys.iter().map(|key| Ok(Path::parse(key)?)).collect();
-            let request = async {
+            async {
                 let mut results = self.backend().await?.delete_stream(stream::iter(paths).boxed());
                 while let Some(result) = results.next().await {
                     match result {
@@ -138,69 +257,69 @@ impl Store {
                     }
                 }
                 Ok(())
-            };
-            self.run(Operation::Delete, &keys[0], Box::pin(request)).await?;
-        }
-        Ok(())
-    }
-
-    /// Deletes everything below `directory`, including unfinished writes.
-    pub async fn delete_directory(&self, directory: &str) -> Result<(), StoreError> {
-        let keys: Vec<String> = self.list(directory).await?.into_iter().map(|object| object.key).collect();
-        self.delete_unfinished(directory, Duration::ZERO).await?;
-        self.delete_all(&keys).await?;
-        if let Backend::Directory(root) = &self.0.backend {
-            // It remains if it had no finished object.
-            let path = root.join(directory);
-            let removal = tokio::task::spawn_blocking(|| std::fs::remove_dir(path));
-            let _ = tokio::time::timeout(self.0.timeout, removal).await;
-        }
-        Ok(())
-    }
-
-    /// Deletes the files that killed writers have left below `directory`, if they have not changed for `age`. Listings omit
-    /// such files. S3 has none.
-    pub async fn delete_unfinished(&self, directory: &str, age: Duration) -> Result<(), StoreError> {
-        let Backend::Directory(root) = &self.0.backend else { return Ok(()) };
-        self.run(Operation::List, directory, Box::pin(directory::delete_unfinished(root.join(directory), age))).await
-    }
-
-    async fn write(&self, key: &str, bytes: Bytes, mode: PutMode) -> Result<(), StoreError> {
-        let length = bytes.len();
-        let request = async { self.backend().await?.put_opts(&Path::parse(key)?, bytes.into(), mode.into()).await };
-        self.run(Operation::Put, key, Box::pin(request)).await.map(|_| Operation::Put.count_bytes(length))
+            }
+            .boxed()
+        };
+        self.run(Operation::Delete, &keys[0], &request).await
     }
 
     async fn backend(&self) -> object_store::Result<Arc<dyn ObjectStore>> {
-        match &self.0.backend {
-            Backend::S3(store) => Ok(Arc::clone(store)),
-            Backend::Directory(root) => directory::open(root.clone(), self.0.timeout).await,
+        match &self.shared.backend {
+            Backend::Service(store) => Ok(Arc::clone(store)),
+            Backend::Directory(root) => directory::open(root.clone(), self.timeout()).await,
         }
     }
 
-    async fn run<T>(
+    /// Sends a request within the budget, and repeats it within the patience. Timeouts exclude the wait for the budget.
+    async fn run<'a, T>(
         &self,
         operation: Operation,
         key: &str,
-        request: BoxFuture<'_, object_store::Result<T>>,
+        request: &(dyn Fn() -> Attempt<'a, T> + Sync),
     ) -> Result<T, StoreError> {
-        let result = match &self.0.backend {
+        let (mut failing_since, mut pause) = (None, PAUSE_MIN);
+        loop {
+            let permits = self.shared.budget.acquire(operation).await;
+            let began = Instant::now();
+            let error = match self.attempt(operation, request()).await {
+                Ok(value) => {
+                    self.shared.has_answered.store(true, Relaxed);
+                    return Ok(value);
+                }
+                Err(error) => StoreError::of(operation, &format!("{}/{key}", self.url()), &error),
+            };
+            drop(permits);
+            if matches!(error.kind, ErrorKind::NotFound | ErrorKind::AlreadyExists) {
+                return Err(error);
+            }
+            // A listing may have run well for many pages.
+            let since = *failing_since.get_or_insert(if operation == Operation::List { Instant::now() } else { began });
+            if !self.may_recover(&error) || since.elapsed() >= self.patience {
+                operation.count_failure();
+                return Err(error);
+            }
+            tokio::time::sleep(pause).await;
+            pause = (2 * pause).min(PAUSE_MAX);
+        }
+    }
+
+    async fn attempt<T>(&self, operation: Operation, request: Attempt<'_, T>) -> object_store::Result<T> {
+        match &self.shared.backend {
             // The HTTP client times and counts each of its requests.
-            Backend::S3(_) => request.await,
+            Backend::Service(_) => request.await,
             Backend::Directory(_) => {
                 operation.count_request();
                 // A listing is one call, whatever its length.
                 let factor = if operation == Operation::List { 20 } else { 1 };
-                directory::within(self.0.timeout * factor, request).await
+                directory::within(self.timeout() * factor, request).await
             }
-        };
-        result.map_err(|error| {
-            let error = StoreError::of(operation, &format!("{}/{key}", self.url()), &error);
-            if !matches!(error.kind, ErrorKind::NotFound | ErrorKind::AlreadyExists) {
-                operation.count_failure();
-            }
-            error
-        })
+        }
+    }
+
+    /// A directory that has never been there is more likely a wrong path than an outage.
+    fn may_recover(&self, error: &StoreError) -> bool {
+        let is_known = matches!(self.shared.backend, Backend::Service(_)) || self.shared.has_answered.load(Relaxed);
+        error.kind == ErrorKind::Unavailable && is_known
     }
 }
 

@@ -1,65 +1,43 @@
 //! Builds the client of an S3-compatible store.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key};
-use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
-};
-use object_store::path::Path;
-use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, ClientOptions, ObjectStore, RetryConfig};
+use object_store::ClientOptions;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
 
-use super::credentials::Profile;
-use super::{ErrorKind, Operation, StoreConfig, StoreError};
+use super::credentials::{self, Profile};
+use super::http::{self, Protocol};
+use super::{StoreConfig, StoreError, Variables, instance};
 
-/// Enough for a closed connection or a moment of throttling. Callers deal with longer outages.
-const RETRIES_MAX: usize = 3;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const ENCRYPTION: &str = "AWS_SERVER_SIDE_ENCRYPTION";
 
-pub(super) fn open(config: &StoreConfig, bucket: &str, prefix: &str) -> Result<Arc<dyn ObjectStore>, StoreError> {
-    let invalid = |why: &dyn std::fmt::Display| {
-        StoreError::new(ErrorKind::Invalid, format!("cannot use {}: {why}", config.location))
-    };
+pub(super) fn open(config: &StoreConfig, bucket: &str) -> Result<AmazonS3, StoreError> {
     let (variables, profile) = (&config.variables, Profile::of(config));
     let mut of_profile = profile.settings();
-    let variable = |names: [&str; 2]| names.iter().find_map(|name| variables.value(name)).map(str::to_owned);
+    let variable = |names: &[&str]| names.iter().find_map(|name| variables.value(name)).map(str::to_owned);
     let region =
-        config.region.clone().or(variable(["AWS_REGION", "AWS_DEFAULT_REGION"])).or(of_profile.remove("region"));
-    let endpoint = config.endpoint.clone().or(variable(["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]));
-    let endpoint =
-        endpoint.or(variables.value("AWS_ENDPOINT").map(str::to_owned)).or(of_profile.remove("endpoint_url"));
+        config.region.clone().or(variable(&["AWS_REGION", "AWS_DEFAULT_REGION"])).or(of_profile.remove("region"));
+    let endpoint = config.endpoint.clone().or(variable(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]));
+    let endpoint = endpoint.or(of_profile.remove("endpoint_url"));
 
-    let timeout = Duration::from_millis(config.timeout_ms);
-    let is_plain = endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
-    let mut options = ClientOptions::new().with_timeout(timeout).with_connect_timeout(CONNECT_TIMEOUT.min(timeout));
-    if let Some(file) = variables.value("AWS_CA_BUNDLE") {
-        let pem = std::fs::read(file).map_err(|error| invalid(&format!("AWS_CA_BUNDLE: {file}: {error}")))?;
-        let certificates = object_store::Certificate::from_pem_bundle(&pem).map_err(|error| invalid(&error))?;
-        options = certificates
-            .into_iter()
-            .fold(options, ClientOptions::with_root_certificate)
-            .with_no_system_certificates(true);
-    } else if is_plain && variables.value("AWS_WEB_IDENTITY_TOKEN_FILE").is_none() {
-        // A small container image has none.
-        options = options.with_no_system_certificates(true);
+    let mut builder = AmazonS3Builder::new().with_client_options(options(config, endpoint.as_deref())?);
+    let calculation = variables.value("AWS_REQUEST_CHECKSUM_CALCULATION");
+    if !calculation.is_some_and(|when| when.eq_ignore_ascii_case("when_required")) {
+        // The signature needs the same digest, so this costs nothing.
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
-    let mut builder = AmazonS3Builder::new().with_client_options(options.with_allow_http(is_plain));
-    for (name, value) in &variables.0 {
-        if let Ok(key) = name.to_ascii_lowercase().parse() {
-            // A secret that was stored with `echo` ends with a line break.
-            builder = builder.with_config(key, value.trim());
-        }
+    builder = variables.parsed("AWS_").fold(builder, |builder, (key, value)| builder.with_config(key, value));
+    if let Some(encryption) = encryption(variables).map_err(|why| config.invalid(why))? {
+        let key = ENCRYPTION.to_ascii_lowercase().parse::<Key>().map_err(|error| config.invalid(error))?;
+        builder = builder.with_config(key, encryption);
     }
     if let Some(endpoint) = endpoint {
-        StoreConfig::check_endpoint(&endpoint).map_err(|why| invalid(&why))?;
+        StoreConfig::check_endpoint(&endpoint).map_err(|why| config.invalid(why))?;
         builder = builder.with_config(Key::S3Endpoint, endpoint);
     }
     if let Some(region) = region {
         if !region.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
-            return Err(invalid(&"a region has only letters, digits, `-` and `_`"));
+            return Err(config.invalid("a region has only letters, digits, `-` and `_`"));
         }
         builder = builder.with_region(region);
     }
@@ -68,53 +46,38 @@ pub(super) fn open(config: &StoreConfig, bucket: &str, prefix: &str) -> Result<A
     }
     if profile.applies(config) {
         builder = builder.with_credentials(Arc::new(profile));
+    } else if instance::is_disabled(variables)
+        && let Some(advice) = credentials::lack(variables)
+    {
+        builder = builder.with_credentials(instance::refusal(advice));
     }
-    let retry = RetryConfig { backoff: BackoffConfig::default(), max_retries: RETRIES_MAX, retry_timeout: timeout };
-    let builder = builder.with_bucket_name(bucket).with_retry(retry).with_http_connector(CountingConnector);
-    let store = builder.build().map_err(|error| invalid(&error))?;
-    Ok(Arc::new(PrefixStore::new(store, Path::parse(prefix).map_err(|error| invalid(&error))?)))
+    let builder = builder.with_bucket_name(bucket).with_retry(http::retry()).with_http_connector(Protocol::S3);
+    builder.build().map_err(|error| config.invalid(error))
 }
 
-impl StoreConfig {
-    /// Checks the URL of a service. The HTTP client panics on a malformed one.
-    pub fn check_endpoint(endpoint: &str) -> Result<(), &'static str> {
-        let has_scheme = endpoint.starts_with("https://") || endpoint.starts_with("http://");
-        let is_plain = endpoint.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":/.-_[]".contains(&byte));
-        match has_scheme && is_plain && !endpoint.contains("///") && reqwest::Url::parse(endpoint).is_ok() {
-            true => Ok(()),
-            false => Err("an endpoint has the form https://HOST[:PORT] or http://HOST[:PORT]"),
+fn options(config: &StoreConfig, endpoint: Option<&str>) -> Result<ClientOptions, StoreError> {
+    let options = http::options(config, endpoint);
+    let Some(file) = config.variables.value("AWS_CA_BUNDLE") else {
+        // A small container image has no certificates.
+        let is_plain = endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"));
+        return Ok(options
+            .with_no_system_certificates(is_plain && config.variables.value("AWS_WEB_IDENTITY_TOKEN_FILE").is_none()));
+    };
+    let pem = std::fs::read(file).map_err(|error| config.invalid(format!("AWS_CA_BUNDLE: {file}: {error}")))?;
+    let certificates = object_store::Certificate::from_pem_bundle(&pem).map_err(|error| config.invalid(error))?;
+    Ok(certificates.into_iter().fold(options, ClientOptions::with_root_certificate).with_no_system_certificates(true))
+}
+
+/// Returns the kind of encryption that a given key needs. `object_store` would ignore a key without it.
+fn encryption(variables: &Variables) -> Result<Option<&str>, String> {
+    let mut kind = variables.value(ENCRYPTION);
+    for (key, needed) in [("AWS_SSE_KMS_KEY_ID", "aws:kms"), ("AWS_SSE_CUSTOMER_KEY_BASE64", "sse-c")] {
+        if variables.value(key).is_some() && !kind.get_or_insert(needed).starts_with(needed) {
+            return Err(format!(
+                "{key} needs {ENCRYPTION}={needed}, but other variables ask for {}",
+                kind.unwrap_or_default()
+            ));
         }
     }
-}
-
-/// Counts requests as the provider bills them: each retry and page.
-#[derive(Debug)]
-struct CountingConnector;
-
-#[derive(Debug)]
-struct CountingClient(HttpClient);
-
-impl HttpConnector for CountingConnector {
-    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(CountingClient(ReqwestConnector::default().connect(options)?)))
-    }
-}
-
-impl HttpService for CountingClient {
-    fn call<'a: 'b, 'b>(&'a self, request: HttpRequest) -> BoxFuture<'b, Result<HttpResponse, HttpError>> {
-        let query = request.uri().query().unwrap_or_default();
-        let operation = match request.method().as_str() {
-            "GET" if query.contains("list-type=") => Operation::List,
-            "GET" => Operation::Get,
-            "HEAD" => Operation::Head,
-            "DELETE" => Operation::Delete,
-            "POST" if query.starts_with("delete") => Operation::Delete,
-            _ => Operation::Put,
-        };
-        // Requests for credentials are not signed.
-        if request.headers().contains_key("x-amz-content-sha256") {
-            operation.count_request();
-        }
-        Box::pin(self.0.execute(request))
-    }
+    Ok(kind)
 }

@@ -46,10 +46,16 @@ async fn the_file_of_a_killed_writer_is_invisible_and_deleted_later() {
 
 #[test]
 fn malformed_addresses_are_refused() {
-    for url in ["s3://b", "s3://b/x/y", "file:///mnt/a b"] {
+    for url in
+        ["s3://b", "s3://b/x/y", "gs://b/x", "az://c/x", "https://a.blob.core.windows.net/c/x", "file:///mnt/a b"]
+    {
         assert_eq!(format!("{url}/").parse::<Location>().unwrap().to_string(), url);
     }
-    for url in ["", "b/x", "gs://b", "s3://", "s3://key:secret@b", "s3://b/../x", "s3://b/x?y", "file://mnt"] {
+    assert_eq!("abfss://c@a.dfs.core.windows.net/x".parse::<Location>(), "https://a.blob.core.windows.net/c/x".parse());
+    for url in ["gs://", "az://c@host", "https://s3.amazonaws.com/b", "https://a.blob.core.windows.net/c?sig=secret"] {
+        assert!(url.parse::<Location>().is_err(), "{url}");
+    }
+    for url in ["", "b/x", "ftp://b", "s3://", "s3://key:secret@b", "s3://b/../x", "s3://b/x?y", "file://mnt"] {
         assert!(url.parse::<Location>().is_err(), "{url}");
     }
     for endpoint in ["host:9000", "http://", "http://a b", "http://a:99999", "https://key:secret@a"] {

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use chronik_state::backup::{end_of_backup, reusable_chunks};
-use chronik_tier::backup::{Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic};
+use chronik_tier::backup::{CHUNK_BYTES, Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic};
 
 use super::source::Source;
+use crate::backup::budget::{Budget, Memory};
 use crate::backup::failure;
 use crate::backup::progress::Progress;
 use crate::connection::Failure;
@@ -17,6 +18,9 @@ const REUSED_BYTES_MIN: u64 = 64 << 10;
 pub(super) struct Destination<'a> {
     pub(super) repository: &'a Repository,
     pub(super) inventory: Inventory,
+    pub(super) budget: Budget,
+    /// The fetches that estimate the size of a partition.
+    pub(super) samples: i64,
     pub(super) progress: Progress,
 }
 
@@ -29,6 +33,9 @@ pub(super) struct PartitionCopy<'a> {
     /// The rest of the last response.
     fetched: Bytes,
     last_batch: Option<LastBatch>,
+    memory: Memory<'a>,
+    /// The bytes that may still be fetched with `memory`.
+    allowed_bytes: u64,
 }
 
 impl<'a> PartitionCopy<'a> {
@@ -52,7 +59,7 @@ impl<'a> PartitionCopy<'a> {
             chunks.pop();
         }
         let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
-        let estimated_bytes = source.estimate_bytes(next_offset..end_offset).await?;
+        let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
         destination.progress.revise(0, estimated_bytes);
         Ok(PartitionCopy {
             source,
@@ -62,12 +69,19 @@ impl<'a> PartitionCopy<'a> {
             destination,
             writer: ChunkWriter::new(next_offset),
             fetched: Bytes::new(),
+            memory: None,
+            allowed_bytes: 0,
         })
     }
 
     /// Reads each chunk while the one before it is uploaded.
     pub(super) async fn run(mut self) -> Result<Self, Failure> {
         let (source, destination) = (self.source, self.destination);
+        self.allowed_bytes = match self.estimated_bytes + self.estimated_bytes / 4 {
+            bytes if bytes < CHUNK_BYTES as u64 => bytes,
+            _ => u64::MAX,
+        };
+        self.memory = destination.budget.for_copy(self.allowed_bytes).await;
         let (mut next, mut copied_bytes) = (self.read_chunk().await?, 0);
         while let Some((chunk, bytes)) = next {
             copied_bytes += chunk.size_bytes;
@@ -76,7 +90,7 @@ impl<'a> PartitionCopy<'a> {
         }
         destination.progress.revise(self.estimated_bytes, copied_bytes);
         // It would keep the whole response in memory until all partitions are copied.
-        self.fetched = Bytes::new();
+        (self.fetched, self.memory) = (Bytes::new(), None);
         Ok(self)
     }
 
@@ -95,6 +109,11 @@ impl<'a> PartitionCopy<'a> {
     }
 
     async fn fetch(&mut self) -> Result<(), Failure> {
+        if self.allowed_bytes == 0 {
+            // The estimate was too low. Waiting with the old share could block all copies.
+            (self.memory, self.allowed_bytes) = (None, u64::MAX);
+            self.memory = self.destination.budget.for_copy(self.allowed_bytes).await;
+        }
         let Some(fetched) = self.source.fetch(self.writer.next_offset(), FETCH_BYTES).await? else {
             return self.skip_deleted_records().await;
         };
@@ -106,6 +125,7 @@ impl<'a> PartitionCopy<'a> {
             return Err(self.truncated());
         }
         self.partition.end_offset = end_of_backup(self.partition.end_offset, fetched.high_watermark, is_compacted);
+        self.allowed_bytes = self.allowed_bytes.saturating_sub(fetched.records.len() as u64);
         self.fetched = fetched.records;
         Ok(())
     }

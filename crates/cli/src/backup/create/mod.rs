@@ -13,6 +13,7 @@ use chronik_tier::backup::{BackupError, CHUNK_BYTES, Inventory, Manifest, Purpos
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::arguments::CreateArguments;
+use super::budget::Budget;
 use super::catalogue::Catalogue;
 use super::progress::Progress;
 use super::report::Report;
@@ -41,8 +42,11 @@ async fn create(arguments: &CreateArguments, cluster: &Cluster, repository: &Rep
         true => (BTreeMap::new(), Inventory::new()),
         false => (earlier_topics(repository, &manifest).await?, repository.inventory().await?),
     };
-    let destination = Destination { repository, inventory, progress: Progress::default() };
-    let (topics, parallel) = (manifest.contents.topics.clone(), arguments.transfer.parallel.into());
+    let budget = Budget::new(repository, arguments.transfer.parallel);
+    let (topics, parallel) = (manifest.contents.topics.clone(), budget.parallel);
+    // Each sample of a tiered partition costs a request to the store, and only a dry run has to be exact.
+    let samples = if arguments.transfer.dry_run { 4 } else { 1 };
+    let destination = Destination { repository, inventory, budget, samples, progress: Progress::default() };
     let sources = topics
         .iter()
         .flat_map(|topic| (0..topic.partitions.len() as i32).map(move |index| Source { cluster, topic, index }));

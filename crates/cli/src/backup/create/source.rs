@@ -18,7 +18,6 @@ use crate::exit::Exit;
 const FETCH: Versions = Versions::new(13, 14);
 /// With this replica id a fetch returns the batches as they are stored, so that each keeps its checksum (ADR 0043).
 const AS_STORED: i32 = -2;
-const SAMPLES: i64 = 4;
 const SAMPLE_BYTES: i32 = 64 << 10;
 
 #[derive(Clone, Copy)]
@@ -90,9 +89,9 @@ impl Source<'_> {
     }
 
     /// Estimates the size of a range from samples. No API tells it, and the size of the log omits tiered segments.
-    pub(super) async fn estimate_bytes(self, mut offsets: Range<i64>) -> Result<u64, Failure> {
+    pub(super) async fn estimate_bytes(self, mut offsets: Range<i64>, samples: i64) -> Result<u64, Failure> {
         let mut total_bytes = 0.0;
-        for samples_left in (1..=SAMPLES).rev() {
+        for samples_left in (1..=samples).rev() {
             if offsets.is_empty() {
                 break;
             }

@@ -13,6 +13,7 @@ use chronik_tier::Operation;
 use chronik_tier::backup::{Contents, Manifest, Repository};
 
 use super::arguments::{Part, RestoreArguments};
+use super::budget::Budget;
 use super::report::Report;
 use super::requests::patiently;
 use super::{access, configs, groups, skippable, until_interrupted};
@@ -38,8 +39,8 @@ pub(super) async fn run(
             restore_parts(cluster, &contents, &[Part::Settings, Part::Acls, Part::Users]).await?;
             topics::create(cluster, &missing, false).await?;
             let created = topics::prepare(cluster, &contents.topics).await?;
-            records::restore(cluster, repository, &contents.topics, &created, arguments.transfer.parallel.into())
-                .await?;
+            let budget = Budget::new(repository, arguments.transfer.parallel);
+            records::restore(cluster, repository, &contents.topics, &created, &budget).await?;
             // Quotas come late, because they would throttle the restore.
             restore_parts(cluster, &contents, &[Part::Groups, Part::Quotas]).await?;
             let changes: Vec<_> =

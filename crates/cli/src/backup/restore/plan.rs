@@ -9,6 +9,7 @@ use chronik_tier::backup::{BackupError, Contents, Manifest, Partition, Repositor
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::backup::arguments::{Part, RestoreArguments};
+use crate::backup::budget::Budget;
 use crate::backup::catalogue::{self, Catalogue, no_backup};
 use crate::backup::failure;
 use crate::connection::Failure;
@@ -25,11 +26,12 @@ pub(super) async fn make(
 ) -> Result<Manifest, Failure> {
     let Manifest { summary, mut contents } = choose(arguments, repository).await?;
     if let Some(until_ms) = arguments.until {
+        let budget = &Budget::new(repository, arguments.transfer.parallel);
         let cuts = contents.topics.iter_mut().flat_map(|Topic { id, partitions, .. }| {
             let id = &*id;
-            (0..).zip(partitions).map(move |(index, partition)| cut(repository, id, index, partition, until_ms))
+            (0..).zip(partitions).map(move |(index, partition)| cut(repository, budget, id, index, partition, until_ms))
         });
-        stream::iter(cuts).buffer_unordered(arguments.transfer.parallel.into()).try_collect::<()>().await?;
+        stream::iter(cuts).buffer_unordered(budget.parallel).try_collect::<()>().await?;
     }
     let until = arguments.until.map(|time_ms| format!(" --until {}", rfc3339(time_ms))).unwrap_or_default();
     for topic in &mut contents.topics {
@@ -118,6 +120,7 @@ fn warn_of_deleted(wanted: &[String], before: &Manifest, after: &Manifest) {
 /// Ends a partition before its first record or marker after `until_ms`.
 async fn cut(
     repository: &Repository,
+    budget: &Budget,
     topic_id: &str,
     index: i32,
     partition: &mut Partition,
@@ -125,6 +128,7 @@ async fn cut(
 ) -> Result<(), Failure> {
     for chunk in partition.chunks.iter().filter(|chunk| chunk.max_timestamp_ms > until_ms) {
         let key = chunk.key(topic_id, index);
+        let _memory = budget.for_chunk(chunk.size_bytes).await;
         let found = first_after(&repository.read_chunk(&key, chunk).await?, until_ms, partition.start_offset);
         if let Some(offset) = found.map_err(|error| BackupError::damaged(&key, error))? {
             partition.end_offset = offset.min(partition.end_offset);

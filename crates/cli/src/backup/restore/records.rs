@@ -8,6 +8,7 @@ use chronik_client::{Cluster, OffsetQuery, To, Uuid, Versions, message};
 use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
+use crate::backup::budget::Budget;
 use crate::backup::progress::Progress;
 use crate::backup::requests::{check, not_yet, offsets, patiently};
 use crate::connection::Failure;
@@ -34,7 +35,7 @@ pub(super) async fn restore(
     repository: &Repository,
     topics: &[Topic],
     created: &[chronik_client::Topic],
-    parallel: usize,
+    budget: &Budget,
 ) -> Result<(), Failure> {
     let ends = patiently(cluster, async || offsets(cluster, created, OffsetQuery::LATEST).await).await?;
     let mut targets = Vec::new();
@@ -46,8 +47,8 @@ pub(super) async fn restore(
     }
     let progress = Progress::default();
     progress.revise(0, targets.iter().flat_map(Target::chunks).map(|chunk| chunk.size_bytes).sum());
-    let fills = stream::iter(&targets).map(|target| target.fill(repository, &progress));
-    progress.during(Box::pin(fills.buffer_unordered(parallel).try_collect::<()>())).await?;
+    let fills = stream::iter(&targets).map(|target| target.fill(repository, budget, &progress));
+    progress.during(Box::pin(fills.buffer_unordered(budget.parallel).try_collect::<()>())).await?;
     patiently(cluster, async || {
         let ends = offsets(cluster, created, OffsetQuery::LATEST).await?;
         match targets.iter().find(|target| ends[&(target.topic.name.clone(), target.index)] != target.saved.end_offset)
@@ -60,7 +61,7 @@ pub(super) async fn restore(
     })
     .await?;
     let raised = targets.iter().filter(|target| target.saved.start_offset > 0).map(Target::raise_start);
-    stream::iter(raised).buffer_unordered(parallel).try_collect().await
+    stream::iter(raised).buffer_unordered(budget.parallel).try_collect().await
 }
 
 impl Target<'_> {
@@ -77,7 +78,8 @@ impl Target<'_> {
     }
 
     /// Downloads each chunk while the one before it is written.
-    async fn fill(&self, repository: &Repository, progress: &Progress) -> Result<(), Failure> {
+    async fn fill(&self, repository: &Repository, budget: &Budget, progress: &Progress) -> Result<(), Failure> {
+        let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
         let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
         let mut requests = Vec::new();
         for chunk in self.chunks() {

@@ -1,0 +1,44 @@
+//! Bounds the partitions that a command copies at a time by their memory: a few large ones, or many small ones.
+
+use chronik_tier::backup::{CHUNK_BYTES, Repository};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// A copy holds the chunk that it reads, the one that it writes, and the requests to or from the cluster.
+const CHUNKS_PER_COPY: usize = 3;
+/// Without `--parallel`, the memory suffices for so many partitions with full chunks.
+const LARGE_COPIES: usize = 4;
+const KIB: usize = 1 << 10;
+
+pub(super) struct Budget {
+    /// The most partitions or chunks at a time.
+    pub(super) parallel: usize,
+    free_kib: Semaphore,
+}
+
+pub(super) type Memory<'a> = Option<SemaphorePermit<'a>>;
+
+impl Budget {
+    /// `parallel` is the value of `--parallel`.
+    pub(super) fn new(repository: &Repository, parallel: Option<u8>) -> Budget {
+        let parallel = parallel.map(usize::from);
+        Budget {
+            parallel: parallel.unwrap_or(repository.store.concurrency()),
+            free_kib: Semaphore::new(parallel.unwrap_or(LARGE_COPIES) * CHUNKS_PER_COPY * CHUNK_BYTES / KIB),
+        }
+    }
+
+    /// Waits for the memory to copy a partition that has so many bytes left.
+    pub(super) async fn for_copy(&self, bytes: u64) -> Memory<'_> {
+        self.reserve(CHUNKS_PER_COPY, bytes).await
+    }
+
+    /// Waits for the memory to read one chunk of this size at a time.
+    pub(super) async fn for_chunk(&self, bytes: u64) -> Memory<'_> {
+        self.reserve(1, bytes).await
+    }
+
+    async fn reserve(&self, chunks: usize, bytes: u64) -> Memory<'_> {
+        let kib = chunks * bytes.min(CHUNK_BYTES as u64) as usize / KIB;
+        self.free_kib.acquire_many(kib as u32).await.ok()
+    }
+}

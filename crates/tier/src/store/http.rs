@@ -1,0 +1,124 @@
+//! The HTTP client below `object_store`: timeouts, retries, the count of requests, and the checksums that it omits.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use futures_util::future::BoxFuture;
+use md5::{Digest, Md5};
+use object_store::azure::{AzureAuthorizer, AzureCredential, AzureCredentialProvider};
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService, ReqwestConnector,
+};
+use object_store::{BackoffConfig, ClientOptions, HeaderValue, RetryConfig};
+
+use super::{Operation, StoreConfig, listing};
+
+/// Enough for a closed connection, a timeout or a moment of throttling. Callers deal with longer outages.
+const RETRIES_MAX: usize = 3;
+
+/// The API of a store.
+#[derive(Clone, Debug)]
+pub(super) enum Protocol {
+    S3,
+    Google,
+    /// With the account and its credentials, which exist only once the client is built.
+    Azure(Arc<OnceLock<(String, AzureCredentialProvider)>>),
+}
+
+/// An extension of a PUT request. The body of a request is not readable.
+#[derive(Clone)]
+pub(super) struct Contents(pub(super) bytes::Bytes);
+
+pub(super) fn options(config: &StoreConfig, endpoint: Option<&str>) -> ClientOptions {
+    let timeout = Duration::from_millis(config.timeout_ms);
+    let is_plain = endpoint.is_some_and(|endpoint| endpoint.starts_with("http://"));
+    ClientOptions::new().with_timeout(timeout).with_connect_timeout(timeout).with_allow_http(is_plain)
+}
+
+/// Only the count limits the retries, so that an attempt that has timed out is repeated too.
+pub(super) fn retry() -> RetryConfig {
+    RetryConfig { backoff: BackoffConfig::default(), max_retries: RETRIES_MAX, retry_timeout: Duration::MAX }
+}
+
+#[derive(Debug)]
+struct Client {
+    protocol: Protocol,
+    inner: HttpClient,
+}
+
+impl HttpConnector for Protocol {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(Client { protocol: self.clone(), inner: ReqwestConnector::default().connect(options)? }))
+    }
+}
+
+impl HttpService for Client {
+    fn call<'a: 'b, 'b>(&'a self, mut request: HttpRequest) -> BoxFuture<'b, Result<HttpResponse, HttpError>> {
+        Box::pin(async move {
+            let Some(operation) = self.protocol.operation(&request) else { return self.inner.execute(request).await };
+            self.protocol
+                .add_checksum(&mut request)
+                .await
+                .map_err(|error| HttpError::new(HttpErrorKind::Unknown, error))?;
+            // As the provider bills them: each retry and page.
+            operation.count_request();
+            let response = self.inner.execute(request).await.map_err(retriable)?;
+            if operation != Operation::List || !response.status().is_success() {
+                return Ok(response);
+            }
+            let (head, body) = response.into_parts();
+            let page = body.bytes().await.map_err(retriable)?;
+            Ok(HttpResponse::from_parts(head, listing::without_foreign_keys(&String::from_utf8_lossy(&page)).into()))
+        })
+    }
+}
+
+impl Protocol {
+    /// Returns `None` for a request for credentials.
+    fn operation(&self, request: &HttpRequest) -> Option<Operation> {
+        let (method, headers) = (request.method().as_str(), request.headers());
+        let is_for_store = match self {
+            Protocol::S3 => headers.contains_key("x-amz-content-sha256"),
+            Protocol::Google => method != "POST" && !headers.contains_key("metadata-flavor"),
+            Protocol::Azure(_) => headers.contains_key("x-ms-version"),
+        };
+        let query = request.uri().query().unwrap_or_default();
+        is_for_store.then(|| match method {
+            "GET" if query.contains("list-type=") || query.contains("comp=list") => Operation::List,
+            "GET" => Operation::Get,
+            "HEAD" => Operation::Head,
+            "DELETE" | "POST" => Operation::Delete,
+            _ => Operation::Put,
+        })
+    }
+
+    /// Makes the store refuse an object that was damaged on its way. For S3, `object_store` does that itself.
+    async fn add_checksum(&self, request: &mut HttpRequest) -> object_store::Result<()> {
+        let Some(Contents(bytes)) = request.extensions_mut().remove() else { return Ok(()) };
+        let header = |text: String| HeaderValue::try_from(text).expect("Base64 is ASCII");
+        match self {
+            Protocol::S3 => {}
+            Protocol::Google => {
+                let checksum = BASE64_STANDARD.encode(crc32c::crc32c(&bytes).to_be_bytes());
+                request.headers_mut().insert("x-goog-hash", header(format!("crc32c={checksum}")));
+            }
+            Protocol::Azure(signer) => {
+                let Some((account, credentials)) = signer.get() else { return Ok(()) };
+                request.headers_mut().insert("content-md5", header(BASE64_STANDARD.encode(Md5::digest(&bytes))));
+                let credential = credentials.get_credential().await?;
+                // The signature of a shared key covers this header.
+                if matches!(*credential, AzureCredential::AccessKey(_)) {
+                    request.headers_mut().remove("authorization");
+                    AzureAuthorizer::new(&credential, account).try_authorize(request)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Every request of a [`Store`](super::Store) may be repeated, also a conditional write or a deletion that has taken effect.
+fn retriable(error: HttpError) -> HttpError {
+    HttpError::new(HttpErrorKind::Request, error)
+}
