@@ -22,6 +22,7 @@ mod shapes;
 mod start;
 mod streams;
 mod tiering;
+mod tiering_latency;
 mod transactions;
 
 use crate::figure::Figure;
@@ -55,7 +56,8 @@ pub(crate) const ALL: &[Figure] = &[
 ];
 
 /// Figures that are only taken when they are named.
-pub(crate) const APART: &[Figure] = &[crate::long::FIGURE, cluster::FIGURE, cluster_moves::FIGURE, tiering::FIGURE];
+pub(crate) const APART: &[Figure] =
+    &[crate::long::FIGURE, cluster::FIGURE, cluster_moves::FIGURE, tiering::FIGURE, tiering_latency::FIGURE];
 
 /// What a change to the server is looked at with: a few minutes, and nothing to be fetched.
 pub(crate) const QUICK: &[Figure] =
