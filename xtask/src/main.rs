@@ -56,6 +56,9 @@ cargo xtask <command>
   stress
         The end-to-end cases `connections` at full size: ten thousand connections, and clients that stall or send partial requests.
 
+  stores [--only PART]…
+        The end-to-end cases with an object store against real servers: E2E_SEAWEEDFS or E2E_MINIO, and E2E_AZURITE name their programs.
+
   faults [--rounds N] [--seed S] [--shipped] [--only PART]…
         Three nodes as processes, and all that can happen to them, at length: 50 rounds of faults under load, disks that hang, a network at fault,
         followers that were away for a million records, a million records through a kill and a stop, as many rounds of nodes that
@@ -85,6 +88,7 @@ fn main() -> ExitCode {
         Some("differ") => differ::run(&arguments[1..]),
         Some("fuzz") => fuzz::run(&arguments[1..]),
         Some("stress") => test::stress(&arguments[1..]),
+        Some("stores") => test::stores(&arguments[1..]),
         Some("faults") => test::faults(&arguments[1..]),
         Some("layout") => layout::run(&arguments[1..]),
         Some("lint") => lint::run(&arguments[1..]),

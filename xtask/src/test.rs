@@ -29,6 +29,9 @@ const CONFORMANCE: &str = "conformance";
 const CONNECTIONS: &str = "connections::";
 /// Those of them that have clusters.
 const FAULTS: [&str; 11] = ["applications_", "streams_groups::", "commands_groups::", "share_groups::a_client_", "exactly_once::", "cluster_catch_up::", "cluster_disks::", "cluster_network::", "cluster_million::", "cluster_rounds::", "members_rounds::"];
+const STORE_SERVERS: [&str; 3] = ["E2E_SEAWEEDFS", "E2E_MINIO", "E2E_AZURITE"];
+/// The cases that use S3 or Azure.
+const STORE_CASES: [&str; 10] = ["store_parallel::", "store_faults::", "store_providers::", "the_online_check_", "s3_fails_", "killed_with_s3", "failover_during_an_upload", "backups_share_chunks", "topics_change_during_a_backup", "the_recovery_page_"];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let options = parse(arguments)?;
@@ -62,6 +65,20 @@ pub(crate) fn stress(arguments: &[String]) -> Result<()> {
     let mut environment = environment(&prepared);
     environment.push(("E2E_WHOLE", Path::new("1")));
     end_to_end(&options, &environment)
+}
+
+/// The cases with an object store, against the real servers that the environment names.
+pub(crate) fn stores(arguments: &[String]) -> Result<()> {
+    anyhow::ensure!(
+        STORE_SERVERS.iter().any(|name| std::env::var_os(name).is_some()),
+        "name the program of a server in one of {STORE_SERVERS:?}; see docs/operate/object-store.md"
+    );
+    toolchain::require()?;
+    let mut options = parse(arguments)?;
+    if options.only.is_empty() {
+        options.only.extend(STORE_CASES.map(str::to_owned));
+    }
+    end_to_end(&options, &environment(&prepare::all()?))
 }
 
 /// Clusters and what can happen to them, in the length that the gate has no time for. Without `--only` all such cases.
