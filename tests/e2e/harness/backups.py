@@ -37,7 +37,7 @@ class Backups:
 
     def start_held(self, method, *arguments):
         """Starts a command, and returns when the S3 store holds back the transfer of its second chunk."""
-        fault = self.store.fail("slow", methods=(method,), path="/backups/data/", after=1, delay_s=100)
+        fault = self.store.fail("slow", methods=(method,), path="/backups/data/", after=1, passed=set(), delay_s=100)
         process = self.start(*arguments, "--parallel", "1")
         eventually(lambda: fault.hits, "the second chunk is on its way", timeout_s=60)
         return process

@@ -72,6 +72,8 @@ class Fault:
     path: str = ""
     # So many matching requests pass first.
     after: int = 0
+    # If not None, the paths that have passed. Their retries pass too: a real server has failures of its own.
+    passed: set | None = None
     # Of "slow". `heal` ends the delay.
     delay_s: float = 1.0
     # The delay also ends when so many requests have arrived.
@@ -83,7 +85,11 @@ class Fault:
     def strikes(self, method, path):
         if (self.methods and method not in self.methods) or self.path not in path or self.hits == self.times:
             return False
+        if self.passed is not None and path in self.passed:
+            return False
         self.after -= 1
+        if self.passed is not None and self.after >= 0:
+            self.passed.add(path)
         self.hits += self.after < 0
         if self.hits == self.together:
             self.healed.set()
@@ -174,9 +180,10 @@ def start_server(directory, port, is_real):
 
 def seaweedfs(program, directory, port):
     directory.mkdir()
-    keys = [{"accessKey": KEY_ID, "secretKey": SECRET}]
-    identity = {"name": "test", "credentials": keys, "actions": ["Admin", "Read", "Write", "List"]}
-    (directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
+    # The PUT of an administrator of all buckets would create a missing bucket.
+    actions = ["Read", "Write", "List", f"Admin:{BUCKET}"]
+    identities = [{"name": "test", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": actions}]
+    (directory / "s3.json").write_text(json.dumps({"identities": identities}))
     flags = {"dir": directory, "ip": "127.0.0.1", "ip.bind": "127.0.0.1", "master.telemetry": "false"}
     flags |= {"master.volumeSizeLimitMB": 256, "volume.max": 32, "volume.minFreeSpace": 0, "master.electionTimeout": "1s"}
     flags |= {f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer") for kind in ("", ".grpc")}
