@@ -110,6 +110,25 @@ def one_fetch_passes_a_long_run(cx):
     equal([(batch[0], count(batch)) for batch in batches(cx.broker, topic, 0, max_bytes=1)], [(producers, 1)])
 
 
+@case(fresh=True, only_chronik=True, settings=ON_COMMAND)
+def the_end_of_a_gap_has_its_own_leader_epoch(cx):
+    """A consumer validates its position with the epoch of its last batch, and must not find the log truncated."""
+    topic = cx.topic()
+    produce_all(cx.producer(), topic, [("key", "kept")])
+    cx.broker.stop()
+    cx.broker.start()
+    produce_all(cx.producer(), topic, [(None, "removed"), (None, "removed")])
+    configure(cx, topic, COMPACT)
+    compact(cx, cx.broker)
+    stored = as_stored(cx.broker, topic)
+    assert leader_epoch(stored[0]) < leader_epoch(stored[-1]) and count(stored[-1]) == 0
+    for offset in range(3):
+        (batch,) = batches(cx.broker, topic, offset)
+        asked = {"Topic": topic, "Partitions": [{"CurrentLeaderEpoch": -1, "LeaderEpoch": leader_epoch(batch)}]}
+        (found,) = call(cx.broker, "OffsetForLeaderEpoch", {"ReplicaId": -1, "Topics": [asked]})["Topics"][0]["Partitions"]
+        equal((count(batch), disk.end_of(batch), found["EndOffset"]), (1, 3, 3), "records, position and end of the epoch")
+
+
 def write_with_gaps(cx):
     """Returns a topic in which compaction empties several batches in a row, and whose last record is aborted."""
     topic, writer = cx.topic(configs=COMPACT), transactions.producer(cx)
@@ -173,6 +192,10 @@ def fetch(node, topic, offset, max_bytes=1 << 20, isolation=0, replica_id=-1):
 
 def count(batch):
     return struct.unpack_from(">i", batch[1], 57)[0]
+
+
+def leader_epoch(batch):
+    return struct.unpack_from(">i", batch[1], 12)[0]
 
 
 def content(batch):

@@ -61,7 +61,7 @@ impl Partition {
             let mut kept = self.non_empty(&outcome)?;
             if kept.offsets().is_some() {
                 if outcome.next_offset >= request.end_offset {
-                    kept.extend_to(outcome.next_offset).map_err(|error| self.unreadable(error))?;
+                    self.extend(&mut kept, outcome.next_offset)?;
                 }
                 return Ok(Some((kept.into_outcome(request.offset), aborted)));
             }
@@ -116,7 +116,7 @@ impl Partition {
             match kept.read_base_offset() {
                 Some(base_offset) if kept.offsets().is_none() => start = base_offset,
                 _ => {
-                    let fits = kept.extend_to(end_offset).map_err(|error| self.unreadable(error))?;
+                    let fits = self.extend(&mut kept, end_offset)?;
                     covering = fits.then(|| kept.into_outcome(request.offset));
                     break;
                 }
@@ -133,6 +133,10 @@ impl Partition {
         let epoch = self.epochs().epoch_at(last_offset).unwrap_or(-1);
         let bytes = filler(BatchBounds { base_offset, last_offset, epoch }).bytes().to_vec();
         ReadOutcome { bytes: bytes.len(), pieces: vec![Piece::Copied(bytes.into())], next_offset: last_offset + 1 }
+    }
+
+    fn extend(&self, kept: &mut NonEmptyBatches, end_offset: Offset) -> Result<bool, NotGiven> {
+        kept.extend_to(end_offset, self.epochs().epoch_at(end_offset - 1)).map_err(|error| self.unreadable(error))
     }
 
     fn non_empty(&self, outcome: &ReadOutcome) -> Result<NonEmptyBatches, NotGiven> {

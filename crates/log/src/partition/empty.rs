@@ -5,7 +5,7 @@
 use std::io;
 use std::ops::Range;
 
-use chronik_state::ids::Offset;
+use chronik_state::ids::{LeaderEpoch, Offset};
 
 use super::read::{FileRange, Piece, ReadOutcome};
 use crate::batch::{self, BatchView, HEADER_BYTES, total_bytes};
@@ -69,9 +69,12 @@ impl NonEmptyBatches {
     /// Makes the last batch end before `end_offset`, like a batch whose last records compaction has removed. Returns
     /// false, and changes nothing, if there is no batch or a batch cannot span so many offsets.
     ///
+    /// `epoch` is the leader epoch of the new last offset. A consumer takes the epoch of its position from the batch,
+    /// and a position beyond the end of that epoch would look like a truncated log (KIP-320).
+    ///
     /// # Errors
     /// If the batch cannot be read, or has changed since it was verified.
-    pub fn extend_to(&mut self, end_offset: Offset) -> io::Result<bool> {
+    pub fn extend_to(&mut self, end_offset: Offset, epoch: Option<LeaderEpoch>) -> io::Result<bool> {
         let Some(offsets) = &mut self.offsets else { return Ok(false) };
         if offsets.end >= end_offset {
             return Ok(true);
@@ -87,6 +90,9 @@ impl NonEmptyBatches {
         let base_offset = BatchView::parse(last).and_then(BatchView::verify).map_err(io::Error::other)?.base_offset();
         let Ok(delta) = i32::try_from(end_offset - 1 - base_offset) else { return Ok(false) };
         batch::set_last_offset_delta(last, delta);
+        if let Some(epoch) = epoch {
+            batch::assign(last, base_offset, epoch);
+        }
         offsets.end = end_offset;
         Ok(true)
     }
