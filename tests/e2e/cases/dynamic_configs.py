@@ -6,6 +6,7 @@ from harness.context import equal, eventually
 from harness.messages import Caller
 from harness.records import produce_all
 from harness.registry import case
+from harness.security import start_secured
 from harness.store import S3
 from harness.tiering import FIRST_MS, SETTINGS, TieredTopic, single_node
 
@@ -99,6 +100,36 @@ def tiered_reads_follow_their_configs(cx):
     assert fetched_bytes(0) and not fetched_bytes(0) and fetched_bytes(149)
     change(node, {"remote.log.manager.fetch.max.bytes.per.second": None})
     assert fetched_bytes(0)
+
+
+@case(fresh=True, only_chronik=True)
+def certificates_are_renewed_as_in_kafka(cx):
+    security = start_secured(cx)
+    keystore, truststore = (f"listener.name.sasl_ssl.ssl.{store}.location" for store in ("keystore", "truststore"))
+    in_use = {keystore: str(security.node_file), truststore: str(security.authority.ca_file)}
+
+    def served():
+        with security.connect() as connection:
+            return connection.socket.getpeercert(binary_form=True)
+
+    before, renewed = served(), security.authority.issue("node").read_bytes()
+    security.node_file.write_text("no certificate")
+    assert "Cannot reload" in try_change(cx.broker, in_use)
+    security.node_file.write_bytes(renewed)
+    change(cx.broker, in_use | {"listener.name.sasl_ssl.ssl.keystore.type": "PEM"})
+    eventually(lambda: served() != before, "the listener has the new certificate")
+    resource = {"ResourceType": BROKER, "ResourceName": "1", "Configs": [{"Name": keystore, "Value": in_use[keystore]}]}
+    equal(call(cx.broker, "AlterConfigs", {"Resources": [resource]})["Responses"][0]["ErrorCode"], 0)
+
+    assert "configuration file" in try_change(cx.broker, in_use, broker="")
+    for name in ("ssl.keystore.location", "ssl.client.auth", "ssl.enabled.protocols", "plain.sasl.jaas.config"):
+        assert "configuration file" in try_change(cx.broker, {f"listener.name.sasl_ssl.{name}": "other"}), name
+    for name in ("ssl.provider", "sasl.kerberos.service.name", "oauthbearer.sasl.login.refresh.buffer.seconds"):
+        name = f"listener.name.sasl_ssl.{name}"
+        change(cx.broker, {name: "60"})
+        asked = {"ResourceType": BROKER, "ResourceName": "1", "ConfigurationKeys": [name]}
+        (found,) = call(cx.broker, "DescribeConfigs", {"Resources": [asked], "IncludeDocumentation": True})["Results"][0]["Configs"]
+        assert found["Value"] == "60" and "Has no effect" in found["Documentation"], found
 
 
 @case(fresh=True)

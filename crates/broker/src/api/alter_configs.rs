@@ -14,6 +14,7 @@ use chronik_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use chronik_wire::{StrBytes, message};
 
 use super::configs::{alterable, merge, tell_without_effect};
+use super::store_reload::Stores;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -23,10 +24,11 @@ serves!(AlterConfigs, InHandler);
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterConfigsRequest = request.decode()?;
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
+    let stores = Stores { node_id: request.node().config.node_id, listeners: &request.node().security.listeners };
     for item in &body.resources {
         let values = item.configs.iter().map(|config| (&config.name, &config.value));
         let resource = alterable(&request, item.resource_type, &item.resource_name, values).await;
-        match resource.map(|resource| configs(item, resource)) {
+        match async { without_reloads(stores, configs(item, resource?)).await }.await {
             Ok(accepted) => {
                 resources.push(accepted);
                 refused.push(None);
@@ -52,6 +54,15 @@ fn configs(item: &AlterConfigsResource, resource: ConfigResource) -> ResourceCon
         .iter()
         .map(|config| (config.name.as_str().to_owned(), config.value.as_ref().map(|value| value.as_str().to_owned())));
     ResourceConfigs { resource, configs: configs.collect() }
+}
+
+async fn without_reloads(stores: Stores<'_>, mut item: ResourceConfigs) -> Result<ResourceConfigs, Failure> {
+    for (name, value) in std::mem::take(&mut item.configs) {
+        if !stores.is_reload(&item.resource, &name, value.as_deref().unwrap_or_default()).await? {
+            item.configs.push((name, value));
+        }
+    }
+    Ok(item)
 }
 
 fn response(item: &AlterConfigsResource, result: Result<(), Failure>) -> AlterConfigsResourceResponse {

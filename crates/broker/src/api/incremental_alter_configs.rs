@@ -15,6 +15,7 @@ use chronik_wire::messages::{IncrementalAlterConfigsRequest, IncrementalAlterCon
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::configs::{alterable, merge, tell_without_effect};
+use super::store_reload::Stores;
 use crate::dispatch::errors::Failure;
 use crate::dispatch::table::serves;
 use crate::dispatch::{BadRequest, Reply, Request};
@@ -24,10 +25,11 @@ serves!(IncrementalAlterConfigs, InHandler);
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: IncrementalAlterConfigsRequest = request.decode()?;
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
+    let stores = Stores { node_id: request.node().config.node_id, listeners: &request.node().security.listeners };
     for item in &body.resources {
         let values = item.configs.iter().map(|config| (&config.name, &config.value));
         let resource = alterable(&request, item.resource_type, &item.resource_name, values).await;
-        match resource.and_then(|resource| changes(item, resource)) {
+        match async { without_reloads(stores, changes(item, resource?)?).await }.await {
             Ok(accepted) => {
                 resources.push(accepted);
                 refused.push(None);
@@ -58,6 +60,16 @@ fn changes(item: &AlterConfigsResource, resource: ConfigResource) -> Result<Reso
     };
     let changes = item.configs.iter().map(change).collect::<Result<_, Failure>>()?;
     Ok(ResourceChanges { resource, changes })
+}
+
+async fn without_reloads(stores: Stores<'_>, mut item: ResourceChanges) -> Result<ResourceChanges, Failure> {
+    for change in std::mem::take(&mut item.changes) {
+        let value = change.value.as_deref().filter(|_| change.operation == ConfigOperation::Set);
+        if !stores.is_reload(&item.resource, &change.name, value.unwrap_or_default()).await? {
+            item.changes.push(change);
+        }
+    }
+    Ok(item)
 }
 
 fn response(item: &AlterConfigsResource, result: Result<(), Failure>) -> AlterConfigsResourceResponse {

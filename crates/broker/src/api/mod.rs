@@ -55,6 +55,7 @@ pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod produce;
 pub(crate) mod sasl;
 pub(crate) mod share;
+mod store_reload;
 mod stored_users;
 pub(crate) mod streams_group_describe;
 pub(crate) mod streams_group_heartbeat;

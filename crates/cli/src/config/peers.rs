@@ -13,7 +13,7 @@ use super::value::{self, Address, Kind, Value};
 pub(crate) const TABLE: &str = "peers";
 /// The variable that holds the whole list.
 pub(crate) const VARIABLE: &str = "CHRONIK_CLUSTER_PEERS";
-/// The number of a node; 0 is nobody's, for Raft.
+/// The ID of a node.
 pub(crate) const ID: Field = Field { name: "id", kind: Kind::Integer { min: 0, max: i32::MAX as i64, unit: "" } };
 /// What a node listens for, in the order of the variable.
 pub(crate) const SERVICES: [&str; 3] = ["kafka", "wal", "raft"];

@@ -100,6 +100,7 @@ const NO_CLEANER_BUFFER: &str = "Has no effect: compaction sizes its buffers its
 const NO_COORDINATOR_BUFFER: &str = "Has no effect: coordinators keep no buffer between two writes.";
 const NO_JAVA: &str = "Has no effect: the node runs no Java classes.";
 const NO_KERBEROS: &str = "Has no effect: the node does not support Kerberos.";
+const NO_STORE_TYPE: &str = "Has no effect: the node recognizes the format of a store by its contents.";
 const NO_BROKER_LOGIN: &str = "Has no effect: nodes authenticate to each other with certificates and the cluster secret.";
 
 /// By ascending name.
@@ -272,11 +273,15 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     node("share.coordinator.state.topic.num.partitions", Int, "50", Between(1, 10_000), "Number of partitions of `__share_group_state`. Fixed when that topic is created."),
     node("share.coordinator.state.topic.segment.bytes", Int, "104857600", AtLeast(1_048_576), "Segment size of `__share_group_state`. Applies when that topic is created."),
     node("socket.request.max.bytes", Int, "104857600", AtLeast(1), "Maximum size of a request."),
+    dynamic_6("ssl.endpoint.identification.algorithm", String, "https", Any, NO_BROKER_LOGIN),
     dynamic_6("ssl.engine.factory.class", String, "", Any, NO_JAVA),
     dynamic_6("ssl.keymanager.algorithm", String, "SunX509", Any, NO_JAVA),
+    dynamic_6("ssl.keystore.type", String, "JKS", Any, NO_STORE_TYPE),
+    dynamic_6("ssl.protocol", String, "TLSv1.3", Any, "Has no effect: it names a TLS context of Java. The node accepts TLS 1.2 and 1.3."),
     dynamic_6("ssl.provider", String, "", Any, NO_JAVA),
     dynamic_6("ssl.secure.random.implementation", String, "", Any, NO_JAVA),
     dynamic_6("ssl.trustmanager.algorithm", String, "PKIX", Any, NO_JAVA),
+    dynamic_6("ssl.truststore.type", String, "JKS", Any, NO_STORE_TYPE),
     unset("super.users", String, Any, "Principals that may do everything, separated by semicolons."),
     node("transaction.max.timeout.ms", Int, "900000", AtLeast(1), "Maximum transaction timeout that a producer can request."),
     dynamic_6("transaction.partition.verification.enable", Boolean, "true", Any, "Whether a leader checks with the coordinator that a partition is part of a transaction before it appends the first batch (KIP-890)."),

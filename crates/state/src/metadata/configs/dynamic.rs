@@ -102,7 +102,12 @@ pub fn describe_listeners(brokers: BrokerLayers<'_>) -> Vec<(String, ConfigDescr
 /// Returns the config that a name such as `listener.name.public.max.connections` sets for one listener.
 pub(super) fn listener_config(name: &str) -> Option<&'static BrokerConfig> {
     let (_, base) = split_listener(name)?;
-    broker_config(base).filter(|_| matches!(base, CONNECTIONS_MAX | CONNECTION_RATE_MAX | "num.network.threads"))
+    // The name of a mechanism may precede a SASL config.
+    let base = base.split_once('.').map(|(_, rest)| rest).filter(|rest| rest.starts_with("sasl.")).unwrap_or(base);
+    let is_of_listeners = matches!(base, CONNECTIONS_MAX | CONNECTION_RATE_MAX | "num.network.threads")
+        || base.starts_with("ssl.")
+        || base.starts_with("sasl.");
+    broker_config(base).filter(|key| key.dynamic && is_of_listeners)
 }
 
 /// Tells whether version 0.7 would refuse this dynamic broker config, and then every other change of its broker.
@@ -115,7 +120,7 @@ pub(crate) fn needs_level_6(name: &str) -> bool {
 pub(super) fn belongs_to_file(name: &str) -> Option<String> {
     let base = split_listener(name).map_or(name, |(_, base)| base);
     let (table, then) = match base {
-        _ if broker_config(name).is_some_and(|key| key.dynamic) => return None,
+        _ if super::dynamic_config(name).is_some_and(|key| key.dynamic) => return None,
         "listeners" | "listener.security.protocol.map" => ("[[listeners]]", "restart the node"),
         _ if base == "principal.builder.class" || base.starts_with("ssl.") => {
             ("[tls]", "restart the node; renewed certificate files are read without a restart")
