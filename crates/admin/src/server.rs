@@ -104,7 +104,8 @@ async fn handshake(stream: TcpStream, address: SocketAddr, site: &Site) -> io::R
         && stream.peek(&mut first).await? > 0
         && first == [TLS_HANDSHAKE]
     {
-        let stream = TlsAcceptor::from(certificates.server_config()).accept(stream).await?;
+        let accepted = TlsAcceptor::from(certificates.server_config()).accept(stream).await;
+        let stream = accepted.inspect_err(|error| site.observer.audit_failed_handshake(address, error))?;
         let certificate = stream.get_ref().1.peer_certificates().and_then(|chain| chain.first().cloned());
         return Ok((Box::new(stream), Peer { address, has_tls: true, certificate }));
     }

@@ -4,10 +4,14 @@ import json
 
 from harness import acls, commands, http, sasl
 from harness.acls import DESCRIBE, TOPIC, Right, Secured, anonymous
+from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.messages import errors
+from harness.node_security import wait_for_line
 from harness.registry import case
 from harness.security import password_of, start_secured
+
+from cases.security_http import get
 
 OWN = {"fresh": True, "only_chronik": True}
 
@@ -98,6 +102,58 @@ def logins_are_recorded_and_a_flood_of_denials_is_counted(cx):
     written = len(trail(log, event="denial", principal="User:ANONYMOUS", action="Describe", resource_type="Topic"))
     left_out = sum(line["count"] for line in trail(log, event="left_out", action="denial", principal="User:ANONYMOUS"))
     assert 0 < written < 1000 and written + left_out == 5000, (written, left_out)
+
+
+@case(**OWN)
+def a_request_cannot_multiply_its_lines(cx):
+    client, log, group = anonymous(cx.broker), cx.broker.log_path, "g" * 30_000
+    client.do("CreateTopics", {"Topics": [{"Name": "t", "NumPartitions": 3, "ReplicationFactor": 1}]})
+    client.do("FindCoordinator", {"CoordinatorKeys": [group]})
+    client.do("OffsetCommit", {"GroupId": group, "GenerationIdOrMemberEpoch": -1, "Topics": [{"Name": "t", "Partitions": [{}]}]}, 8)
+    partitions = [{"PartitionIndex": number % 3} for number in range(300)]
+    client.do("OffsetDelete", {"GroupId": group, "Topics": [{"Name": "t", "Partitions": partitions}]})
+    equal([len(line["resource"]) for line in trail(log, action="DeleteOffsets", result="success")], [30_000, 1024, 1024])
+    client.do("DeleteRecords", {"Topics": [{"Name": "t", "Partitions": partitions}]})
+    equal(len(trail(log, action="DeleteRecords", result="success")), 3)
+    starts = [{"StartOffset": offset} for offset in range(100)]
+    client.do("FindCoordinator", {"CoordinatorKeys": ["s"]})
+    client.do("AlterShareGroupOffsets", {"GroupId": "s", "Topics": [{"TopicName": "t", "Partitions": starts}]})
+    equal([line["details"] for line in trail(log, action="ResetOffsets", result="success")], ["topic=t; partition=0; offset=99"])
+
+
+@case({"group.initial.rebalance.delay.ms": 0}, **OWN)
+def a_reset_is_recorded_but_not_the_commits_of_consumers(cx):
+    client, log, topic = anonymous(cx.broker), cx.broker.log_path, cx.topic(partitions=1)
+    client.do("FindCoordinator", {"CoordinatorKeys": ["g"]})
+    topics = [{"Name": topic, "Partitions": [{"CommittedOffset": 5}]}]
+    for _ in range(30):
+        client.do("OffsetCommit", {"GroupId": "g", "GenerationIdOrMemberEpoch": -1, "Topics": topics}, 8)
+    commands.run(cx, "group", "reset", "g", "--topic", topic, "--to", "earliest")
+    lines = trail(log, action="SetOffsets", resource="g", principal="User:ANONYMOUS", address="127.0.0.1", result="success")
+    equal([line["details"] for line in lines], [f"{topic}:0=5"] * 10 + [f"{topic}:0=0"])
+
+    join = {"GroupId": "m", "SessionTimeoutMs": 60_000, "RebalanceTimeoutMs": 1000, "ProtocolType": "any", "Protocols": [{"Name": "any"}]}
+    member = client.do("JoinGroup", join, 3)
+    identity = {"GroupId": "m", "MemberId": member["MemberId"]}
+    client.do("SyncGroup", {**identity, "GenerationId": member["GenerationId"]}, 2)
+    client.do("OffsetCommit", {**identity, "GenerationIdOrMemberEpoch": member["GenerationId"], "Topics": topics}, 8)
+    assert not trail(log, resource="m")
+
+
+@case(**OWN)
+def a_refused_certificate_on_http_and_the_end_of_the_trail_are_recorded(cx):
+    security, node = start_secured(cx, http={"tls": True, "authentication": True}), cx.broker
+    certificate = security.authority.issue("alice")
+    security.authority.revoke(certificate)
+
+    def is_recorded():
+        tolerant(lambda: get(f"127.0.0.1:{node.http_port}", "/version", security.tls_context(certificate)))()
+        return trail(node.log_path, event="login", result="failure", listener="HTTP", address="127.0.0.1")
+
+    eventually(is_recorded, "the failed handshake has a line")
+    node.stop()
+    node.tables["audit"] = {"enabled": False}
+    wait_for_line(node.start(), "has ended this protection: the audit trail is written")
 
 
 @case(**OWN)

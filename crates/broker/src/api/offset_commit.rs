@@ -48,6 +48,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
     if !commit.topics.is_empty() {
         let results = ask(&request, &commit).await;
+        request.audit_commit(&commit, &results);
         for ((index, topic), (_, partitions)) in places.into_iter().zip(&commit.topics).zip(results) {
             debug_assert_eq!(topic.1.len(), partitions.len());
             let committed = |(partition, error)| partition_response(partition, error);

@@ -4,6 +4,7 @@
 
 mod budget;
 pub(crate) mod changes;
+mod commits;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -21,13 +22,14 @@ pub const AUDIT_TARGET: &str = "audit";
 /// The limit of a field in a line that any client can cause.
 const FIELD_BYTES_MAX: usize = 1024;
 /// The limit of a field in the line of a change that was made.
-const CHANGE_FIELD_BYTES_MAX: usize = 64 << 10;
+pub(crate) const CHANGE_FIELD_BYTES_MAX: usize = 64 << 10;
 
 /// The audit trail of one node.
 #[derive(Default)]
 pub(crate) struct Audit {
     /// In the order of [`Limited::ALL`]. A flood of one kind hides no line of another.
-    budgets: [Mutex<Budget>; 4],
+    budgets: [Mutex<Budget>; 5],
+    commits: Mutex<commits::Commits>,
     has_left_out: Notify,
 }
 
@@ -46,6 +48,7 @@ enum Limited {
     FailedLogin,
     Denial,
     FailedChange,
+    Commit,
 }
 
 /// The fields of `docs/operate/audit.md`.
@@ -110,6 +113,12 @@ impl Audit {
         line.write(FIELD_BYTES_MAX);
     }
 
+    /// Tells whether a commit that a client has made without being a member of `group` gets a line.
+    pub(crate) fn admits_commit(&self, principal: &str, address: IpAddr, client_id: &str, group: &str) -> bool {
+        let is_among_first = self.commits.lock().is_among_first((principal, address, client_id, group), steady_ms());
+        is_among_first && self.admits(Limited::Commit, Some(principal), address, None)
+    }
+
     /// Records that the configuration of this node has ended a protection.
     pub(crate) fn protection_ended(&self, protection: &str) {
         Line { event: "protection", result: "ended", details: Some(protection), ..Line::default() }
@@ -167,7 +176,8 @@ impl Login<'_> {
 }
 
 impl Limited {
-    const ALL: [Limited; 4] = [Limited::Login, Limited::FailedLogin, Limited::Denial, Limited::FailedChange];
+    const ALL: [Limited; 5] =
+        [Limited::Login, Limited::FailedLogin, Limited::Denial, Limited::FailedChange, Limited::Commit];
 
     fn event_and_result(self) -> (&'static str, &'static str) {
         match self {
@@ -175,6 +185,7 @@ impl Limited {
             Limited::FailedLogin => ("login", "failure"),
             Limited::Denial => ("denial", "denied"),
             Limited::FailedChange => ("change", "failure"),
+            Limited::Commit => ("change", "success"),
         }
     }
 }

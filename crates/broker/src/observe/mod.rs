@@ -137,6 +137,13 @@ impl Observer {
         Some(metrics::scrape(&node, restart_required, usage.as_ref()).await)
     }
 
+    /// Records a TLS handshake that has failed on an HTTP port, for example because of the client's certificate.
+    pub fn audit_failed_handshake(&self, peer: std::net::SocketAddr, why: &dyn std::fmt::Display) {
+        if let Some(node) = self.node() {
+            node.audit.failed_login(&crate::audit::Login { peer, listener: "HTTP", mechanism: None }, None, why);
+        }
+    }
+
     /// Tells how to find out what the process uses. Asked at each scrape; told once.
     pub fn watch_process(&self, usage: fn() -> Option<ProcessUsage>) {
         let _ = self.shared.process_usage.set(usage);

@@ -43,6 +43,8 @@ pub struct SecurityConfig {
     pub admin_password_file: Option<PathBuf>,
     /// The configuration disables ACLs explicitly. Otherwise stored ACLs enable them.
     pub ignores_stored_acls: bool,
+    /// The log writes the audit trail.
+    pub has_audit_trail: bool,
     /// The conditions for OAUTHBEARER tokens.
     pub oauth: Option<OauthConfig>,
     /// None if the connections between nodes are plain.

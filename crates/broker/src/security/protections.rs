@@ -104,6 +104,10 @@ fn protections(config: &Config, acl: &AclSettings) -> Vec<(String, bool)> {
     if acl.enabled {
         add("resources without an ACL are closed", !acl.allow_everyone_if_no_acl_found);
     }
+    // Without either, all lines are of one anonymous principal that may do everything.
+    if acl.enabled || listeners.iter().any(ListenerConfig::authenticates) {
+        add("the audit trail is written", security.has_audit_trail);
+    }
     add("all listeners demand authentication", listeners.iter().all(ListenerConfig::authenticates));
     for listener in &listeners {
         let name = if listener.name == DEFAULT_LISTENER { "kafka" } else { &listener.name };

@@ -90,6 +90,7 @@ pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         admin: None,
         admin_password_file: None,
         ignores_stored_acls: super::acl::is_disabled_explicitly(settings),
+        has_audit_trail: is_true(&super::audit::ENABLED),
         oauth: oauth(settings, problems),
         nodes: node_security::nodes(settings, tls.files(), problems),
         http: node_security::http(settings),

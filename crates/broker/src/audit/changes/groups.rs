@@ -7,7 +7,7 @@ use chronik_wire::messages::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, OffsetDeleteRequest, OffsetDeleteResponse,
 };
 
-use super::{Exchange, first_error};
+use super::{Exchange, Part, first_error};
 
 pub(super) fn delete(exchange: &Exchange<'_>) {
     let record = |group: &str, code| exchange.record("DeleteGroup", ("Group", group), code, &String::new);
@@ -25,14 +25,15 @@ pub(super) fn delete_offsets(exchange: &Exchange<'_>) {
         let results = topic.partitions.iter();
         codes.extend(results.map(|result| ((topic.name.as_str(), result.partition_index), result.error_code)));
     }
-    for topic in &body.topics {
-        for index in topic.partitions.iter().map(|asked| asked.partition_index) {
-            let of_part = codes.get(&(topic.name.as_str(), index)).copied();
-            let code = first_error(response.map(|response| response.error_code), of_part);
-            let details = || format!("topic={}; partition={index}", topic.name.as_str());
-            exchange.record("DeleteOffsets", ("Group", &body.group_id), code, &details);
-        }
-    }
+    let asked = body.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |asked| (topic, asked)));
+    let parts = asked.map(|(topic, asked)| {
+        let (topic, index) = (topic.name.as_str(), asked.partition_index);
+        let code = first_error(response.map(|response| response.error_code), codes.get(&(topic, index)).copied());
+        Part { topic, index, offset: -1, code }
+    });
+    exchange.record_parts("DeleteOffsets", Some(body.group_id.as_str()), parts, |part| {
+        format!("topic={}; partition={}", part.topic, part.index)
+    });
 }
 
 pub(super) fn alter_share_offsets(exchange: &Exchange<'_>) {
@@ -40,16 +41,15 @@ pub(super) fn alter_share_offsets(exchange: &Exchange<'_>) {
     let response = exchange.response::<AlterShareGroupOffsetsResponse>();
     // The response has the order of the request.
     let mut results = response.into_iter().flat_map(|response| &response.responses).flat_map(|topic| &topic.partitions);
-    for topic in &body.topics {
-        for asked in &topic.partitions {
-            let of_part = results.next().map(|result| result.error_code);
-            let code = first_error(response.map(|response| response.error_code), of_part);
-            exchange.record("ResetOffsets", ("Group", &body.group_id), code, &|| {
-                let (topic, index) = (topic.topic_name.as_str(), asked.partition_index);
-                format!("topic={topic}; partition={index}; offset={}", asked.start_offset)
-            });
-        }
-    }
+    let asked = body.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |asked| (topic, asked)));
+    let parts = asked.map(|(topic, asked)| {
+        let of_part = results.next().map(|result| result.error_code);
+        let code = first_error(response.map(|response| response.error_code), of_part);
+        Part { topic: topic.topic_name.as_str(), index: asked.partition_index, offset: asked.start_offset, code }
+    });
+    exchange.record_parts("ResetOffsets", Some(body.group_id.as_str()), parts, |part| {
+        format!("topic={}; partition={}; offset={}", part.topic, part.index, part.offset)
+    });
 }
 
 pub(super) fn delete_share_offsets(exchange: &Exchange<'_>) {
@@ -57,8 +57,9 @@ pub(super) fn delete_share_offsets(exchange: &Exchange<'_>) {
     let response = exchange.response::<DeleteShareGroupOffsetsResponse>();
     let results = response.into_iter().flat_map(|response| &response.responses);
     let codes: BTreeMap<_, _> = results.map(|result| (result.topic_name.as_str(), result.error_code)).collect();
-    for topic in body.topics.iter().map(|topic| topic.topic_name.as_str()) {
+    let parts = body.topics.iter().map(|topic| topic.topic_name.as_str()).map(|topic| {
         let code = first_error(response.map(|response| response.error_code), codes.get(topic).copied());
-        exchange.record("DeleteOffsets", ("Group", &body.group_id), code, &|| format!("topic={topic}"));
-    }
+        Part { topic, index: -1, offset: -1, code }
+    });
+    exchange.record_parts("DeleteOffsets", Some(body.group_id.as_str()), parts, |part| format!("topic={}", part.topic));
 }

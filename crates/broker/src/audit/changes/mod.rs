@@ -10,6 +10,7 @@ mod groups;
 mod topics;
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use chronik_state::access::Principal;
 use chronik_wire::messages::{KafkaDecode, KafkaMessage, KafkaRequest};
 use chronik_wire::{ApiKey, ErrorCode, Request};
 
-use super::{Audit, CHANGE_FIELD_BYTES_MAX, FIELD_BYTES_MAX, Limited, Line};
+use super::{Audit, CHANGE_FIELD_BYTES_MAX, FIELD_BYTES_MAX, Limited, Line, clipped};
 
 /// The client that asks for a change.
 pub(crate) struct Sender {
@@ -46,6 +47,17 @@ struct Exchange<'a> {
 
 /// The type and the name of a resource.
 type Target<'a> = (&'static str, &'a str);
+
+/// A partition that a request names, with its result.
+struct Part<'a> {
+    topic: &'a str,
+    index: i32,
+    offset: i64,
+    code: Option<i16>,
+}
+
+const SUCCESS: &str = "success";
+const FAILURE: &str = "failure";
 
 impl PendingChange {
     /// Returns none for an API that changes nothing. `sender` returns none for the requests of nodes.
@@ -107,14 +119,11 @@ impl Sender {
         code: Option<i16>,
         details: &dyn Fn() -> String,
     ) {
-        let error = code.map(|code| ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError));
-        let (result, field_bytes_max) = match error {
-            Some(ErrorCode::None) => ("success", CHANGE_FIELD_BYTES_MAX),
-            None | Some(ErrorCode::RequestTimedOut) => ("unknown", FIELD_BYTES_MAX),
-            Some(_) => ("failure", FIELD_BYTES_MAX),
-        };
+        let error = error_of(code);
+        let result = result_of(code);
+        let field_bytes_max = if result == SUCCESS { CHANGE_FIELD_BYTES_MAX } else { FIELD_BYTES_MAX };
         let (principal, address) = (self.principal.as_str(), self.peer.ip());
-        if result == "failure" && !self.audit.admits(Limited::FailedChange, Some(principal), address, None) {
+        if result == FAILURE && !self.audit.admits(Limited::FailedChange, Some(principal), address, None) {
             return;
         }
         let details = details();
@@ -149,8 +158,52 @@ impl Exchange<'_> {
 
     /// `code` is none if the response lacks the resource: then the request has failed as a whole, or has no response.
     fn record(&self, action: &'static str, target: Target<'_>, code: Option<i16>, details: &dyn Fn() -> String) {
-        let code = code.or(self.response.map(|_| ErrorCode::InvalidRequest.code()));
-        self.sender.record(self.request.header.client_id.as_deref(), action, target, code, details);
+        self.sender.record(self.request.header.client_id.as_deref(), action, target, self.code(code), details);
+    }
+
+    /// Records the change of partitions, or of the offsets that `group` has for them.
+    ///
+    /// A partition costs a client four bytes, and only failures have a budget. So a partition that the request repeats gets
+    /// the line of its last mention, and only the first line has the whole of a long group name.
+    fn record_parts<'p>(
+        &self,
+        action: &'static str,
+        mut group: Option<&str>,
+        parts: impl Iterator<Item = Part<'p>>,
+        details: fn(&Part<'_>) -> String,
+    ) {
+        let record = |group: Option<&str>, part: &Part<'_>| {
+            let target = group.map_or(("Topic", part.topic), |group| ("Group", group));
+            self.record(action, target, part.code, &|| details(part));
+        };
+        let mut changed = BTreeMap::new();
+        for part in parts {
+            if result_of(self.code(part.code)) == FAILURE {
+                record(group, &part);
+            } else {
+                changed.insert((part.topic, part.index, part.code), part);
+            }
+        }
+        for part in changed.values() {
+            record(group, part);
+            group = group.map(|group| clipped(group, FIELD_BYTES_MAX));
+        }
+    }
+
+    fn code(&self, of_resource: Option<i16>) -> Option<i16> {
+        of_resource.or(self.response.map(|_| ErrorCode::InvalidRequest.code()))
+    }
+}
+
+fn error_of(code: Option<i16>) -> Option<ErrorCode> {
+    code.map(|code| ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError))
+}
+
+fn result_of(code: Option<i16>) -> &'static str {
+    match error_of(code) {
+        Some(ErrorCode::None) => SUCCESS,
+        None | Some(ErrorCode::RequestTimedOut) => "unknown",
+        Some(_) => FAILURE,
     }
 }
 

@@ -7,7 +7,7 @@ use chronik_wire::messages::{
     DeleteRecordsResponse, DeleteTopicsRequest, DeleteTopicsResponse, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use super::{Exchange, configs};
+use super::{Exchange, Part, configs};
 use crate::node::format_id;
 
 pub(super) fn create(exchange: &Exchange<'_>) {
@@ -60,15 +60,16 @@ pub(super) fn delete_records(exchange: &Exchange<'_>) {
     // The response has the order of the request.
     let topics = exchange.response::<DeleteRecordsResponse>().into_iter().flat_map(|response| &response.topics);
     let mut results = topics.flat_map(|topic| &topic.partitions);
-    for topic in &body.topics {
-        for asked in &topic.partitions {
-            let result = results.next();
-            let start = result.filter(|result| result.error_code == 0).map(|result| result.low_watermark);
-            exchange.record("DeleteRecords", ("Topic", &topic.name), result.map(|result| result.error_code), &|| {
-                format!("partition={}; before_offset={}", asked.partition_index, start.unwrap_or(asked.offset))
-            });
-        }
-    }
+    let asked = body.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |asked| (topic, asked)));
+    let parts = asked.map(|(topic, asked)| {
+        let result = results.next();
+        let offset = result.filter(|result| result.error_code == 0).map_or(asked.offset, |result| result.low_watermark);
+        let code = result.map(|result| result.error_code);
+        Part { topic: topic.name.as_str(), index: asked.partition_index, offset, code }
+    });
+    exchange.record_parts("DeleteRecords", None, parts, |part| {
+        format!("partition={}; before_offset={}", part.index, part.offset)
+    });
 }
 
 /// A client writes markers to end a hanging transaction.
