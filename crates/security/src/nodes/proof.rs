@@ -82,7 +82,7 @@ impl Proof {
             return Err(HandshakeError::Secret);
         }
         // As a server's certificate in both directions, which that of a Kafka client is not.
-        trust.verify(tls.get_ref().1.peer_certificates().unwrap_or_default(), Purpose::Server, self.made_at)?;
+        trust.verify(tls.get_ref().1.peer_certificates().unwrap_or_default(), Purpose::AcceptingNode, self.made_at)?;
         self.checked = Some((secrets, trust));
         Ok(())
     }

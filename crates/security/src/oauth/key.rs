@@ -58,8 +58,11 @@ impl Key {
 
 fn is_for_signatures(json: &Value) -> bool {
     let encrypts = |name: &str| ["RSA-OAEP", "RSA1_5", "ECDH-"].iter().any(|prefix| name.starts_with(prefix));
-    let by_use = json["use"].as_str().map_or(!json["alg"].as_str().is_some_and(encrypts), |usage| usage == "sig");
-    by_use && json["key_ops"].as_array().is_none_or(|operations| operations.iter().any(|found| found == "verify"))
+    let usage = json["use"].as_str().filter(|usage| !usage.is_empty());
+    let by_use = usage.map_or(!json["alg"].as_str().is_some_and(encrypts), |usage| usage == "sig");
+    // Providers also write an empty list, or the operation of the private key.
+    let operations = json["key_ops"].as_array().filter(|operations| !operations.is_empty());
+    by_use && operations.is_none_or(|operations| operations.iter().any(|found| found == "verify" || found == "sign"))
 }
 
 fn rsa(json: &Value) -> Result<Algorithms, &'static str> {

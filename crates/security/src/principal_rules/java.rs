@@ -324,6 +324,12 @@ fn unquoted(pattern: &str) -> String {
     result
 }
 
+/// Returns a translated pattern that has to match a whole text. A final `$` adds nothing to that, and as a look-ahead it
+/// would make the library backtrack in a pattern that it can otherwise match in linear time.
+pub(super) fn anchored(pattern: &str) -> String {
+    format!(r"\A(?:{})\z", pattern.strip_suffix(&end_of_last_line(LINE_ENDS)).unwrap_or(pattern))
+}
+
 fn end_of_last_line(ends: &str) -> String {
     format!(r"(?=(?:\r\n|[{ends}])?\z)")
 }

@@ -12,6 +12,8 @@ use thiserror::Error;
 const COMPILED_BYTES_MAX: usize = 4 << 20;
 /// Bounds the time for which one subject can hold a thread.
 const BACKTRACKS_MAX: usize = 100_000;
+/// One step may read the whole subject, so the limit on steps alone does not bound the time.
+const SUBJECT_BYTES_MAX: usize = 4096;
 
 /// Rules in their order. The first that matches the whole subject applies.
 #[derive(Clone, Debug)]
@@ -70,11 +72,12 @@ impl PrincipalRules {
         }
     }
 
-    /// Returns the name of the user; none if no rule matches, the name is empty, or a match takes too many steps.
+    /// Returns the name of the user; none if no rule matches, the name is empty, or a match would take too long.
     pub fn user(&self, subject: &str) -> Option<String> {
         for rule in &self.0 {
             let name = match rule {
                 Rule::Default => subject.to_owned(),
+                Rule::Replace(_) if subject.len() > SUBJECT_BYTES_MAX => return None,
                 // A later rule must not name a subject that this one may match.
                 Rule::Replace(rule) if rule.whole.is_match(subject).ok()? => (rule.change_case)(&rule.apply(subject)?),
                 Rule::Replace(_) => continue,
@@ -123,7 +126,7 @@ fn parse_rule(text: &str) -> Result<(Rule, &str), String> {
         _ => return Err(FORM.to_owned()),
     };
     let java::Translated { pattern, groups } = java::translate(pattern)?;
-    let (whole, replacement) = (compile(&format!(r"\A(?:{pattern})\z"))?, parse_replacement(replacement, &groups)?);
+    let (whole, replacement) = (compile(&java::anchored(&pattern))?, parse_replacement(replacement, &groups)?);
     Ok((Rule::Replace(Box::new(Replace { pattern: compile(&pattern)?, whole, replacement, change_case })), rest))
 }
 

@@ -44,3 +44,16 @@ fn patterns_give_the_names_that_kafka_gives() {
 fn a_subject_that_takes_too_many_steps_gets_no_name() {
     assert_eq!(user(r"RULE:CN=((a|aa)+)+\1b/x/,DEFAULT", &format!("CN={}", "a".repeat(60))), None);
 }
+
+#[test]
+fn a_subject_that_is_too_long_for_a_pattern_gets_no_name() {
+    let subject = "a".repeat(SUBJECT_BYTES_MAX + 1);
+    assert_eq!(user("RULE:^(a+)$/$1/,DEFAULT", &subject), None);
+    assert!(user("RULE:^(a+)$/$1/", &subject[1..]).is_some() && user("DEFAULT", &subject).is_some());
+}
+
+#[test]
+fn an_anchored_rule_that_does_not_match_passes_an_ordinary_subject_on() {
+    let subject = "CN=paymentsreconciliationservice,OU=Batch";
+    assert_eq!(user(r"RULE:^CN=((?:[a-z]+-?)+),OU=Apps$/$1/,DEFAULT", subject).unwrap(), subject);
+}

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 
 use super::files::{Contents, TlsFiles};
 use super::reload::{InUse, Peers};
-use super::trust::{Trust, Verifier};
+use super::trust::{Purpose, Trust, Verifier};
 use super::{client_builder, provider};
 use crate::authority::now;
 use crate::{FileError, file};
@@ -43,7 +43,7 @@ impl Certificates {
     /// # Errors
     /// The first file that cannot be used.
     pub fn read(files: &TlsFiles, clients: ClientCertificates) -> Result<Certificates, FileError> {
-        Certificates::of(files, &files.read(), clients)
+        Certificates::of(files, &files.read(), clients, Peers::Clients)
     }
 
     /// Reads the files of a port for clients, and starts a thread that follows their changes while the result lives.
@@ -80,25 +80,30 @@ impl Certificates {
         self.0.load().expiry_unix_seconds
     }
 
-    fn of(files: &TlsFiles, contents: &Contents, clients: ClientCertificates) -> Result<Certificates, FileError> {
+    fn of(
+        files: &TlsFiles,
+        contents: &Contents,
+        clients: ClientCertificates,
+        peers: Peers,
+    ) -> Result<Certificates, FileError> {
         let in_use = InUse::first(contents)?;
         if in_use.trust.is_none() && clients != ClientCertificates::None {
             let why = "the node asks for client certificates, but has no authority to check them";
             return Err(FileError::new(&files.cert_file, why, "set `ca_file` in [tls]"));
         }
-        Ok(Certificates(ArcSwap::from_pointee(Configs::new(in_use, clients))))
+        Ok(Certificates(ArcSwap::from_pointee(Configs::new(in_use, clients, peers))))
     }
 
     fn follow(files: &TlsFiles, clients: ClientCertificates, peers: Peers) -> Result<Arc<Certificates>, FileError> {
         let contents = files.read();
-        let certificates = Arc::new(Certificates::of(files, &contents, clients)?);
+        let certificates = Arc::new(Certificates::of(files, &contents, clients, peers)?);
         let first = certificates.0.load_full();
         first.in_use.warnings(files, now()).iter().for_each(|warning| warn!("{warning}"));
         let (watched, named) = (files.clone(), files.clone());
         let apply = move |certificates: &Certificates, contents: &Contents| {
             let reloaded = certificates.0.load().in_use.reload(&named, contents, peers, now());
             let warnings = reloaded.in_use.warnings(&named, now());
-            certificates.0.store(Arc::new(Configs::new(reloaded.in_use, clients)));
+            certificates.0.store(Arc::new(Configs::new(reloaded.in_use, clients, peers)));
             if reloaded.kept.is_empty() {
                 info!(certificate = %named.cert_file.display(), "TLS files reloaded");
             }
@@ -116,10 +121,11 @@ impl Certificates {
 }
 
 impl Configs {
-    fn new(in_use: InUse, clients: ClientCertificates) -> Configs {
+    fn new(in_use: InUse, clients: ClientCertificates, peers: Peers) -> Configs {
+        let purpose = if peers == Peers::Nodes { Purpose::ConnectingNode } else { Purpose::Client };
         let of_clients = match &in_use.trust {
             Some(trust) if clients != ClientCertificates::None => {
-                Verifier::of_clients(trust, clients == ClientCertificates::Required)
+                Verifier::of_clients(trust, purpose, clients == ClientCertificates::Required)
             }
             _ => Arc::new(NoClientAuth),
         };
@@ -133,7 +139,7 @@ impl Configs {
         server.send_tls13_tickets = 0;
         let client = in_use.trust.as_ref().map(|trust| {
             let builder =
-                client_builder().dangerous().with_custom_certificate_verifier(Verifier::of_servers(trust, false));
+                client_builder().dangerous().with_custom_certificate_verifier(Verifier::of_accepting_nodes(trust));
             let mut config = builder.with_client_cert_resolver(in_use.identity.resolver());
             config.resumption = Resumption::disabled();
             Arc::new(config)

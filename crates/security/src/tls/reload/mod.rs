@@ -163,8 +163,11 @@ fn identity_fault(
 }
 
 fn verify(trust: &Trust, identity: &Identity, peers: Peers, now: i64) -> Result<(), rustls::Error> {
-    let mut purposes = [Purpose::Server].into_iter().chain((peers == Peers::Nodes).then_some(Purpose::Client));
-    purposes.try_for_each(|purpose| trust.verify(identity.chain(), purpose, unix_time(now)))
+    let purposes: &[Purpose] = match peers {
+        Peers::Clients => &[Purpose::Server],
+        Peers::Nodes => &[Purpose::AcceptingNode, Purpose::ConnectingNode],
+    };
+    purposes.iter().try_for_each(|purpose| trust.verify(identity.chain(), *purpose, unix_time(now)))
 }
 
 fn names_a_host_of(identity: &Identity, other: &Identity) -> bool {

@@ -31,6 +31,11 @@ pub(super) struct OfOriginal<'a>(pub(super) &'a Leaf<'a>, pub(super) &'static dy
 impl<'a> Leaf<'a> {
     /// Returns none for a malformed certificate.
     pub(super) fn new(original: &'a [u8]) -> Option<Leaf<'a>> {
+        Leaf::of(original, true)
+    }
+
+    /// With `is_common_name_host`, the common name stands in for missing alternative names.
+    pub(super) fn of(original: &'a [u8], is_common_name_host: bool) -> Option<Leaf<'a>> {
         let whole = Element::first(original).filter(|whole| whole.raw.len() == original.len())?;
         let [signed, algorithm, signature] = whole.children()?.try_into().ok()?;
         let fields = signed.children()?;
@@ -38,7 +43,7 @@ impl<'a> Leaf<'a> {
         // The serial number, algorithm, issuer, validity, subject and key.
         let (required, optional) = fields.split_first_chunk::<6>()?;
         let mut extensions = Vec::new();
-        let mut host = common_name(required[4]).filter(|name| is_dns_name(name));
+        let mut host = common_name(required[4]).filter(|name| is_common_name_host && is_dns_name(name));
         if let Some(listed) = optional.iter().find(|field| field.tag == EXTENSIONS) {
             version.first().filter(|version| version.raw == VERSION_3)?;
             for extension in listed.fields::<1>()?[0].children()? {

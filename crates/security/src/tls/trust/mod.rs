@@ -43,6 +43,21 @@ pub enum Purpose {
     Client,
     /// The side that accepts.
     Server,
+    /// A node that connects to another one. Its certificate needs no key usage and no Netscape type, which Java demands:
+    /// released versions ignore both, and a node also proves the cluster secret.
+    ConnectingNode,
+    /// A node that accepts another one, with the same exception.
+    AcceptingNode,
+}
+
+impl Purpose {
+    fn connects(self) -> bool {
+        matches!(self, Purpose::Client | Purpose::ConnectingNode)
+    }
+
+    fn is_of_node(self) -> bool {
+        matches!(self, Purpose::ConnectingNode | Purpose::AcceptingNode)
+    }
 }
 
 impl Trust {
@@ -79,7 +94,8 @@ impl Trust {
     pub fn verify(&self, chain: &[CertificateDer<'_>], purpose: Purpose, now: UnixTime) -> Result<(), Error> {
         let (original, intermediates) = chain.split_first().ok_or(Error::NoCertificatesPresented)?;
         let certificate = parse(original).ok_or(CertificateError::BadEncoding)?;
-        let leaf = Leaf::new(original).ok_or(CertificateError::BadEncoding)?;
+        let leaf = Leaf::of(original, self.constrains_common_name(intermediates, purpose));
+        let leaf = leaf.ok_or(CertificateError::BadEncoding)?;
         check_key(&certificate)?;
         match self.certificates.iter().position(|trusted| trusted == original) {
             Some(index) if self.is_revoked[index] => Err(CertificateError::Revoked)?,
@@ -105,6 +121,16 @@ impl Trust {
         Trust { is_revoked: vec![false; anchors.len()], certificates, anchors, revocations: Revocations::default() }
     }
 
+    /// Tells whether name constraints apply to the common name. That of a client or a node is never compared with a
+    /// host. Java constrains a client's all the same, but only by intermediate authorities.
+    fn constrains_common_name(&self, sent: &[CertificateDer<'_>], purpose: Purpose) -> bool {
+        let constrains = |der: &CertificateDer<'_>| {
+            !self.certificates.iter().any(|trusted| trusted[..] == der[..])
+                && parse(der).is_none_or(|found| !matches!(found.name_constraints(), Ok(None)))
+        };
+        purpose == Purpose::Server || (purpose == Purpose::Client && sent.iter().any(constrains))
+    }
+
     fn verify_path(
         &self,
         leaf: &Leaf<'_>,
@@ -121,7 +147,7 @@ impl Trust {
         let end_entity = EndEntityCert::try_from(&leaf.copy).map_err(refusal::of_webpki)?;
         let check = |path: &VerifiedPath<'_>| self.check_issuers(path);
         // The copy has no purposes, so only those of intermediate authorities count here.
-        let usage = if purpose == Purpose::Client { KeyUsage::client_auth() } else { KeyUsage::server_auth() };
+        let usage = if purpose.connects() { KeyUsage::client_auth() } else { KeyUsage::server_auth() };
         let path =
             end_entity.verify_for_usage(&algorithms, &self.anchors, &intermediates, now, usage, None, Some(&check));
         path.map(drop).map_err(refusal::of_webpki)
@@ -172,7 +198,7 @@ pub(super) fn check_validity(certificate: &X509Certificate<'_>, now: UnixTime) -
 }
 
 pub(super) fn check_purpose(certificate: &X509Certificate<'_>, purpose: Purpose) -> Result<(), Error> {
-    let is_client = purpose == Purpose::Client;
+    let is_client = purpose.connects();
     let extended =
         certificate.extended_key_usage().map_err(|_| CertificateError::BadEncoding)?.map(|found| found.value);
     if extended.is_some_and(|usage| !usage.any && !if is_client { usage.client_auth } else { usage.server_auth }) {
@@ -183,7 +209,8 @@ pub(super) fn check_purpose(certificate: &X509Certificate<'_>, purpose: Purpose)
         ParsedExtension::NSCertType(kind) => !if is_client { kind.ssl_client() } else { kind.ssl_server() },
         _ => false,
     };
-    match certificate.iter_extensions().any(|extension| forbids(extension.parsed_extension())) {
+    match !purpose.is_of_node() && certificate.iter_extensions().any(|extension| forbids(extension.parsed_extension()))
+    {
         true => Err(Cause::KeyUsage.into()),
         false => Ok(()),
     }

@@ -17,6 +17,8 @@ use crate::tls::{Store, subject};
 
 /// The extension of an entry that names another issuer than that of the list.
 const CERTIFICATE_ISSUER: &str = "2.5.29.29";
+/// The extension of a list that has only the changes since a complete one.
+const DELTA_INDICATOR: &str = "2.5.29.27";
 
 /// The lists of one file.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +31,7 @@ struct List {
     /// The time of issue and the number, which order the lists of one issuer.
     age: (ASN1Time, Option<x509_parser::num_bigint::BigUint>),
     next_update: Option<ASN1Time>,
+    is_delta: bool,
     /// Without leading zeros.
     serials: HashSet<Box<[u8]>>,
 }
@@ -81,12 +84,19 @@ impl Revocations {
         issuers
     }
 
-    /// Describes the lists that are out of date, or that belong to no trusted authority.
+    /// Describes the lists that are out of date or incomplete, or that belong to no trusted authority.
     pub(in crate::tls) fn warnings(&self, now_unix_seconds: i64) -> Vec<String> {
+        let has_complete =
+            |issuer: &str| self.0.iter().any(|list| !list.is_delta && is_same_name(&list.issuer, issuer));
         let warning = |list: &Arc<List>| match list.next_update {
             _ if list.signer == Signer::Foreign => Some(format!(
                 "no authority in `ca_file` has signed the revocation list of {:?}. Fix: copy the list of the authority \
                  that issues the certificates",
+                list.issuer
+            )),
+            _ if !has_complete(&list.issuer) => Some(format!(
+                "the revocation list of {:?} has only the latest changes (a delta list), so earlier revocations do not \
+                 apply. Fix: add the complete list of the authority to the file",
                 list.issuer
             )),
             Some(due)
@@ -165,6 +175,7 @@ impl List {
             signer,
             age: (list.last_update(), list.crl_number().cloned()),
             next_update: list.next_update(),
+            is_delta: list.extensions().iter().any(|extension| extension.oid.to_id_string() == DELTA_INDICATOR),
             serials: revoked.map(|entry| without_zeros(entry.raw_serial()).into()).collect(),
         }
     }
@@ -177,7 +188,7 @@ impl List {
     fn replaces(&self, old: &List) -> bool {
         let has_same_signer = self.signer == old.signer || old.signer == Signer::Unknown;
         let is_newer = self.age > old.age || (self.age == old.age && self.serials.is_superset(&old.serials));
-        is_same_name(&self.issuer, &old.issuer) && has_same_signer && is_newer
+        is_same_name(&self.issuer, &old.issuer) && has_same_signer && is_newer && (old.is_delta || !self.is_delta)
     }
 }
 

@@ -1,3 +1,4 @@
+use base64::prelude::{BASE64_STANDARD, Engine};
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose as Usage, GeneralSubtree, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
@@ -67,6 +68,19 @@ impl Holder {
             key_identifier_method: KeyIdMethod::Sha256,
         };
         list.signed_by(&Issuer::from_params(&self.parameters, &self.key)).unwrap().pem().unwrap()
+    }
+
+    /// Returns an empty delta list of today: the extension with the number becomes the one that marks a delta.
+    fn delta_list(&self) -> String {
+        let text: String = self.list(0, &[]).lines().filter(|line| !line.starts_with('-')).collect();
+        let complete = BASE64_STANDARD.decode(text).unwrap();
+        let [signed, algorithm] = Element::first(&complete).unwrap().fields().unwrap();
+        let mut signed = signed.raw.to_vec();
+        let number = signed.windows(5).rposition(|bytes| bytes == [6, 3, 0x55, 0x1d, 20]).unwrap();
+        signed[number + 4] = 27;
+        let signature = encode(3, &[&[0], &self.key.sign(&signed).unwrap()]);
+        certificate_pem(&encode(SEQUENCE, &[&signed, algorithm.raw, &signature]).into())
+            .replace("CERTIFICATE", "X509 CRL")
     }
 }
 
@@ -214,4 +228,56 @@ fn an_expired_list_and_that_of_another_authority_are_named() {
     assert_eq!(warnings(&[root.list(-8, &[]), root.list(0, &[])]), "");
     assert!(warnings(&[root.list(-8, &[])]).contains("has expired"));
     assert!(warnings(&[Holder::new("root", None, authority).list(0, &[])]).contains("no authority in `ca_file`"));
+}
+
+#[test]
+fn a_delta_list_does_not_replace_a_complete_one() {
+    let root = Holder::new("root", None, authority);
+    let (client, delta) = (root.issue("alice"), root.delta_list());
+    let complete = root.list(-1, &[&client]);
+    let (previous, mut next) =
+        (trust(&[&root], std::slice::from_ref(&complete)), trust(&[&root], std::slice::from_ref(&delta)));
+    assert!(next.revocations.warnings(now()).concat().contains("a delta list"));
+    assert_eq!(next.revocations.keep_newer(&previous.revocations, &previous), ["CN=root"]);
+    expect(&next, &[&client], "Revoked");
+
+    let mut both = trust(&[&root], &[complete, delta]).revocations;
+    assert!(both.warnings(now()).is_empty() && both.keep_newer(&previous.revocations, &previous).is_empty());
+}
+
+#[test]
+fn the_constraints_of_a_trusted_authority_limit_hosts_and_not_the_names_of_clients_and_nodes() {
+    let root = Holder::new("root", None, |new| {
+        authority(new);
+        let permitted_subtrees = vec![GeneralSubtree::DnsName("example.com".to_owned())];
+        new.name_constraints = Some(NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+    });
+    let (trusted, alice) = (trust(&[&root], &[]), root.issue("alice"));
+    expect(&trusted, &[&alice], "");
+    expect(&trusted, &[&alice, &root], "");
+    let outside = Holder::new("alice", Some(&root), |new| {
+        new.subject_alt_names = vec![rcgen::SanType::DnsName("example.org".try_into().unwrap())];
+    });
+    expect(&trusted, &[&outside], "NameConstraint");
+    let accepted = [Purpose::ConnectingNode, Purpose::AcceptingNode, Purpose::Server]
+        .map(|purpose| trusted.verify(std::slice::from_ref(&alice.der), purpose, unix_time(now())).is_ok());
+    assert_eq!(accepted, [true, true, false]);
+}
+
+#[test]
+fn only_the_extended_key_usage_limits_a_node() {
+    let root = Holder::new("root", None, authority);
+    let accepted = |change: fn(&mut CertificateParams)| {
+        let (trusted, chain) = (trust(&[&root], &[]), [Holder::new("node", Some(&root), change).der]);
+        [Purpose::Client, Purpose::ConnectingNode, Purpose::AcceptingNode]
+            .map(|purpose| trusted.verify(&chain, purpose, unix_time(now())).is_ok())
+    };
+    let netscape_server = |new: &mut CertificateParams| {
+        let kind = rcgen::CustomExtension::from_oid_content(&[2, 16, 840, 1, 113_730, 1, 1], vec![3, 2, 6, 0x40]);
+        new.custom_extensions = vec![kind];
+    };
+    assert_eq!(accepted(netscape_server), [false, true, true]);
+    assert_eq!(accepted(|new| new.key_usages = vec![KeyUsagePurpose::KeyEncipherment]), [false, true, true]);
+    assert_eq!(accepted(|new| new.extended_key_usages = vec![Usage::ServerAuth]), [false, false, true]);
+    assert_eq!(accepted(|new| new.extended_key_usages = vec![Usage::ClientAuth]), [true, true, false]);
 }

@@ -20,20 +20,35 @@ pub(crate) struct Verifier {
     subjects: Vec<DistinguishedName>,
     is_certificate_required: bool,
     checks_host: bool,
+    purpose: Purpose,
 }
 
 impl Verifier {
-    pub(crate) fn of_clients(trust: &Arc<Trust>, is_certificate_required: bool) -> Arc<dyn ClientCertVerifier> {
+    pub(crate) fn of_clients(
+        trust: &Arc<Trust>,
+        purpose: Purpose,
+        is_certificate_required: bool,
+    ) -> Arc<dyn ClientCertVerifier> {
         let subjects = trust.anchors.iter().map(|anchor| DistinguishedName::in_sequence(&anchor.subject)).collect();
-        Arc::new(Verifier { trust: Arc::clone(trust), subjects, is_certificate_required, checks_host: false })
+        Arc::new(Verifier { trust: Arc::clone(trust), subjects, is_certificate_required, checks_host: false, purpose })
     }
 
     pub(crate) fn of_servers(trust: &Arc<Trust>, checks_host: bool) -> Arc<dyn ServerCertVerifier> {
+        Verifier::of_accepting(trust, Purpose::Server, checks_host)
+    }
+
+    /// Accepts any host name, so the caller has to check the cluster secret.
+    pub(crate) fn of_accepting_nodes(trust: &Arc<Trust>) -> Arc<dyn ServerCertVerifier> {
+        Verifier::of_accepting(trust, Purpose::AcceptingNode, false)
+    }
+
+    fn of_accepting(trust: &Arc<Trust>, purpose: Purpose, checks_host: bool) -> Arc<dyn ServerCertVerifier> {
         Arc::new(Verifier {
             trust: Arc::clone(trust),
             subjects: Vec::new(),
             is_certificate_required: true,
             checks_host,
+            purpose,
         })
     }
 
@@ -41,11 +56,10 @@ impl Verifier {
         &self,
         leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
-        purpose: Purpose,
         now: UnixTime,
     ) -> Result<(), Error> {
         let chain = [&leaf[..]].into_iter().chain(intermediates.iter().map(|der| &der[..])).map(CertificateDer::from);
-        self.trust.verify(&chain.collect::<Vec<_>>(), purpose, now)
+        self.trust.verify(&chain.collect::<Vec<_>>(), self.purpose, now)
     }
 }
 
@@ -96,7 +110,7 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.verify(leaf, intermediates, Purpose::Client, now).map(|()| ClientCertVerified::assertion())
+        self.verify(leaf, intermediates, now).map(|()| ClientCertVerified::assertion())
     }
 
     handshake_signatures!();
@@ -111,7 +125,7 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.verify(leaf, intermediates, Purpose::Server, now)?;
+        self.verify(leaf, intermediates, now)?;
         if self.checks_host {
             check_host(leaf, host)?;
         }
