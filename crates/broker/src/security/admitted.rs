@@ -28,7 +28,11 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The open connections that have shown credentials.
 #[derive(Default)]
-pub(crate) struct Admitted(Mutex<FxHashMap<RawFd, Arc<Grounds>>>);
+pub(crate) struct Admitted {
+    open: Mutex<FxHashMap<RawFd, Arc<Grounds>>>,
+    /// The standing with which all of them were compared; none if the task has to compare them again.
+    compared: Mutex<Option<Arc<Standing>>>,
+}
 
 /// The credentials of one connection.
 pub(crate) struct Grounds {
@@ -66,9 +70,12 @@ struct Standing {
 /// The credentials were withdrawn during the login, and the task has not seen the connection yet.
 pub(crate) fn admit(node: &Node, socket: RawFd, grounds: Grounds) -> Result<Admission<'_>, String> {
     let (admitted, grounds) = (&node.security.admitted, Arc::new(grounds));
-    admitted.0.lock().insert(socket, Arc::clone(&grounds));
+    admitted.open.lock().insert(socket, Arc::clone(&grounds));
     let admission = Admission(admitted, socket);
-    Standing::of(node).objection(&grounds).map_or(Ok(admission), Err)
+    let standing = Standing::of(node);
+    // The task misses a change that is undone before its next look, and this login may rest on such a change.
+    admitted.compared.lock().take_if(|compared| !compared.is_same(&standing));
+    standing.objection(&grounds).map_or(Ok(admission), Err)
 }
 
 /// Runs until the node stops.
@@ -78,7 +85,7 @@ pub(crate) async fn end_withdrawn(node: Arc<Node>) {
         return;
     }
     let (mut published, mut stopping, admitted) = (node.metadata.published(), node.stopping(), &node.security.admitted);
-    let (mut last, mut ending) = (None::<Standing>, Vec::new());
+    let mut ending = Vec::new();
     let mut ticks = tokio::time::interval(INTERVAL);
     loop {
         tokio::select! {
@@ -86,8 +93,9 @@ pub(crate) async fn end_withdrawn(node: Arc<Node>) {
             Ok(()) = published.changed() => {}
             _ = stopping.wait_for(|stopping| *stopping) => return,
         }
-        let standing = Standing::of(&node);
-        if last.as_ref().is_none_or(|last| !last.is_same(&standing)) {
+        let standing = Arc::new(Standing::of(&node));
+        let last = admitted.compared.lock().replace(Arc::clone(&standing));
+        if last.is_none_or(|last| !last.is_same(&standing)) {
             let withdrawn = admitted.withdrawn(&node.security, &standing).await;
             admitted.shut_down(&node.sockets, &withdrawn, Shutdown::Read);
             if ending.is_empty() {
@@ -95,14 +103,13 @@ pub(crate) async fn end_withdrawn(node: Arc<Node>) {
             }
             ending.extend(withdrawn);
         }
-        last = Some(standing);
     }
 }
 
 impl Admitted {
     /// Returns the connections that have to end, and logs one line for each principal and reason.
     async fn withdrawn(&self, security: &Security, standing: &Standing) -> Vec<(RawFd, Arc<Grounds>)> {
-        let all: Vec<_> = self.0.lock().iter().map(|(socket, grounds)| (*socket, Arc::clone(grounds))).collect();
+        let all: Vec<_> = self.open.lock().iter().map(|(socket, grounds)| (*socket, Arc::clone(grounds))).collect();
         let (mut withdrawn, mut counts, mut turns) = (Vec::new(), BTreeMap::new(), Turns::default());
         for (socket, grounds) in all {
             if let Some(why) = standing.objection(&grounds) {
@@ -121,7 +128,7 @@ impl Admitted {
     /// Skips a connection that has ended, since another one may have its descriptor by now.
     fn shut_down(&self, sockets: &Sockets, connections: &[(RawFd, Arc<Grounds>)], direction: Shutdown) {
         for (socket, grounds) in connections {
-            let open = self.0.lock();
+            let open = self.open.lock();
             if open.get(socket).is_some_and(|current| Arc::ptr_eq(current, grounds)) {
                 sockets.shut_down_one(*socket, direction);
             }
@@ -145,7 +152,7 @@ impl Grounds {
 
 impl Drop for Admission<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().remove(&self.1);
+        self.0.open.lock().remove(&self.1);
     }
 }
 
