@@ -153,6 +153,24 @@ pub enum Rule {
     EnoughStayInSync,
     /// A follower with damaged records is not fed, so that its leader does not take it into the in-sync set. Else it is elected before it is mended.
     MendsBeforeItFollows,
+    /// A deletion and a coordinator's read wait for the echoes of all in-sync replicas. Else one of them is elected with
+    /// deleted records, or has been elected and has newer state.
+    InSyncReplicasEcho,
+    /// Only echoes of a probe that was sent after the request count. Else a paused leader answers on echoes from before its pause.
+    EchoesFollowTheRequest,
+    /// Below `min.insync.replicas`, replicas outside the in-sync set must echo too: they are eligible leaders (KIP-966).
+    EligibleLeadersEcho,
+    /// A deletion waits for live replicas that are not in sync (KIP-107). Else they still hold the records after the answer.
+    LiveReplicasEchoTheLogStart,
+    /// A follower joins the in-sync set only after it has echoed the log start. Else its election brings deleted records back.
+    JoinsWithTheLogStart,
+    /// An echo counts only during its session. Else it speaks for a disk that was replaced by an older copy since.
+    EchoesEndWithTheirSession,
+    /// A follower that owes an echo for too long leaves the in-sync set. Else reads of an idle partition wait for it for ever.
+    OverdueEchoIsLag,
+    /// Of equally long logs, an election takes the one with the highest start. Else a disk that has lost its last write undoes
+    /// an acknowledged deletion.
+    HighestLogStartBreaksTies,
     /// The last stable offset stays before an open transaction (KIP-98). Else consumers read records that are aborted later.
     OpenTransactionsAreUnstable,
     /// A transaction is unstable until its marker is below the high watermark. Else a new leader lowers the last stable offset.
@@ -429,6 +447,17 @@ impl Rule {
         Rule::PromotedWhenCaughtUp,
         Rule::DemotionKeepsMajority,
         Rule::StalePlansAreDropped,
+    ];
+
+    /// The rules of probes, which are not in [`Rule::ALL`].
+    pub const PROBES: [Rule; 7] = [
+        Rule::InSyncReplicasEcho,
+        Rule::EchoesFollowTheRequest,
+        Rule::EligibleLeadersEcho,
+        Rule::LiveReplicasEchoTheLogStart,
+        Rule::JoinsWithTheLogStart,
+        Rule::EchoesEndWithTheirSession,
+        Rule::OverdueEchoIsLag,
     ];
 
     /// The rules of consumer groups, which are not in [`Rule::ALL`].

@@ -86,8 +86,8 @@ impl<M: Machine> Runtime<M> {
             answer = answer => answer.map_err(|_| ErrorCode::NotCoordinator)?,
             _ = stopping.wait_for(|stopping| *stopping) => return Err(ErrorCode::NotCoordinator),
         };
-        // The weaker proof keeps the heartbeats of members working below `min.insync.replicas`.
-        shard.barrier(reactor, arrival_offset, end_offset, Proof::InSyncFollow).pass(reactor).await?;
+        // The weaker proof keeps heartbeats working while a follower is silent, and below `min.insync.replicas`.
+        shard.barrier(reactor, arrival_offset, end_offset, Proof::StillFollowed).pass(reactor).await?;
         Ok(reply)
     }
 
@@ -130,7 +130,7 @@ impl<M: Machine> Runtime<M> {
         for shard in &shards {
             let (known, end_offset) = shard.look(&query)?;
             // One partition below `min.insync.replicas` must not fail the whole list.
-            barriers.push(shard.barrier(reactor, end_offset, end_offset, Proof::InSyncFollow));
+            barriers.push(shard.barrier(reactor, end_offset, end_offset, Proof::StillFollowed));
             found.push(known);
         }
         for barrier in barriers {

@@ -56,7 +56,7 @@ impl Coordinator {
             }
             Ok(results)
         })?;
-        shard.barrier(reactor, arrival_offset, end_offset, Proof::InSyncFollow).pass(reactor).await?;
+        shard.barrier(reactor, arrival_offset, end_offset, Proof::StillFollowed).pass(reactor).await?;
         results
     }
 

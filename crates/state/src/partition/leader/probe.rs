@@ -12,6 +12,7 @@ use alloc::collections::BTreeMap;
 use super::{Effects, Leader, Replica};
 use crate::ids::{BrokerId, Offset, TimestampMs};
 use crate::partition::stream::SessionId;
+use crate::rule::{Rule, upheld};
 
 /// A leader's question to one follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,8 +26,9 @@ pub struct Probe {
 /// The purpose of a probe, which decides the echoes that it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Proof {
-    /// No in-sync follower has moved on to another leader.
-    InSyncFollow,
+    /// All in-sync followers still follow, or so many replicas that the rest cannot commit. This is the weakest proof: it does not
+    /// wait for one silent follower of three, but misses a successor for which `min.insync.replicas` was lowered.
+    StillFollowed,
     /// No other leader has committed a record. Below `min.insync.replicas` that needs more echoes, because an eligible replica
     /// outside the in-sync set may have been elected.
     NoSuccessor,
@@ -76,17 +78,21 @@ impl Leader {
     /// Returns whether the echoes of probe `number` give `proof`.
     pub fn is_proven(&self, proof: Proof, number: u64) -> bool {
         let Some(probes) = self.probes.as_deref().filter(|_| number > 0) else { return true };
+        let number = if upheld(Rule::EchoesFollowTheRequest) { number } else { 1 };
         let has_echoed = |replica: &Replica| probes.echoed(replica.broker_id) >= number;
         let silent = || self.followers.iter().filter(|replica| !has_echoed(replica));
-        let has_minimum = self.in_sync().count() >= self.required_in_sync();
-        let is_live = |replica: &Replica| replica.standing.eligible && replica.session.is_some();
-        self.maximal_followers().all(has_echoed)
-            && match proof {
-                Proof::InSyncFollow => true,
-                // A successor commits only with so many replicas.
-                Proof::NoSuccessor => has_minimum || silent().count() < self.required_in_sync(),
-                Proof::LogStart => silent().all(|replica| has_minimum && !is_live(replica)),
-            }
+        let in_sync_follow = self.maximal_followers().all(has_echoed) || !upheld(Rule::InSyncReplicasEcho);
+        let has_minimum = self.in_sync().count() >= self.required_in_sync() || !upheld(Rule::EligibleLeadersEcho);
+        // A successor commits only with so many replicas.
+        let rest_cannot_commit = silent().count() < self.required_in_sync();
+        let is_live = |replica: &Replica| {
+            replica.standing.eligible && replica.session.is_some() && upheld(Rule::LiveReplicasEchoTheLogStart)
+        };
+        match proof {
+            Proof::StillFollowed => in_sync_follow || rest_cannot_commit,
+            Proof::NoSuccessor => in_sync_follow && (has_minimum || rest_cannot_commit),
+            Proof::LogStart => in_sync_follow && silent().all(|replica| has_minimum && !is_live(replica)),
+        }
     }
 
     /// Returns the probe that is to be sent in this session, once.
@@ -132,7 +138,7 @@ impl Leader {
     /// A follower has a new session, and perhaps another disk: its earlier echoes no longer count.
     pub(super) fn restart_probes(&mut self, follower: BrokerId, now_ms: TimestampMs) {
         let is_in_sync = self.in_sync().any(|id| id == follower);
-        let Some(probes) = &mut self.probes else { return };
+        let Some(probes) = self.probes.as_mut().filter(|_| upheld(Rule::EchoesEndWithTheirSession)) else { return };
         let progress = probes.followers.entry(follower).or_default();
         let since_ms = progress.owes_since_ms.filter(|_| is_in_sync).unwrap_or(now_ms);
         *progress = Progress { owes_since_ms: Some(since_ms), ..Progress::default() };
@@ -141,11 +147,13 @@ impl Leader {
     /// A follower joins the in-sync set only with the log start: else its election would bring deleted records back.
     pub(super) fn has_log_start(&self, follower: BrokerId) -> bool {
         self.probes.as_ref().is_none_or(|probes| probes.echoed(follower) >= probes.log_start_number)
+            || !upheld(Rule::JoinsWithTheLogStart)
     }
 
     pub(super) fn is_echo_overdue(&self, follower: BrokerId, now_ms: TimestampMs) -> bool {
         let since_ms = self.probes.as_ref().and_then(|probes| probes.followers.get(&follower)?.owes_since_ms);
         since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) > self.rules.lag_max_ms)
+            && upheld(Rule::OverdueEchoIsLag)
     }
 }
 
@@ -157,12 +165,15 @@ impl Probes {
 
 #[cfg(test)]
 mod tests {
+    extern crate std;
+
     use alloc::vec::Vec;
 
     use super::*;
     use crate::partition::epochs::LeaderEpochs;
     use crate::partition::leader::{Confirmation, Election, Rules, Standing};
     use crate::partition::stream::{Replicate, Verdict};
+    use crate::rule::without;
 
     const END: Offset = 20;
     const LAG_MAX_MS: i64 = 10_000;
@@ -233,7 +244,7 @@ mod tests {
     fn below_the_minimum_the_silent_replicas_must_be_too_few_to_commit() {
         let mut leader = leader(&[1]);
         let number = leader.probe(Proof::NoSuccessor, 0);
-        assert!(leader.is_proven(Proof::InSyncFollow, number) && !leader.is_proven(Proof::NoSuccessor, number));
+        assert!(leader.is_proven(Proof::StillFollowed, number) && !leader.is_proven(Proof::NoSuccessor, number));
         let (behind, _) = follow(&mut leader, 2, 5);
         let _ = echo(&mut leader, behind);
         assert!(leader.is_proven(Proof::NoSuccessor, number));
@@ -271,7 +282,7 @@ mod tests {
     fn a_follower_that_does_not_echo_leaves_the_in_sync_set_of_an_idle_partition() {
         let mut leader = leader(&[1, 2, 3]);
         let [second, _] = [2, 3].map(|id| follow(&mut leader, id, END).0);
-        leader.probe(Proof::InSyncFollow, 0);
+        leader.probe(Proof::StillFollowed, 0);
         let _ = echo(&mut leader, second);
         assert!(leader.repeat_probes());
         assert_eq!(proposed(leader.on_tick(LAG_MAX_MS)), None);
@@ -279,5 +290,48 @@ mod tests {
         assert_eq!(proposed(leader.on_tick(LAG_MAX_MS + 1)), Some([1, 2].into()));
         downgraded.end_probes();
         assert_eq!(proposed(downgraded.on_tick(LAG_MAX_MS + 1)), None);
+    }
+
+    #[test]
+    fn a_heartbeat_does_not_wait_for_one_silent_follower() {
+        let mut leader = leader(&[1, 2, 3]);
+        let [second, _] = [2, 3].map(|id| follow(&mut leader, id, END).0);
+        let number = leader.probe(Proof::StillFollowed, 0);
+        assert!(!leader.is_proven(Proof::StillFollowed, number), "nodes 2 and 3 can commit together");
+        let _ = echo(&mut leader, second);
+        assert!(leader.is_proven(Proof::StillFollowed, number));
+
+        leader.min_in_sync_replicas = 1;
+        assert!(!leader.is_proven(Proof::StillFollowed, number), "node 3 can commit alone");
+    }
+
+    #[test]
+    fn a_follower_that_returns_echoes_the_log_start_again() {
+        let mut leader = leader(&[1, 2]);
+        leader.on_log_start(15);
+        leader.probe(Proof::LogStart, 0);
+        let (first, _) = follow(&mut leader, 3, 16);
+        assert_eq!(proposed(echo(&mut leader, first)), None);
+        let (second, effects) = follow(&mut leader, 3, END);
+        assert_eq!(proposed(effects), None, "its disk may be an older copy now");
+        assert_eq!(proposed(echo(&mut leader, second)), Some([1, 2, 3].into()));
+    }
+
+    #[test]
+    fn each_rule_of_probes_is_missed_by_a_test() {
+        let mutations: [(Rule, fn()); 8] = [
+            (Rule::InSyncReplicasEcho, a_read_needs_later_echoes_of_all_in_sync_followers),
+            (Rule::EchoesFollowTheRequest, a_read_needs_later_echoes_of_all_in_sync_followers),
+            (Rule::EligibleLeadersEcho, below_the_minimum_the_silent_replicas_must_be_too_few_to_commit),
+            (Rule::EligibleLeadersEcho, a_deletion_waits_for_live_followers_and_for_the_minimum),
+            (Rule::LiveReplicasEchoTheLogStart, a_deletion_waits_for_live_followers_and_for_the_minimum),
+            (Rule::JoinsWithTheLogStart, a_follower_joins_only_with_the_log_start),
+            (Rule::EchoesEndWithTheirSession, a_follower_that_returns_echoes_the_log_start_again),
+            (Rule::OverdueEchoIsLag, a_follower_that_does_not_echo_leaves_the_in_sync_set_of_an_idle_partition),
+        ];
+        for (rule, test) in mutations {
+            assert!(std::panic::catch_unwind(|| without(rule, test)).is_err(), "{rule:?} is not missed");
+        }
+        assert!(Rule::PROBES.iter().all(|rule| mutations.iter().any(|(mutated, _)| mutated == rule)));
     }
 }
