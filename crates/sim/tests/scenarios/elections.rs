@@ -160,6 +160,20 @@ fn a_log_that_missed_a_deletion_wins_only_in_a_tiered_topic() {
     }
 }
 
+/// With a minimum of 1, node 1 is the only candidate.
+#[test]
+fn a_disk_that_has_lost_only_a_deletion_does_not_lead() {
+    for (minimum, start) in [(1, 15), (1, 20), (2, 15), (2, 20)] {
+        let day = || {
+            let mut cluster = Cluster::new(&[1, 2], minimum);
+            cluster.restart(&[2, 1]);
+            cluster.report(1, FIRST, 0..20);
+            cluster.report(2, &[(0, start)], start..20)
+        };
+        told(Rule::HighestLogStartBreaksTies, day, 2, 1);
+    }
+}
+
 #[test]
 fn a_report_from_before_a_crash_does_not_count() {
     let day = || {

@@ -234,7 +234,9 @@ impl Reports<'_> {
             log.continues(candidate.1, self.is_tiered) && !log.is_damaged && upheld(Rule::ContinuationsWin)
         };
         let continuations = self.logs().filter(|(_, log)| wins(log));
-        longest(continuations).or(Some(candidate))
+        // The metadata holds the start of a tiered partition.
+        let deleted_more = self.logs().filter(|(_, log)| !self.is_tiered && log.has_deleted_more(candidate.1));
+        longest(continuations).or_else(|| longest(deleted_more)).or(Some(candidate))
     }
 
     fn logs(&self) -> impl Iterator<Item = (BrokerId, &LogReport)> + Clone {

@@ -45,6 +45,16 @@ impl LogReport {
         self.offsets.end > end && joins && (is_tiered || self.offsets.start >= other.offsets.start)
     }
 
+    /// Returns whether this log ends with the same record as `other`, and has a deletion that `other` lacks.
+    pub(super) fn has_deleted_more(&self, other: &LogReport) -> bool {
+        let epoch = self.epochs.last().map(|entry| entry.epoch);
+        let ends_alike = self.offsets.end == other.offsets.end && epoch.is_some() && epoch == other.last_epoch();
+        ends_alike
+            && self.offsets.start > other.offsets.start
+            && !self.is_damaged
+            && upheld(Rule::HighestLogStartBreaksTies)
+    }
+
     fn last_epoch(&self) -> Option<LeaderEpoch> {
         self.epoch_at(self.offsets.end - 1)
     }
@@ -55,14 +65,47 @@ impl LogReport {
     }
 }
 
-/// Returns the log with the highest last epoch and then the highest end; of equal ones, the first undamaged one.
+/// Returns the log with the highest last epoch and then the highest end; of equal ones, the first undamaged one with the
+/// highest start, since a disk may have lost a deletion and no record.
 pub(super) fn longest<'a>(
     reports: impl Iterator<Item = (BrokerId, &'a LogReport)> + Clone,
 ) -> Option<(BrokerId, &'a LogReport)> {
     // An empty log has no epoch. All records before its end were deleted, so only its end counts.
     let newest = reports.clone().filter_map(|(_, report)| report.last_epoch()).max();
     reports.min_by_key(|(_, report)| {
-        let rank = (report.last_epoch().or(newest), report.offsets.end, !report.is_damaged);
+        let start = upheld(Rule::HighestLogStartBreaksTies).then_some(report.offsets.start);
+        let rank = (report.last_epoch().or(newest), report.offsets.end, !report.is_damaged, start);
         Reverse(upheld(Rule::LongestLogLeads).then_some(rank))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rule::without;
+
+    #[test]
+    fn a_disk_that_has_lost_a_deletion_does_not_lead() {
+        let mut epochs = LeaderEpochs::default();
+        epochs.assign(0, 0);
+        let leader = |offsets: [Range<Offset>; 2]| {
+            let reports = offsets.map(|offsets| LogReport::of(1, offsets, &epochs, false));
+            longest([1, 2].into_iter().zip(&reports)).map(|(id, _)| id)
+        };
+        assert_eq!([leader([0..20, 15..20]), leader([0..20, 20..20])], [Some(2); 2]);
+        assert_eq!(leader([0..21, 15..20]), Some(1), "records count more than a deletion");
+        assert_eq!(without(Rule::HighestLogStartBreaksTies, || leader([0..20, 15..20])), Some(1));
+    }
+
+    #[test]
+    fn only_the_same_history_has_deleted_more() {
+        let log = |epoch, offsets| {
+            let mut epochs = LeaderEpochs::default();
+            epochs.assign(epoch, 0);
+            LogReport::of(3, offsets, &epochs, false)
+        };
+        let has_deleted_more = |report: LogReport| report.has_deleted_more(&log(1, 0..20));
+        assert_eq!([log(1, 15..20), log(1, 20..20)].map(has_deleted_more), [true; 2]);
+        assert_eq!([log(1, 0..20), log(1, 15..19), log(0, 20..20), log(2, 15..20)].map(has_deleted_more), [false; 4]);
+    }
 }
