@@ -77,7 +77,7 @@ async fn fence(cluster: &Cluster, open: &Transaction) -> Result<&'static str, Fa
 }
 
 pub(super) async fn hanging(arguments: &AbortArguments, cluster: &Cluster) -> Result<Exit, Failure> {
-    let mut found = producers::hanging(cluster, &arguments.common.selection).await?;
+    let mut found = producers::hanging(cluster, &arguments.common.selection, true).await?;
     found
         .producers
         .retain(|producer| arguments.start_offset.is_none_or(|offset| producer.start_offset() == Some(offset)));

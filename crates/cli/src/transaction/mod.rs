@@ -3,6 +3,7 @@
 mod abort;
 pub(crate) mod arguments;
 mod coordinators;
+mod hidden;
 mod producers;
 
 use std::collections::BTreeMap;
@@ -81,7 +82,7 @@ async fn list(arguments: &ListArguments, cluster: &Cluster) -> Result<Exit, Fail
 }
 
 async fn list_hanging(common: &Common, cluster: &Cluster) -> Result<Exit, Failure> {
-    let found = producers::hanging(cluster, &common.selection).await?;
+    let found = producers::hanging(cluster, &common.selection, false).await?;
     listing::print(&HANGING_COLUMNS, found.producers.iter().map(producer_row).collect(), common.output.output);
     Ok(if found.is_complete { Exit::Done } else { Exit::Incomplete })
 }

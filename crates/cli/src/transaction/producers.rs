@@ -46,8 +46,9 @@ pub(super) async fn all(cluster: &Cluster, selection: &PartitionArguments) -> Re
 ///
 /// A transaction that ends between the question to the partition and that to the coordinator would seem to hang. A
 /// coordinator forgets a partition only after its marker is written, so the partitions are asked a second time.
-pub(super) async fn hanging(cluster: &Cluster, selection: &PartitionArguments) -> Result<Found, Failure> {
+pub(super) async fn hanging(cluster: &Cluster, selection: &PartitionArguments, aborts: bool) -> Result<Found, Failure> {
     coordinators::require_full_view(cluster).await?;
+    super::hidden::require_none(cluster, aborts).await?;
     let Found { producers: mut open, is_complete } = all(cluster, selection).await?;
     open.retain(|producer| producer.start_offset().is_some());
     if !open.is_empty() {
