@@ -16,7 +16,7 @@ pub(crate) enum GroupCommand {
     List(ListArguments),
     /// Show members, committed offsets and lag of groups
     Describe(DescribeArguments),
-    /// Delete groups with their committed offsets
+    /// Delete groups with their committed offsets, or only their offsets in some topics
     #[command(visible_alias = "rm")]
     Delete(DeleteArguments),
     /// Set the committed offsets of a group without members
@@ -69,10 +69,13 @@ pub(crate) struct DeleteArguments {
     /// Names or patterns such as 'billing*'
     #[arg(value_name = "GROUP", required = true)]
     pub(crate) groups: Vec<String>,
+    /// Keep the groups, and delete their offsets in this topic, or in some of its partitions as TOPIC:0,2 (repeatable)
+    #[arg(short, long, value_name = "TOPIC[:PARTITIONS]")]
+    pub(crate) topic: Vec<String>,
     /// Delete without a question
     #[arg(short, long)]
     pub(crate) yes: bool,
-    /// Succeed if a group does not exist
+    /// Succeed if a group does not exist, or has no offsets in the topics
     #[arg(long)]
     pub(crate) if_exists: bool,
     /// Say what would be deleted, and delete nothing

@@ -26,6 +26,9 @@ pub(super) async fn run(arguments: &DeleteArguments, cluster: &Cluster) -> Resul
         let outcomes = refused.into_iter().map(|(name, failure)| Outcome::new(name, Err(failure)));
         return Ok(outcome::finish("GROUP", outcomes.collect(), arguments.output.output));
     }
+    if !arguments.topic.is_empty() {
+        return super::delete_offsets::run(arguments, cluster, &selected.groups).await;
+    }
     let mut outcomes: Vec<Outcome> =
         absent.into_iter().map(|(name, _)| Outcome::new(name, Ok("does not exist"))).collect();
     if arguments.dry_run {

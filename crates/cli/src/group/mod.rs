@@ -4,6 +4,7 @@ pub(crate) mod arguments;
 mod catalogue;
 mod committed;
 mod delete;
+mod delete_offsets;
 mod describe;
 mod file;
 mod gather;
