@@ -133,7 +133,12 @@ async fn update(
     let mut errors = [(response.error_code, &response.error_message)].into_iter().chain(of_features);
     let Some((code, message)) = errors.find(|(code, _)| *code != 0) else { return Ok(()) };
     let reason = message.as_deref().map(|text| text.split_once("had an error: ").map_or(text, |(_, reason)| reason));
-    let failure = refusal(format!("{} was not changed", escaped(&arguments.feature)), code, reason);
+    let mut failure = refusal(format!("{} was not changed", escaped(&arguments.feature)), code, reason);
+    if direction == Direction::Upgrade && reason.is_some_and(|reason| reason.contains("only supports")) {
+        failure.problem.fix = format!(
+            "install a version that supports level {level} on all nodes first; chronik-server cluster status shows their versions"
+        );
+    }
     Err(if code == ErrorCode::InvalidUpdateVersion.code() {
         Failure { exit: Exit::Refused, ..failure }
     } else {

@@ -14,6 +14,7 @@ pub(crate) mod recover;
 mod report;
 mod speaker;
 mod tier_failure;
+mod time_limit;
 mod versions;
 
 use chronik_client::Settings;
@@ -49,7 +50,14 @@ pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags) -> Exit {
             return Exit::Failed;
         }
     };
-    match runtime.block_on(gather::gather(&targets, &settings)) {
+    let gathered = runtime.block_on(time_limit::gather(&targets, settings, arguments.connection.brokers.timeout));
+    // A name lookup that hangs must not outlast the timeout.
+    runtime.shutdown_background();
+    let gathered = match gathered {
+        Ok(gathered) => gathered,
+        Err(failure) => return failure.print(),
+    };
+    match gathered {
         Ok(found) => {
             let (mut health, advice) = (examine::examine(&found), Advice::of(&arguments.connection));
             health.problems.iter_mut().for_each(|problem| problem.fix = advice.complete(&problem.fix));
