@@ -1,7 +1,10 @@
 """Input that the commands could misread, and `--timeout` when a broker hangs."""
 
+import contextlib
 import os
+import socket
 import subprocess
+import threading
 import time
 
 from harness.commands import CONFIGURATION, FAILED, UNREACHABLE, USAGE, document, run
@@ -17,6 +20,30 @@ def client_properties_name_the_cluster_in_any_spelling_or_are_refused(cx):
     file.write_text(f"KAFKA_BOOTSTRAP_SERVERS={cx.bootstrap}\n")
     assert "kcat.conf:1" in run(cx, "topic", "list", "--client-config", file, bootstrap=False, code=CONFIGURATION).error
     assert "read_uncommitted" in run(cx, "consume", topic, "-e", "-X", "isolation.level=uncommitted", code=CONFIGURATION).error
+
+
+@case(only_chronik=True)
+def the_timeout_limits_the_whole_status(cx):
+    """Each answer arrives within the timeout, and all of them together do not."""
+
+    def relay(source, sink, delay_s):
+        with contextlib.suppress(OSError), source:
+            while data := source.recv(1 << 20):
+                time.sleep(delay_s)
+                sink.sendall(data)
+
+    def accept():
+        with contextlib.suppress(OSError):
+            while True:
+                client, broker = listener.accept()[0], socket.create_connection(("127.0.0.1", cx.broker.port))
+                for ends in (client, broker, 0), (broker, client, 0.45):
+                    threading.Thread(target=relay, args=ends, daemon=True).start()
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=accept, daemon=True).start()
+        slow = f"127.0.0.1:{listener.getsockname()[1]}"
+        run(cx, "cluster", "status", "--timeout", "2s", bootstrap=slow, code=UNREACHABLE)
+    run(cx, "cluster", "status", "--timeout", "1h")
 
 
 @case()

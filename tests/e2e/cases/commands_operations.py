@@ -5,10 +5,12 @@ import json
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import NewTopic
 from harness.cluster import tolerant
-from harness.commands import FAILED, NOT_FOUND, REFUSED, USAGE, document, run
+from harness.commands import DENIED, FAILED, NOT_FOUND, REFUSED, USAGE, document, run
 from harness.context import equal, eventually
+from harness.logins import USER, Site, write_properties
 from harness.records import produce_all
 from harness.registry import case
+from harness.share import Group
 from harness.transactions import RawProducer, begin, producer, read, shows
 
 STILL_RUNNING, UNHEALTHY = 9, 10
@@ -30,6 +32,7 @@ def the_level_is_lowered_and_raised(cx):
     equal(change("downgrade", "--level", 4, "--dry-run"), (newest, 4, "would be downgraded"))
     equal(change("downgrade", "--level", 4), (newest, 4, "downgraded"))
     assert "cluster upgrade --level 5" in run(cx, "cluster", "downgrade", "--level", 5, code=REFUSED).error
+    assert "install a version" in run(cx, "cluster", "upgrade", "--level", newest + 1, code=REFUSED).error
     equal(change("upgrade"), (4, newest, "upgraded"))
     run(cx, "quota", "set", "--user", "u", "request_percentage=1")
     assert "quotas" in run(cx, "cluster", "downgrade", "--level", 4, code=REFUSED).error
@@ -113,6 +116,52 @@ def running_and_hanging_transactions_are_found_and_aborted(cx):
     except KafkaException:
         return
     raise AssertionError("the producer is not fenced")
+
+
+@case(fresh=True, only_chronik=True)
+def a_transaction_whose_id_is_hidden_is_not_taken_for_a_hanging_one(cx):
+    site = Site(cx, acls=True)
+    file = write_properties(cx.directory / "alice.properties", site.login("SASL_SSL", "SCRAM-SHA-256").librdkafka())
+    for resource in ["--cluster"], ["--topic", "*"], ["--transactional-id", "*"]:
+        run(cx, "acl", "add", "--user", USER, "--operation", "All", *resource)
+    running = producer(cx, "billing-1", transaction_timeout_ms=300_000)
+    begin(running, site.topic, b"healthy")
+    abort = "transaction", "abort", "--hanging", "--yes", "--client-config", file
+    assert "no transaction hangs" in run(cx, *abort, bootstrap=False).error
+    for pattern, names in ("billing-1", ["billing-1"]), ("bill*", ["bill", "--prefixed"]):
+        denial = "--user", USER, "--deny", "--operation", "All", "--transactional-id", *names
+        run(cx, "acl", "add", *denial)
+        assert f"`{pattern}`" in run(cx, *abort, bootstrap=False, code=DENIED).error
+        run(cx, "acl", "remove", *denial, "--yes")
+    running.commit_transaction(30)
+    shows(cx, site.topic, [b"healthy"])
+
+
+@case()
+def the_offsets_in_one_topic_are_deleted(cx):
+    group, old, kept = cx.name("group"), cx.topic(partitions=2), cx.topic()
+    run(cx, "group", "reset", group, "--topic", old, "--topic", kept, "--to", "start")
+    delete, keys = ("group", "delete", group, "--topic"), "topic partition result"
+    run(cx, *delete, old, code=REFUSED)
+    equal(rows(cx, keys, *delete, old, "--dry-run"), [(old, 0, "would be deleted"), (old, 1, "would be deleted")])
+    equal(rows(cx, keys, *delete, f"{old}:1", "--yes"), [(old, 1, "deleted")])
+    equal(rows(cx, keys, *delete, old, "--yes"), [(old, 0, "deleted")])
+    run(cx, *delete, old, "--yes", code=NOT_FOUND)
+    equal(document(cx, *delete, old, "--if-exists"), [])
+    equal(rows(cx, keys, *delete, kept, "--dry-run"), [(kept, 0, "would be deleted")])
+
+
+@case(only_chronik=True)
+def a_share_group_deletes_the_offsets_of_whole_topics(cx):
+    old, kept = cx.topic(partitions=2), cx.topic()
+    group = Group(cx, kept)
+    group.reset(0)
+    run(cx, "group", "reset", group.name, "--topic", old, "--to", "start")
+    delete = "group", "delete", group.name, "--yes", "--topic"
+    assert "whole topic" in run(cx, *delete, f"{old}:1", code=USAGE).error
+    equal(rows(cx, "partition result", *delete, old), [(0, "deleted"), (1, "deleted")])
+    run(cx, *delete, old, code=NOT_FOUND)
+    equal(rows(cx, "topic", *delete, kept, "--dry-run"), [(kept,)])
 
 
 @case({"min.insync.replicas": "1"}, nodes=3, only_chronik=True, timeout_s=240)
