@@ -6,6 +6,7 @@
 //! ```
 //! Bytes that are not UTF-8 stand as `key_base64` or `value_base64`; null is null, and not the empty string.
 
+mod fields;
 mod read;
 mod write;
 

@@ -5,6 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use chronik_client::records::{Header, Record};
 use serde_json::{Map, Value as Json};
 
+use super::fields::Fields;
 use crate::suggest::closest;
 use crate::timestamp;
 
@@ -27,15 +28,18 @@ pub(crate) struct Document {
 impl Document {
     /// Reads one line. An error says what is wrong with it.
     pub(crate) fn read(line: &[u8]) -> Result<Document, String> {
-        let document: Json = serde_json::from_slice(line).map_err(|error| {
+        let Fields { mut fields, repeated } = serde_json::from_slice(line).map_err(|error| {
+            if error.is_data() {
+                return "a JSON document, but not an object like {\"key\":\"k\",\"value\":\"v\"}".to_owned();
+            }
             let column = error.column();
             let text = error.to_string();
             let reason = text.split(" at line ").next().unwrap_or_default();
             format!("not a JSON document: {reason} (column {column})")
         })?;
-        let Json::Object(mut fields) = document else {
-            return Err("a JSON document, but not an object like {\"key\":\"k\",\"value\":\"v\"}".to_owned());
-        };
+        if let Some(name) = repeated {
+            return Err(format!("`{name}` is given twice"));
+        }
         let has_value = fields.contains_key("value") || fields.contains_key("value_base64");
         fields.remove("topic");
         fields.remove("offset");
@@ -148,6 +152,7 @@ mod tests {
             (r#"{"valeu":"v"}"#, "did you mean `value`?"),
             (r#"{"key":"k"}"#, "`value` is missing"),
             ("{}", "`value` is missing"),
+            (r#"{"value":"v","value":null}"#, "`value` is given twice"),
             (r#"{"value":"v","timestamp":1797761738}"#, "looks like seconds"),
             (r#"{"payload":"v"}"#, "`payload` is not a field of a record; there are topic"),
             (r#"{"value":{"a":1}}"#, "`value` is not a string; to send JSON"),
