@@ -147,7 +147,10 @@ pub fn is_full(error: &io::Error) -> bool {
 /// True if a name leads to no file, or to none that this process can open.
 pub(crate) fn cannot_be_opened(error: &io::Error) -> bool {
     use io::ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
+    use rustix::io::Errno;
+    // ext4 and XFS report a corrupt inode or directory as EUCLEAN or EBADMSG.
     matches!(error.kind(), NotFound | PermissionDenied | IsADirectory | NotADirectory)
+        || matches!(Errno::from_io_error(error), Some(Errno::LOOP | Errno::UCLEAN | Errno::BADMSG))
 }
 
 /// True if the device cannot read a sector.
@@ -164,4 +167,21 @@ pub(crate) fn sync_if_there(disk: &dyn Disk, directory: &Path) -> io::Result<()>
 pub fn lacks_descriptors(error: &io::Error) -> bool {
     use rustix::io::Errno;
     matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE))
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::cannot_be_opened;
+
+    #[test]
+    fn only_lasting_failures_to_open_are_damage() {
+        for errno in [Errno::NOENT, Errno::ACCESS, Errno::LOOP, Errno::UCLEAN, Errno::BADMSG] {
+            assert!(cannot_be_opened(&errno.into()), "{errno}");
+        }
+        for errno in [Errno::MFILE, Errno::NFILE, Errno::NOMEM, Errno::NOSPC, Errno::INTR] {
+            assert!(!cannot_be_opened(&errno.into()), "{errno}");
+        }
+    }
 }
