@@ -133,8 +133,8 @@ impl Leader {
             return effects;
         }
         self.partition_epoch = agreed.partition_epoch;
-        self.copies = agreed.copies;
-        self.min_in_sync_replicas = agreed.min_in_sync_replicas;
+        self.copies = agreed.copies as u32;
+        self.min_in_sync_replicas = agreed.min_in_sync_replicas as u32;
         self.pending = None;
         self.take_replicas(&agreed, &mut effects);
         self.advance(now_ms, &mut effects);

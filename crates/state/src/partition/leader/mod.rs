@@ -150,8 +150,8 @@ pub struct Leader {
     pending: Option<Box<in_sync::Pending>>,
     probes: Option<Box<probe::Probes>>,
     sessions_opened: u32,
-    copies: usize,
-    min_in_sync_replicas: usize,
+    copies: u32,
+    min_in_sync_replicas: u32,
     epoch_start_offset: Offset,
     log_start_offset: Offset,
     log_end_offset: Offset,
@@ -183,8 +183,8 @@ impl Leader {
             pending: None,
             probes: None,
             sessions_opened: 0,
-            copies: election.copies,
-            min_in_sync_replicas: election.min_in_sync_replicas,
+            copies: election.copies as u32,
+            min_in_sync_replicas: election.min_in_sync_replicas as u32,
             epoch_start_offset: log_end_offset,
             log_start_offset: election.log_start_offset,
             log_end_offset,
@@ -279,7 +279,7 @@ impl Leader {
 
     /// The topic's `min.insync.replicas`, as agreed.
     pub fn min_in_sync_replicas(&self) -> usize {
-        self.min_in_sync_replicas
+        self.min_in_sync_replicas as usize
     }
 
     /// The agreed in-sync set: this node first.
@@ -369,7 +369,7 @@ impl Leader {
 
     /// By the number of copies that the partition is meant to have: one that moves has more replicas, and does not wait for these.
     fn required_in_sync(&self) -> usize {
-        effective_min_in_sync(self.min_in_sync_replicas, self.copies)
+        effective_min_in_sync(self.min_in_sync_replicas(), self.copies as usize)
     }
 
     fn follower(&self, id: BrokerId) -> Option<&Replica> {
