@@ -388,10 +388,10 @@ impl PartitionLog {
             (bounds, _) => bounds?,
         };
         // Entries of what was cut must not come back after a crash, as entries of what will be written there.
-        active.sync_index(context.disk.as_ref()).or_else(|error| match cannot_be_opened(&error) {
-            true => Ok(()),
-            false => Err(active.io(error)),
-        })?;
+        match active.index(context.disk.as_ref()) {
+            Err(error) if cannot_be_opened(&error) => {}
+            index => index.and_then(|index| index.sync()).map_err(|error| active.io(error))?,
+        }
         state.active = Some(ActiveRow {
             base: active.base,
             length: bounds.length,

@@ -228,10 +228,6 @@ impl Segment {
         self.files.sync(disk, false)
     }
 
-    pub(crate) fn sync_index(&self, disk: &dyn Disk) -> io::Result<()> {
-        self.index(disk)?.sync()
-    }
-
     /// Removes both files.
     pub(crate) fn remove(&self, disk: &dyn Disk) -> io::Result<()> {
         self.files.remove(disk)
