@@ -45,6 +45,19 @@ def a_failure_costs_one_request(cx):
     eventually(lambda: not problem(node, "TIER_FAILING"), "the failure is over")
 
 
+@tiering_case
+def a_throttled_partition_does_not_stop_the_others(cx):
+    store = S3(cx)
+    single_node(cx, store)
+    throttled = TieredTopic(cx, store, {"segment.bytes": str(20 * MIB), "local.retention.bytes": "-1"})
+    fault = store.fail("throttled", methods=("PUT",), path=throttled.id)
+    throttled.write(2200)
+    eventually(lambda: fault.hits > 3 * BEYOND_RETRIES, "the parts of the throttled partition wait for their retries", timeout_s=90)
+    TieredTopic(cx, store).fill(150)
+    store.heal()
+    throttled.until(LATEST_TIERED, lambda offset: offset > 0)
+
+
 @case(fresh=True, only_chronik=True, timeout_s=240)
 def backups_outlast_failures_and_ignore_foreign_objects(cx):
     store, topic = S3(cx), cx.topic()

@@ -5,6 +5,7 @@
 
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::producers::Producers;
 use chronik_state::tier::{SegmentId, Span, TieredSegment};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -64,6 +66,8 @@ struct Writer<'a> {
     store: &'a Store,
     directory: String,
     requests: JoinSet<Result<(), TierError>>,
+    /// One of `requests` has failed, and may be waiting for a retry.
+    has_failure: Arc<AtomicBool>,
     part: Vec<u8>,
     /// The share of `part` in the budget.
     memory: Option<OwnedSemaphorePermit>,
@@ -82,6 +86,7 @@ impl SegmentUpload {
             store,
             directory: names::segment(&self.directory, self.id),
             requests: JoinSet::new(),
+            has_failure: Arc::default(),
             part: Vec::new(),
             memory: None,
             part_number: 0,
@@ -149,6 +154,10 @@ impl Writer<'_> {
         let bytes = read.bytes + aborted.len() * ABORTED_BYTES;
         if self.part.len() + bytes > self.part.capacity() {
             self.put_part()?;
+            if self.has_failure.load(Ordering::Relaxed) {
+                // Further parts would fail as well, and hold the memory of other partitions.
+                self.join_requests().await?;
+            }
             let capacity = bytes.max(self.next_part_bytes());
             self.memory = self.upload.budget.reserve(capacity).await;
             self.part.reserve_exact(capacity);
@@ -197,10 +206,16 @@ impl Writer<'_> {
             index_checksum: crc32c::crc32c(&index),
         };
         self.put(names::index(&self.directory), index);
+        self.join_requests().await?;
+        Ok(Uploaded { segment, epochs: self.epochs })
+    }
+
+    async fn join_requests(&mut self) -> Result<(), TierError> {
         while let Some(ended) = self.requests.join_next().await {
             ended.map_err(|_| TierError::TimedOut)??;
         }
-        Ok(Uploaded { segment, epochs: self.epochs })
+        self.has_failure.store(false, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Returns the size of the next part. A small segment takes little of the budget, so that many upload at a time.
@@ -228,9 +243,14 @@ impl Writer<'_> {
 
     fn put(&mut self, key: String, bytes: Bytes) {
         let (store, retry, memory) = (self.store.clone(), self.upload.retry.clone(), self.memory.take());
+        let (budget, has_failure) = (Arc::clone(&self.upload.budget), Arc::clone(&self.has_failure));
         self.requests.spawn(async move {
-            let _memory = memory;
-            retry.run(|| async { Ok(store.put(&key, bytes.clone()).await?) }).await
+            let memory = Mutex::new(memory);
+            let stall = || {
+                has_failure.store(true, Ordering::Relaxed);
+                budget.stall(&mut memory.lock());
+            };
+            retry.run(|| async { Ok(store.put(&key, bytes.clone()).await.inspect_err(|_| stall())?) }).await
         });
     }
 }

@@ -17,6 +17,8 @@ const KIB: usize = 1 << 10;
 pub struct UploadBudget {
     memory_kib: usize,
     free_kib: Arc<Semaphore>,
+    /// As much again for parts whose request has failed.
+    stalled_kib: Arc<Semaphore>,
     large_uploads: Semaphore,
     bytes_per_second: Box<dyn Fn() -> u64 + Send + Sync>,
     /// The time until which the bytes so far use up the rate.
@@ -29,6 +31,7 @@ impl UploadBudget {
         UploadBudget {
             memory_kib: memory_bytes / KIB,
             free_kib: Arc::new(Semaphore::new(memory_bytes / KIB)),
+            stalled_kib: Arc::new(Semaphore::new(memory_bytes / KIB)),
             large_uploads: Semaphore::new(LARGE_UPLOADS_MAX),
             bytes_per_second,
             paced_until: Mutex::new(Instant::now()),
@@ -44,6 +47,16 @@ impl UploadBudget {
     pub(super) async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
         let kib = bytes.div_ceil(KIB).min(self.memory_kib);
         Arc::clone(&self.free_kib).acquire_many_owned(kib as u32).await.ok()
+    }
+
+    /// Counts the memory of a part that waits for a retry apart, if there is room. A store can throttle one prefix for
+    /// minutes, and other partitions must go on.
+    pub(super) fn stall(&self, memory: &mut Option<OwnedSemaphorePermit>) {
+        if let Some(permit) = memory.as_mut().filter(|permit| Arc::ptr_eq(permit.semaphore(), &self.free_kib))
+            && let Ok(stalled) = Arc::clone(&self.stalled_kib).try_acquire_many_owned(permit.num_permits() as u32)
+        {
+            *permit = stalled;
+        }
     }
 
     /// Waits until the rate allows the `bytes` that an upload has read since `began`.
