@@ -98,8 +98,8 @@ struct Node {
     stopped_epoch: Option<i64>,
     /// A bit of its disk has turned over.
     rots: bool,
-    /// An older state of its disk, from the present process.
-    older_disk: Option<SimDisk>,
+    /// An older state of its disk, from the present process, and whether it had damage then.
+    older_disk: Option<(SimDisk, bool)>,
     machine: Machine,
     running: Option<Running>,
 }

@@ -28,8 +28,8 @@ impl World {
 
     /// The node crashes, mostly with all others, and returns with the copy of its disk.
     pub(super) fn return_short(&mut self, id: BrokerId) {
-        if let Some(copy) = self.nodes.get_mut(&id).and_then(|node| node.older_disk.take()) {
-            self.replace_by_short(id, copy.restart(Stop::PowerCut));
+        if let Some((copy, rots)) = self.nodes.get_mut(&id).and_then(|node| node.older_disk.take()) {
+            self.replace_by_short(id, copy.restart(Stop::PowerCut), rots);
         }
     }
 
@@ -54,7 +54,7 @@ impl World {
         let age_ms = self.soon(age_ms_max);
         let node = self.nodes.get_mut(&id).expect("a node");
         if node.running.is_some() && node.older_disk.is_none() {
-            node.older_disk = Some(node.disk.duplicate());
+            node.older_disk = Some((node.disk.duplicate(), node.rots));
             let life = node.life;
             self.after(age_ms, Event::ReturnShort { node: id, life });
         }
@@ -69,11 +69,12 @@ impl World {
         };
         if let Some(byte) = disk.content(&newest).iter().rposition(|byte| *byte != 0) {
             disk.rot(&newest, byte as u64, self.random.below(8) as u8);
-            self.replace_by_short(id, disk);
+            self.replace_by_short(id, disk, false);
         }
     }
 
-    fn replace_by_short(&mut self, id: BrokerId, disk: SimDisk) {
+    /// `rots`: the disk brings back damage that was repaired since.
+    fn replace_by_short(&mut self, id: BrokerId, disk: SimDisk, rots: bool) {
         let all_crash = self.random.chance(75);
         if self.peaceful || !self.may_be_short(id) || !self.starts_with(id, &disk, all_crash) {
             return;
@@ -86,7 +87,7 @@ impl World {
         }
         let node = self.nodes.get_mut(&id).expect("a node");
         disk.set_faults(node.disk.faults());
-        node.disk = disk;
+        (node.disk, node.rots) = (disk, rots);
         self.history.stored.remove(&raft_id(id, node.directory));
         self.history.short_disk = Some(id);
         self.statistics.short += 1;
