@@ -4,9 +4,11 @@ use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::metadata::elect::Edit;
 use chronik_state::metadata::members::{Applicant, Command, Plan, Reconciler, Refusal, Sizes, Timeouts, plan};
 use chronik_state::metadata::record::Record;
+use chronik_state::metadata::survey::{LogReport, Survey, Waits};
 use chronik_state::metadata::{
     BrokerRegistration, Controller, CreatableTopic, CreateTopics, Decision, Image, LevelRange, Restart,
 };
+use chronik_state::partition::epochs::LeaderEpochs;
 
 pub(crate) const RESTORE_COPIES_MS: i64 = 1_000_000;
 
@@ -75,6 +77,20 @@ impl Cluster {
         let offset = self.entries;
         let epoch = self.decide(|controller| controller.register_broker(&registration, offset));
         self.decide(|controller| controller.unfence_broker(id, epoch)).unwrap();
+    }
+
+    /// The nodes report these ends for each partition without a leader, and the wait for other nodes passes.
+    pub(crate) fn report_logs(&mut self, ends: &[(BrokerId, i64)]) {
+        let (mut survey, mut epochs) = (Survey::default(), LeaderEpochs::default());
+        epochs.assign(0, 0);
+        for (log, partition) in self.image().leaderless() {
+            for (id, end) in ends {
+                let report = LogReport::of(partition.leader_epoch, 0..*end, &epochs, false);
+                survey.note(log, *id, self.image().broker(*id).unwrap().epoch, report, 0);
+            }
+        }
+        let logs: Vec<LogId> = self.image().leaderless().map(|(log, _)| log).collect();
+        self.decide(|controller| controller.elect_by_log_ends(&survey, &logs, Waits::SERVER, Waits::SERVER.short_ms));
     }
 
     pub(crate) fn kill(&mut self, id: BrokerId) {

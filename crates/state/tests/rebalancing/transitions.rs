@@ -94,6 +94,7 @@ fn an_outdated_copy_is_preferred_to_an_empty_replacement() {
     cluster.start(1);
     assert_eq!(cluster.leaders(), [0, 0, 0]);
     cluster.start(2);
+    cluster.report_logs(&[(1, 0), (2, 90)]);
     assert_eq!(cluster.leaders(), [0, 1, 0]);
 }
 
@@ -170,6 +171,7 @@ fn a_replica_that_is_down_is_preferred_to_one_that_has_just_begun() {
         (Command::ReplaceNode { id: 1, accept_data_loss: true }, LogEnds::from([((log, 3), (0, 10))]));
     cluster.decide(|controller| controller.change_members_by_logs(&replace, None, &[], &ends)).unwrap();
     cluster.start(2);
+    cluster.report_logs(&[(2, 90), (3, 10)]);
     assert_eq!(cluster.leaders(), [0, 1, 0]);
 }
 
