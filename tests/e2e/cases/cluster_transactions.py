@@ -12,7 +12,7 @@ from harness.transactions import TRANSACTIONAL, begin, producer, replica_view, s
 from kafka import KafkaAdminClient, TopicPartition
 
 from cases.cluster_moves import arrives, two_copies
-from cases.released_version import FINALIZE, LEVEL, features, wait_for_level
+from cases.released_version import FEATURE, LEVEL, features, wait_for_level
 from cases.share_groups import queue
 
 
@@ -65,7 +65,7 @@ def transactions_begin_after_an_upgrade_and_survive_rolling_restarts(cx):
     with wire.Connection(cluster.leader(topic).port) as connection:
         answer = connection.request(wire.PRODUCE, 3, wire.string("early") + wire.produce_body(topic, 0, batch)[2:])
     equal(wire.produce_error(answer), (48, -1), "INVALID_TXN_STATE before the level is raised")
-    features(cx, *FINALIZE.split())
+    features(cx, "upgrade", "--feature", f"{FEATURE}={LEVEL}")
     for node in cluster.nodes:
         wait_for_level(node, LEVEL)
     writer = producer(cx, transaction_timeout_ms=200_000)
