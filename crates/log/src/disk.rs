@@ -135,6 +135,13 @@ pub(crate) fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Durably creates the directory of a log and that of its topic. Either may exist with a name that is not durable yet: a
+/// new segment creates them, and only the next checkpoint syncs them.
+pub(crate) fn create_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    disk.create_directory(path)?;
+    path.ancestors().skip(1).take(2).try_for_each(|parent| disk.sync_directory(parent))
+}
+
 fn is_missing(disk: &dyn Disk, path: &Path) -> bool {
     !path.as_os_str().is_empty() && disk.list(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }

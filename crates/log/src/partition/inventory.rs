@@ -10,7 +10,7 @@ use super::recover::base_of;
 use super::segment::Segment;
 use super::{Opened, PartitionLog};
 use crate::checkpoint::ActiveRow;
-use crate::disk::{OpenMode, cannot_be_opened, create_durably};
+use crate::disk::{OpenMode, cannot_be_opened, create_log_directory};
 use crate::errors::ReadError;
 use crate::storage::Mutation;
 
@@ -104,7 +104,7 @@ impl PartitionLog {
         let Some(deleted) = segment.files().open_data().filter(|file| !file.has_name().unwrap_or(true)) else {
             return Ok(false);
         };
-        create_durably(disk, &directory)?;
+        create_log_directory(disk, &directory)?;
         let temporary = directory.join("restored.tmp");
         let copy = || {
             let (file, mut buffer, mut position) = (disk.open(&temporary, OpenMode::Write)?, vec![0; COPY_BYTES], 0);

@@ -19,7 +19,7 @@ use super::cut::Cut;
 use super::mend::is_damage;
 use super::segment::{Bounds, ReadContext, Segment, SegmentView};
 use super::{PartitionLog, State};
-use crate::disk::{OpenMode, cannot_be_opened, create_durably};
+use crate::disk::{OpenMode, cannot_be_opened, create_log_directory};
 use crate::errors::ReadError;
 
 impl PartitionLog {
@@ -148,7 +148,7 @@ impl PartitionLog {
         if !segment.data(disk).is_err_and(|error| cannot_be_opened(&error)) {
             return Ok(());
         }
-        let created = create_durably(disk, &self.directory()).and_then(|()| {
+        let created = create_log_directory(disk, &self.directory()).and_then(|()| {
             self.set_aside(segment.path())?;
             disk.open(segment.path(), OpenMode::Write)?.sync()?;
             disk.sync_directory(&self.directory())

@@ -11,7 +11,7 @@ use super::swap::{NEW_DATA, NEW_INDEX, Rewrite, remove_if_there};
 use super::{CompactError, Throttle};
 use crate::batch::BatchView;
 use crate::disk::gather::write_gathered;
-use crate::disk::{FileHandle, OpenMode, create_durably};
+use crate::disk::{FileHandle, OpenMode, create_log_directory};
 use crate::errors::UpkeepError;
 use crate::partition::index::{IndexBuilder, IndexEntry};
 use crate::partition::segment::{Bounds, Segment};
@@ -44,7 +44,8 @@ impl<'a> Output<'a> {
     pub(super) fn create(rewrite: Rewrite<'a>, base: Offset) -> Result<Self, CompactError> {
         let (shared, _locks) = (&rewrite.log.shared, rewrite.lock()?);
         // It may have been removed while the segments were open.
-        create_durably(shared.disk.as_ref(), &rewrite.log.directory()).map_err(|error| rewrite.write_error(&error))?;
+        create_log_directory(shared.disk.as_ref(), &rewrite.log.directory())
+            .map_err(|error| rewrite.write_error(&error))?;
         let create = |name| {
             let path = rewrite.log.directory().join(name);
             let file =

@@ -7,7 +7,7 @@ use chronik_state::partition::compaction::{CopySource, Tombstones};
 
 use super::swap::Rewrite;
 use super::{CompactError, Compaction};
-use crate::disk::{OpenMode, cannot_be_opened, create_durably};
+use crate::disk::{OpenMode, cannot_be_opened, create_log_directory};
 use crate::errors::ReadError;
 use crate::partition::mend::is_damage;
 use crate::partition::{PartitionLog, State};
@@ -162,7 +162,7 @@ impl Rewrite<'_> {
 
         let (disk, path) = (&log.shared.disk, log.directory().join(NAME));
         let temporary = path.with_extension("tmp");
-        let written = create_durably(disk.as_ref(), &log.directory()).and_then(|()| {
+        let written = create_log_directory(disk.as_ref(), &log.directory()).and_then(|()| {
             let file = disk.open(&temporary, OpenMode::Write)?;
             file.write_at(&[IoSlice::new(fields.as_flattened()), IoSlice::new(&checksum), IoSlice::new(&later)], 0)?;
             file.sync()?;
