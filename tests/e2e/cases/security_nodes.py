@@ -23,6 +23,7 @@ from cases.cluster_damage import SEGMENT_BYTES, VALUES, turn_bits
 
 NAMES = ("node1", "node2", "node3")
 TOPIC_DENIED, GROUP_DENIED, EXISTS = {acls.DENIED[acls.TOPIC]}, {acls.DENIED[acls.GROUP]}, {36}
+ADMIN_BY_CERTIFICATE = {"super_users": f"User:{ADMIN}"}
 
 
 @case(nodes=3, only_chronik=True, timeout_s=400)
@@ -191,7 +192,7 @@ def a_released_leader_is_no_way_round_acls(cx):
     cluster = cx.new_cluster()
     cluster[1].binary = cluster[2].binary = released.program()
     cluster.start()
-    security = Security(cx).attach(cluster[3], acl={"enabled": True})
+    security = Security(cx).attach(cluster[3], acl={"enabled": True, **ADMIN_BY_CERTIFICATE})
     restart_as_follower(cluster, cluster[3])
     equal(create(user_at(security, "alice", cluster[3]), "denied"), TOPIC_DENIED)
     equal(create(user_at(security, ADMIN, cluster[3]), "allowed"), set())
@@ -228,7 +229,7 @@ def damage_and_repair(node, topic, topic_id):
 def a_secured_follower_forwards_groups_and_repairs_records(cx):
     leader, follower = leader_and_follower(cx)
     secret_file = write_private(cx.directory / "cluster.secret", secrets.token_hex(32).encode())
-    tables = {"security": {"cluster_secret_file": secret_file}, "acl": {"enabled": True, "log_only": True}}
+    tables = {"security": {"cluster_secret_file": secret_file}, "acl": {"enabled": True, "log_only": True, **ADMIN_BY_CERTIFICATE}}
     security = Security(cx).attach(leader, follower, **tables)
     stored = store_and_stop(cx, leader, follower)
     leader.tables["security"]["protocol"] = follower.tables["security"]["protocol"] = "SASL_SSL"
@@ -252,7 +253,7 @@ def a_released_leader_serves_groups_and_repairs(cx):
     leader.binary = released.program()
     stored = store_and_stop(cx, leader, follower)
     leader.start()
-    security = Security(cx).attach(follower, acl={"enabled": True})
+    security = Security(cx).attach(follower, acl={"enabled": True, **ADMIN_BY_CERTIFICATE})
     damage_and_repair(follower, *stored)
     user_at(security, ADMIN, follower).do("DescribeGroups", {"Groups": ["any"]}, version=5)
     equal(errors(user_at(security, "alice", follower).ask("DescribeGroups", {"Groups": ["any"]}, 5)), GROUP_DENIED)

@@ -54,7 +54,7 @@ def clients_get_the_addresses_of_their_listener(cx):
     cluster[3].listeners.pop()
     cluster.start()
     expected = [(node.node_id, "localhost", node.ports["SSL"]) for node in cluster.nodes]
-    equal([advertised(security.log_in(mechanism="SSL", node=node)) for node in cluster.nodes], [expected] * 3)
+    equal([advertised(security.log_in("alice", "SSL", node)) for node in cluster.nodes], [expected] * 3)
     equal(advertised(wire.Connection(cluster[1].port)), [(at.node_id, "127.0.0.1", at.port) for at in cluster.nodes])
     equal(advertised(security.log_in()), [(at, "127.0.0.1", cluster[at].ports["SASL_SSL"]) for at in (1, 2)])
     topic = cx.topic(partitions=3)
