@@ -1,5 +1,7 @@
 """Broker configs that change while a node runs, and the order of quotas in responses."""
 
+import contextlib
+
 from harness import transactions, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
@@ -60,10 +62,16 @@ def connections_follow_their_configs(cx):
         with wire.Connection(node.port) as connection:
             return Caller(connection)
 
+    def connect():
+        """The closed connections of the wait for the start may still count."""
+        with contextlib.ExitStack() as stack:
+            caller = Caller(stack.enter_context(wire.Connection(node.port)))
+            stack.pop_all()
+            return caller
+
     is_served = tolerant(is_served)
-    with wire.Connection(node.port) as first, wire.Connection(node.port) as second:
-        caller = Caller(first)
-        Caller(second)
+    caller, other = (eventually(tolerant(connect), "a connection is served") for _ in range(2))
+    with caller.connection, other.connection:
         assert not is_served()
         change(caller, {"max.connections": "50"})
         assert is_served()
