@@ -22,6 +22,8 @@ READ_JS = Path(__file__).resolve().parents[2] / "node" / "read.js"
 MARKER_KEYS = ("00000000", "00000001")
 # Larger than the batches that a fetch copies.
 LARGE = bytes(range(256)) * 160
+# Of the topic that `write_with_gaps` returns.
+END_OFFSET = 15
 
 
 @case(fresh=True, only_chronik=True, settings=ON_COMMAND, timeout_s=300)
@@ -57,6 +59,7 @@ def followers_leave_them_too(cx):
     end_offset = fetch(cx.cluster.leader(restored), restored, 0)["HighWatermark"]
     eventually(lambda: fetch(follower, restored, 0)["HighWatermark"] == end_offset, "the follower has all records")
     check_every_fetch(follower, restored)
+    eventually(lambda: fetch(follower, topic, 0)["LastStableOffset"] == END_OFFSET, "the follower has the last marker")
     compact(cx, follower)
     for name in (topic, restored):
         check_every_fetch(follower, name)
@@ -141,7 +144,7 @@ def write_with_gaps(cx):
             produce_all(writer, topic, [(key, written)])
             end(60)
     leader = cx.cluster.leader(topic) if cx.nodes > 1 else cx.broker
-    eventually(lambda: fetch(leader, topic, 0)["LastStableOffset"] == 15, "the last marker is written")
+    eventually(lambda: fetch(leader, topic, 0)["LastStableOffset"] == END_OFFSET, "the last marker is written")
     return topic
 
 
