@@ -4,6 +4,7 @@ import json
 
 from confluent_kafka import KafkaException
 from confluent_kafka.admin import NewTopic
+from harness import wire
 from harness.cluster import tolerant
 from harness.commands import DENIED, FAILED, NOT_FOUND, REFUSED, USAGE, document, run
 from harness.context import equal, eventually
@@ -177,6 +178,15 @@ def partitions_are_moved_and_leaders_elected(cx):
         of_topic = document(cx, "topic", "describe", topic)[0]["configs"]["leader.replication.throttled.replicas"]["value"]
         return of_topic, rows(cx, "source", "setting", "list", "--broker", 1, RATE) == [("broker",)]
 
+    def wait_for_all(what, holds):
+        """A command may ask any node that runs."""
+
+        def is_known():
+            views = [wire.metadata(node.port, [topic]) for node in cluster.running()]
+            return all(holds(view.topics[topic][1][0], view.brokers) for view in views)
+
+        eventually(tolerant(is_known), f"all nodes know that {what}", timeout_s=60)
+
     run(cx, *move, "--to", "1,9", "--dry-run", code=NOT_FOUND)
     assert "lower the number of replicas" in run(cx, *move, "--to", "1", code=REFUSED).error
     equal(rows(cx, "from to result", *move, "--to", "1,3", "--dry-run"), [([1, 2], [1, 3], "would be moved")])
@@ -190,9 +200,11 @@ def partitions_are_moved_and_leaders_elected(cx):
 
     file.write_text(json.dumps({"version": 1, "partitions": [{"topic": topic, "partition": 0, "replicas": [3, 1]}]}))
     equal(rows(cx, "to result", "cluster", "move", "--file", file, "--throttle", "1GiB"), [([3, 1], "moved")])
+    wait_for_all("the move has ended", lambda known, _: known.replicas == [3, 1])
     eventually(lambda: throttles() == ("", False), throttles)
     equal(rows(cx, "result", "cluster", "move", "--file", file), [("unchanged",)])
     equal(rows(cx, "before after", "cluster", "elect", "--preferred", "--all"), [(1, 3)])
+    wait_for_all("node 3 leads", lambda known, _: known.leader == 3)
     equal(document(cx, *elect, "--preferred"), [])
 
     def state():
@@ -203,7 +215,7 @@ def partitions_are_moved_and_leaders_elected(cx):
     run(cx, "produce", topic, "-v", "only node 3 has it")
     cluster[3].kill()
     cluster.come_back([cluster[1]])
-    eventually(tolerant(lambda: state().leader == -1), "the partition has no leader", timeout_s=60)
+    wait_for_all("node 1 is back and the partition has no leader", lambda known, brokers: known.leader == -1 and 1 in brokers)
     run(cx, *elect, "--preferred", code=UNHEALTHY)
     assert f"{topic}-0" in run(cx, *elect, "--unclean", code=REFUSED).error
     equal(rows(cx, "result", *elect, "--unclean", "--dry-run"), [("would be elected",)])
