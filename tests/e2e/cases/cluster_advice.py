@@ -34,7 +34,11 @@ def the_printed_command_gives_partitions_more_copies(cx):
     equal((note["severity"], note["count"]), ("NOTE", 3))
     commands.run(cx, *shlex.split(note["fix"].partition("chronik-server ")[2]), bootstrap=False)
     eventually(lambda: "TOO_FEW_COPIES" not in problems(cx), "the note is gone")
-    equal([len(partition.replicas) for partition in cx.cluster.partitions("orders").values()], [3] * 3)
+
+    def copies():
+        return [len(partition.replicas) for partition in cx.cluster.partitions("orders").values()]
+
+    eventually(lambda: copies() == [3] * 3, lambda: f"each partition has three copies: {copies()}")
 
 
 @case(nodes=3, only_chronik=True)
@@ -47,7 +51,7 @@ def a_wal_address_that_cannot_be_reached_is_named(cx):
     file.write_text(file.read_text().replace(wal, f"127.0.0.1:{free_port()}", 1))
     node.launch()
     assert f"the `wal` address {wal} of node 4" in problem(cx, "WAL_UNREACHABLE")["title"]
-    assert wal in problem(cx, "MOVING_PARTITIONS")["fix"]
+    eventually(lambda: wal in problem(cx, "MOVING_PARTITIONS")["fix"], "the advice for the move names the address")
     followed = cluster.command("add-node", 4, *addresses(node), "--timeout", "3s", code=STILL_RUNNING)
     assert f"waiting: other nodes cannot connect to the `wal` address {wal}" in followed.stdout, followed
 
@@ -99,6 +103,11 @@ def nodes_change_their_addresses_as_the_page_says(cx):
     topic = cx.topic(partitions=4)
     observer = cluster.add(4)
     observer.nodes = list(cluster.nodes)
+
+    def is_listed(node):
+        listed = cluster.command("list-nodes").stdout
+        return all(address in listed for address in addresses(node)[1::2])
+
     for node in (observer, cluster[1]):
         node.stop()
         node.port, node.wal_port, node.raft_port = free_port(), free_port(), free_port()
@@ -107,7 +116,6 @@ def nodes_change_their_addresses_as_the_page_says(cx):
         node.launch()
         node.wait_until_ready()
         cluster.wait_in_sync(topic)
-        listed = cluster.command("list-nodes").stdout
-        assert all(address in listed for address in addresses(node)[1::2]), listed
+        eventually(lambda node=node: is_listed(node), lambda: f"the new addresses are in {cluster.command('list-nodes').stdout}")
     produce_all(cx.producer(), topic, [(b"%d" % number, b"x") for number in range(40)])
     eventually(lambda: cluster.command("status", code=None).returncode == 0, "the cluster is healthy")

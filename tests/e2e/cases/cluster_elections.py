@@ -26,7 +26,7 @@ def a_short_disk_does_not_lead(cx):
     cluster.kill()
     restore(cluster[1], snapshot)
     cluster.come_back([cluster[1], cluster[3]])
-    until(lambda: len(wire.metadata(cluster[3].port).brokers) == 2, "node 2 is fenced")
+    until(lambda: sorted(wire.metadata(cluster[3].port).brokers) == [1, 3], "only node 2 is fenced")
     equal(cluster.partitions(pair, cluster[3])[0].leader, NO_LEADER, "the leader while only the short log has reported")
     cluster.come_back([cluster[2]])
     for topic in pair, triple:
@@ -57,7 +57,8 @@ def an_unclean_election_takes_the_longest_log(cx):
     write(cx, topic, VALUES[1:])
     cluster.kill()
     cluster.come_back([cluster[1], cluster[2]])
-    until(lambda: cluster.partitions(topic, cluster[2])[0].leader == NO_LEADER, "node 3 is fenced")
+    until(lambda: sorted(wire.metadata(cluster[2].port).brokers) == [1, 2], "only node 3 is fenced")
+    until(lambda: cluster.partitions(topic, cluster[2])[0].leader == NO_LEADER, "the partition has no leader")
 
     def elected():
         cx.admin().elect_leaders(ElectionType.UNCLEAN).result(30)

@@ -20,10 +20,15 @@ def a_recovered_copy_does_not_stop_the_majority(cx):
     # Also after a restart, which leaves both without a metadata leader for a moment.
     majority[0].kill()
     majority[0].start()
+    eventually(lambda: {2, 3} <= set(wire.metadata(majority[1].port).brokers), "both nodes of the majority are unfenced")
     equal(wire.create_topic(majority[1].port, "orders", 1, 2), 0)
 
+    # If the stranger answers too late, the status names it as a caller, without its address.
     for asked in (majority[0].bootstrap, cluster.bootstrap):
-        equal(problem(cx, "OTHER_CLUSTER", bootstrap=asked)["examples"], [stranger.bootstrap])
+        eventually(
+            lambda asked=asked: problem(cx, "OTHER_CLUSTER", bootstrap=asked)["examples"] == [stranger.bootstrap],
+            lambda asked=asked: f"the status names {stranger.bootstrap}: {problems(cx, bootstrap=asked)}",
+        )
     problem(cx, "OTHER_CLUSTER", bootstrap=stranger.bootstrap)
 
     stranger.kill()

@@ -4,7 +4,7 @@ import json
 import shutil
 
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
-from harness import commands, disk
+from harness import commands, disk, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.records import produce_all
@@ -81,6 +81,8 @@ def a_leader_without_its_end_resigns(cx):
     cluster.come_back([cluster[2]])
     cluster.wait_in_sync(topic)
     produce_all(cx.producer(), topic, [("next", "later")])
+    # Without node 2, node 1 can neither repair its segment nor raise its high watermark.
+    eventually(lambda: wire.fetch_from_replica(cluster[1].port, topic, 0, 0)[:2] == (0, 3), "node 1 serves all records", timeout_s=60)
     cluster[2].stop()
     equal(values(cx, topic), ["committed", "committed", "later"])
 
@@ -97,7 +99,7 @@ def a_single_node_names_the_way_out(cx):
     files[-1].unlink()
     node.start()
     eventually(lambda: f"{files[-1]} is damaged at byte 0: the file is missing" in node.log_path.read_text(), "the file is named")
-    assert "--accept-data-loss" in node.log_path.read_text()
+    eventually(lambda: "--accept-data-loss" in node.log_path.read_text(), "the way out is named")
     produce_all(cx.producer(), topic, [(None, "later")])
     assert "stop the node" in repair(cx, node, code=REFUSED).error
     node.stop()
