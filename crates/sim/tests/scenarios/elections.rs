@@ -259,6 +259,16 @@ fn every_unclean_election_takes_the_longest_log() {
     assert_eq!(asked.elect_unclean(), Ok(2), "the later epoch counts before the offset");
 }
 
+#[test]
+fn an_unclean_election_waits_for_a_node_that_is_about_to_register() {
+    let mut cluster = Cluster::new(&[1, 2, 3], 1).with("unclean.leader.election.enable", "true");
+    [1, 2, 3].into_iter().for_each(|id| cluster.fence(id));
+    cluster.restart(&[1]);
+    assert_eq!([cluster.report(1, FIRST, 0..1), cluster.wait(2_999)], [NO_LEADER; 2]);
+    cluster.restart(&[2]);
+    assert_eq!(cluster.report(2, FIRST, 0..99), 2);
+}
+
 /// A follower with 100 committed records of epoch 0 gets this answer. Returns the records that it refuses to remove.
 fn kept(verdict: Verdict, unclean_epoch: LeaderEpoch) -> Option<Range<Offset>> {
     let mut follower = Follower::follow(Following {

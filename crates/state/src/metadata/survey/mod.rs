@@ -186,14 +186,21 @@ impl Reports<'_> {
             return None;
         }
         if !self.have_committed_records() {
-            let is_coming = self.missing().any(|id| is_starting(self.image, id));
-            return allows_unclean.then_some(if is_coming { waits.short_ms } else { 0 });
+            return allows_unclean.then(|| self.unclean_wait_ms(waits));
         }
         if self.missing().next().is_none() || self.synced_candidates() > 1 || !upheld(Rule::OneReportIsNotEnough) {
             return Some(0);
         }
         let is_alone = self.received.len() == 1 && !self.have_all_candidates();
         Some(if is_alone && !allows_unclean { waits.long_ms } else { waits.short_ms })
+    }
+
+    fn unclean_wait_ms(&self, waits: Waits) -> i64 {
+        if self.missing().any(|id| is_starting(self.image, id)) {
+            return waits.short_ms;
+        }
+        // A node that restores the metadata majority causes the election, and registers only after it has begun.
+        if self.missing().any(|id| !self.partition.is_candidate(id)) { waits.short_ms / 5 } else { 0 }
     }
 
     fn waited_ms(&self, now_ms: TimestampMs) -> Option<i64> {
