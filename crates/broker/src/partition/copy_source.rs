@@ -17,7 +17,7 @@ use crate::node::{now_ms, steady_ms};
 /// A source that keeps growing is saved this often: each time costs two syncs on the thread of all followers.
 const SAVE_EVERY_MS: i64 = 5_000;
 
-/// What a follower knows of its source in one leadership.
+/// A follower's knowledge of its source in one leadership.
 #[derive(Default)]
 pub(super) struct Copying {
     /// The leader has not said yet whether it has the log of this source.

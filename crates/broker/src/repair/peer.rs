@@ -53,7 +53,7 @@ pub(super) struct Records {
     pub(super) high_watermark: Offset,
 }
 
-/// What the leader says of the end of this replica's log.
+/// The leader's answer about the end of this replica's log.
 pub(super) struct Compared {
     /// Where the epoch of the last record ends in the leader's log, if the leader does not have that record.
     pub(super) diverging: Option<EpochEnd>,
