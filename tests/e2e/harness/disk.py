@@ -51,11 +51,14 @@ def topic_id(cx, topic):
     return admin.describe_topics(TopicCollection([topic]))[topic].result(30).topic_id
 
 
-def on_disks(cluster, topic, topic_id, partitions):
-    """Compares what stopped nodes that were all in sync have of a topic."""
+def on_disks(cluster, topic, topic_id, partitions, empty=()):
+    """Compares what stopped nodes that were all in sync have of a topic. The partitions in `empty` never got a record."""
     findings = []
     for partition in range(partitions):
         logs = {node.node_id: batches(node, topic, topic_id, partition) for node in cluster.nodes}
+        if partition in empty:
+            findings += [f"partition {partition}: node {node} has batches that were never read" for node in logs if logs[node]]
+            continue
         if not all(logs.values()):
             findings.append(f"partition {partition}: nothing on the disks of some: { {node: len(log) for node, log in logs.items()} }")
             continue

@@ -143,9 +143,9 @@ class Rounds:
         ids = {topic.name: disk.topic_id(self.cx, topic.name) for topic in self.topics}
         self.cluster.stop()
         for topic in self.topics:
-            # In a short run nobody may have come by.
-            if any(topic.ends().values()):
-                verdict(disk.on_disks(self.cluster, topic.name, ids[topic.name], PARTITIONS))
+            # A client's sticky partitioner may leave a partition out, and a short run may leave a client out.
+            empty = [partition for partition, end in topic.ends().items() if end == 0]
+            verdict(disk.on_disks(self.cluster, topic.name, ids[topic.name], PARTITIONS, empty))
 
     def sentence(self, count, took_s):
         totals = self.totals
