@@ -124,13 +124,13 @@ pub(crate) fn explain(error: CompactError, config: &Config) -> (Problem, Exit) {
     match error {
         CompactError::NotFound(_) => {
             let fix = "give the data directory of a node, -d DIR, or its configuration file, -c FILE";
-            (problem(Code::Start).why("the directory contains no node.properties").fix(fix), Exit::NotFound)
+            (problem(Code::NoDataDirectory).why("the directory contains no node.properties").fix(fix), Exit::NotFound)
         }
         CompactError::Denied(_) => (problem(Code::Denied).fix("run the command as the user who runs the node, or as root"), Exit::Denied),
         CompactError::InUse(_) => {
             let why = "two processes that write to the same log would corrupt it";
             let fix = "retry once the node has started, or stop the node: a clean stop compacts as well";
-            (problem(Code::Start).why(why).fix(fix), Exit::Refused)
+            (problem(Code::DirectoryInUse).why(why).fix(fix), Exit::Refused)
         }
         CompactError::Failed(_) => {
             let fix = "check the log of the node and the disk (df, dmesg)";

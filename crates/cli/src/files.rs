@@ -34,7 +34,7 @@ pub(crate) fn require_absent(path: &Path, fix: &str) -> Result<(), Failure> {
     if path.symlink_metadata().is_err() {
         return Ok(());
     }
-    let problem = Problem::error(Code::File, format!("{} exists already", path.display()))
+    let problem = Problem::error(Code::FileExists, format!("{} exists already", path.display()))
         .why("this command overwrites no file; nothing was changed");
     Err(Failure::new(problem.fix(fix), Exit::Refused))
 }

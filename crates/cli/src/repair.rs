@@ -43,7 +43,7 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
             if *accept_data_loss || found.is_empty() {
                 return Exit::Done;
             }
-            let problem = Problem::error(Code::Start, format!("damaged segments: {}", found.len()))
+            let problem = Problem::error(Code::Damaged, format!("damaged segments: {}", found.len()))
                 .why("their records can be lost for good, so they are given up only with --accept-data-loss")
                 .fix(
                     "if another replica has the records, start the node: it copies them. Otherwise put the files \
@@ -52,7 +52,7 @@ pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
             (problem, Exit::Refused)
         }
         Err(CompactError::InUse(path)) => {
-            let problem = Problem::error(Code::Start, format!("{} is in use", path.display()))
+            let problem = Problem::error(Code::DirectoryInUse, format!("{} is in use", path.display()))
                 .why("two processes that write to the same log would corrupt it")
                 .fix("stop the node, and run the command again");
             (problem, Exit::Refused)

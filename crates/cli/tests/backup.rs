@@ -7,9 +7,9 @@ use common::Workplace;
 #[test]
 fn a_store_that_is_not_given_or_not_there_is_named() {
     let workplace = Workplace::new();
-    workplace.run(&["backup", "list"], &[]).says(3, &["[CHK0602]", "--store"]);
+    workplace.run(&["backup", "list"], &[]).says(3, &["[CHK0115]", "--store"]);
     workplace.run(&["backup", "list", "--store", "absent"], &[]).says(4, &["[CHK0601]", "absent is not available"]);
-    workplace.run(&["backup", "verify", "--store", "."], &[]).says(6, &["has no backup"]);
+    workplace.run(&["backup", "verify", "--store", "."], &[]).says(6, &["[CHK0602]", "has no backup"]);
     workplace.run(&["backup", "delete", "--store", "."], &[]).says(2, &["--keep"]);
 }
 

@@ -236,7 +236,7 @@ fn more_replicas_than_nodes() {
         ],
     );
     let texts =
-        ["error[CHK0207]: min_insync_replicas 3 is above the replication factor, which is 2", "lower it to at most 2"];
+        ["error[CHK0210]: min_insync_replicas 3 is above the replication factor, which is 2", "lower it to at most 2"];
     refused(&three("node_id = 1\nreplication_factor = 2\nmin_insync_replicas = 3"), &texts);
     refused(&three("node_id = 1\nmin_insync_replicas = 4"), &["the replication factor, which is 3"]);
     refused("replication_factor = 3\n", &["replication_factor 3 is above the number of nodes: this is a single node"]);

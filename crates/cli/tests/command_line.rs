@@ -175,7 +175,7 @@ fn variables_of_a_cluster_are_not_passed_over_by_a_single_node() {
         ("CHRONIK_CLUSTER_DISCOVERY_MODE", "static", ["error[CHK0201]: `cluster.discovery.mode` applies only to the nodes of a cluster", "[[peers]]"]),
         ("CHRONIK_CLUSTER_DNS_SERVICE", "x", ["error[CHK0201]: `cluster.discovery.dns_service` applies only to the nodes of a cluster", "CHRONIK_CLUSTER_PEERS"]),
         ("CHRONIK_RAFT_ADDR", "localhost:1", ["error[CHK0201]: `node.addresses.raft` applies only to", "CHRONIK_RAFT_ADDR"]),
-        ("CHRONIK_RAFT_PEERS", "2@x:1", ["warning[CHK0301]: CHRONIK_RAFT_PEERS is an old name; it still works", "error[CHK0203]: `node_id` is not set, so this node could be any of [2]"]),
+        ("CHRONIK_RAFT_PEERS", "2@x:1", ["warning[CHK0301]: CHRONIK_RAFT_PEERS is an old name; it still works", "error[CHK0209]: `node_id` is not set, so this node could be any of [2]"]),
     ] {
         Workplace::new().run(&["start"], &[(name, value)]).says(3, &texts);
     }

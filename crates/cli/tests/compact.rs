@@ -77,7 +77,7 @@ fn the_log_of_a_node_that_was_killed_is_compacted_in_its_place() {
 #[test]
 fn what_is_no_node_or_is_in_use_is_not_touched() {
     let workplace = Workplace::new();
-    workplace.run(&["compact"], &[]).says(6, &["data is not the data directory of a node"]);
+    workplace.run(&["compact"], &[]).says(6, &["[CHK0408]", "data is not the data directory of a node"]);
     assert!(!workplace.path().join("data").exists(), "nothing was made");
     let ended = server(&workplace);
     ended.signal("TERM");
@@ -85,7 +85,7 @@ fn what_is_no_node_or_is_in_use_is_not_touched() {
     // As a node that opens its log: it has the directory, and does not listen yet.
     let lock = File::open(workplace.path().join("data/lock")).expect("the node left it");
     lock.lock().expect("nobody has it");
-    workplace.run(&["compact"], &[]).says(7, &["data is in use by a process that does not accept commands"]);
+    workplace.run(&["compact"], &[]).says(7, &["[CHK0404]", "data is in use by a process that does not accept commands"]);
     drop(lock);
     workplace.run(&["compact"], &[]).says(0, &[]);
 }

@@ -145,7 +145,7 @@ fn what_does_not_go_together_is_refused() {
     refused(
         &["--dev", "--kafka-port", "1"],
         3,
-        &["error[CHK0302]: --kafka-port cannot be used with --dev", "--first-ports"],
+        &["error[CHK0113]: --kafka-port cannot be used with --dev", "--first-ports"],
     );
     refused(
         &["--dev", "--bind", "127.0.0.1:9"],
@@ -157,7 +157,7 @@ fn what_does_not_go_together_is_refused() {
     refused(
         &["--dev", "--data-dir", "/dev/null"],
         1,
-        &["error[CHK0401]: cannot create the data directory: ", "give a writable directory: --data-dir DIR"],
+        &["error[CHK0406]: cannot create the data directory: ", "give a writable directory: --data-dir DIR"],
     );
     refused(&["--dev", "--first-ports", "1:2:3"], 3, &["error[CHK0106]: --first-ports: `1:2:3` is not four ports"]);
     refused(&["--dev", "--first-ports", "1:2:3:0"], 3, &["KAFKA:WAL:RAFT:HTTP"]);

@@ -10,8 +10,9 @@ use common::server::Server;
 #[test]
 fn an_authority_is_not_overwritten() {
     let workplace = Workplace::new();
+    workplace.run(&["certs", "renew", "node1"], &[]).says(6, &["error[CHK0509]"]);
     workplace.run(&["certs", "create"], &[]).says(0, &[]);
-    workplace.run(&["certs", "create"], &[]).says(7, &["error[CHK0509]: certs/ca.crt exists already", "certs renew"]);
+    workplace.run(&["certs", "create"], &[]).says(7, &["error[CHK0512]: certs/ca.crt exists already", "certs renew"]);
 }
 
 #[test]
@@ -21,7 +22,7 @@ fn a_login_at_a_plain_listener_and_a_password_in_an_argument_are_named() {
     let login = "-X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=PLAIN -X sasl.username=a -X sasl.password=b";
     let line = format!("topic list -b 127.0.0.1:{} {login}", server.port);
     let run = workplace.run(&line.split(' ').collect::<Vec<_>>(), &[]);
-    run.says(3, &["warning[CHK0114]: -X sasl.password", "error[CHK0510]", "the listener does not use SASL"]);
+    run.says(3, &["warning[CHK0116]: -X sasl.password", "error[CHK0510]", "the listener does not use SASL"]);
 }
 
 #[test]

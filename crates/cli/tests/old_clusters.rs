@@ -83,7 +83,7 @@ fn a_list_that_says_too_little() {
     let check = |arguments: &[&str], texts: &[&str]| {
         Workplace::new().run(&[&["config", "check"], arguments].concat(), &[]).says(3, texts);
     };
-    check(&["--peers", "2@x:1"], &["error[CHK0203]: `node_id` is not set, so this node could be any of [2]"]);
+    check(&["--peers", "2@x:1"], &["error[CHK0209]: `node_id` is not set, so this node could be any of [2]"]);
     check(
         &["--peers", "x:1"],
         &["error[CHK0106]: --peers: `x:1` has no node ID: write id@host:port", "use [[peers]] in the file"],

@@ -108,7 +108,7 @@ fn what_cannot_hold_together_is_refused_with_the_fix() {
     refused(
         "replication_factor = 3\n[replication]\nfollowers = [\"a:1\"]\n",
         &[
-            "error[CHK0207]: `replication_factor` has no effect on a leader with `followers`",
+            "error[CHK0113]: `replication_factor` has no effect on a leader with `followers`",
             "every follower holds a replica of every partition",
         ],
     );
@@ -116,7 +116,7 @@ fn what_cannot_hold_together_is_refused_with_the_fix() {
     assert_eq!(once.stderr.matches("error[").count(), 1, "one thing is told once: {}", once.stderr);
     refused(
         "min_insync_replicas = 3\n[replication]\nfollowers = [\"a:1\"]\n",
-        &["error[CHK0207]: min_insync_replicas 3 is above the replication factor, which is 2"],
+        &["error[CHK0210]: min_insync_replicas 3 is above the replication factor, which is 2"],
     );
 }
 

@@ -94,3 +94,19 @@ fn input_that_cannot_be_used_is_no_error_of_the_configuration() {
     place.run(&["group", "reset", "g", "--from-file", "missing"]).says(2, &["error[CHK0508]"]);
     place.run(&["topic", "set", "t"]).says(2, &["error[CHK0508]"]);
 }
+
+#[test]
+fn output_that_cannot_be_written_has_its_own_code() {
+    let place = Place::new();
+    let full = std::fs::File::options().write(true).open("/dev/full").expect("Linux has it");
+    let mut consumer = place.command(&["consume", "t", "--from", "start", "--exit"]);
+    Run::from(consumer.stdout(full).output().expect("the binary runs")).says(1, &["error[CHK0511]"]);
+}
+
+#[test]
+fn a_restore_over_an_existing_topic_is_not_reported_as_a_damaged_backup() {
+    let place = Place::new();
+    std::fs::create_dir(place.workplace.path().join("store")).expect("a directory can be created");
+    place.run(&["backup", "create", "--store", "store"]).says(0, &[]);
+    place.run(&["backup", "restore", "--store", "store"]).says(7, &["error[CHK0603]: topic `t` exists"]);
+}

@@ -127,7 +127,7 @@ fn a_port_that_is_taken_is_said_with_the_fix() {
     let run = workplace.run(&["start", "--bind", &address], &[]);
     run.says(
         1,
-        &["error[CHK0401]: cannot listen on", &address, "why ", "Another process uses this port", "fix ", "--bind"],
+        &["error[CHK0403]: cannot listen on", &address, "why ", "Another process uses this port", "fix ", "--bind"],
     );
     assert!(!workplace.path().join("data").exists(), "nothing is made before the port is had");
 }
@@ -139,7 +139,7 @@ fn a_data_directory_serves_one_node() {
     workplace.run(&["start", "--bind", "127.0.0.1:0"], &[]).says(
         1,
         &[
-            "error[CHK0401]",
+            "error[CHK0404]",
             "is in use by another process",
             "why   two nodes that write to the same log",
             "fix   stop the other node",
@@ -151,7 +151,7 @@ fn a_data_directory_serves_one_node() {
 fn a_data_directory_that_cannot_be_is_said_with_the_fix() {
     let workplace = Workplace::with_file("");
     let run = workplace.run(&["start", "--bind", "127.0.0.1:0", "-d", "chronik.toml"], &[]);
-    run.says(1, &["error[CHK0401]", "why   the node stores all of its data", "fix   chronik.toml is not a directory"]);
+    run.says(1, &["error[CHK0406]", "why   the node stores all of its data", "fix   chronik.toml is not a directory"]);
 }
 
 #[test]
@@ -161,7 +161,24 @@ fn a_data_directory_belongs_to_one_node_id() {
     server.signal("TERM");
     assert_eq!(server.wait().1, Some(0));
     let run = workplace.run(&["start", "--bind", "127.0.0.1:0"], &[("CHRONIK_NODE_ID", "5")]);
-    run.says(1, &["error[CHK0401]", "belongs to node 1", "why ", "fix   set node_id = 1"]);
+    run.says(1, &["error[CHK0405]", "belongs to node 1", "why ", "fix   set node_id = 1"]);
+}
+
+#[test]
+fn a_data_directory_without_its_identity_is_damaged() {
+    let workplace = Workplace::new();
+    let server = Server::start(&workplace, &["-d", "data"], &[]);
+    server.signal("TERM");
+    assert_eq!(server.wait().1, Some(0));
+    std::fs::remove_file(workplace.path().join("data/node.properties")).expect("the node wrote it");
+    let run = workplace.run(&["start", "--bind", "127.0.0.1:0"], &[]);
+    run.says(1, &["error[CHK0407]", "node.properties is missing"]);
+}
+
+#[test]
+fn a_node_does_not_start_without_its_audit_file() {
+    let run = Workplace::new().run(&["start", "--bind", "127.0.0.1:0"], &[("CHRONIK_AUDIT__FILE", "absent/audit.log")]);
+    run.says(1, &["error[CHK0401]: cannot open the audit file absent/audit.log"]);
 }
 
 #[test]
@@ -179,10 +196,10 @@ fn descriptors_are_taken_as_far_as_the_system_allows() {
 fn a_machine_that_refuses_a_process_its_means_is_told_from_a_broker_that_fails() {
     let workplace = Workplace::new();
     for (arguments, what, fix) in [
-        (&["start", "--bind", "127.0.0.1:0"][..], "error[CHK0401]: the system could not create a thread or an event queue: ", "fix   check "),
-        (&["start", "--dev", "--data-dir", "dev", "--first-ports", "23801:23811:23821:23831"], "error[CHK0401]: the system could not create a process or an event queue: ", "fix   check "),
-        (&["cluster", "status", "-b", "127.0.0.1:1"], "error[CHK0504]: the operating system could not create an event queue: ", "fix   check "),
-        (&["bench", "produce", "-b", "127.0.0.1:1"], "error[CHK0505]: ", "fix   check "),
+        (&["start", "--bind", "127.0.0.1:0"][..], "error[CHK0409]: the system could not create a thread or an event queue: ", "fix   check "),
+        (&["start", "--dev", "--data-dir", "dev", "--first-ports", "23801:23811:23821:23831"], "error[CHK0409]: the system could not create a process or an event queue: ", "fix   check "),
+        (&["cluster", "status", "-b", "127.0.0.1:1"], "error[CHK0409]: the operating system could not create an event queue: ", "fix   check "),
+        (&["bench", "produce", "-b", "127.0.0.1:1"], "error[CHK0409]: ", "fix   check "),
     ] {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", "ulimit -n 4 && exec \"$0\" \"$@\"", env!("CARGO_BIN_EXE_chronik-server")]).args(arguments);

@@ -32,5 +32,5 @@ fn an_incomplete_login_is_refused_before_a_connection_is_made() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
     let address = silent.local_addr().expect("bound").to_string();
     let run = Workplace::new().run(&["topic", "list", "-b", &address, "-X", "security.protocol=SASL_PLAINTEXT"], &[]);
-    run.says(3, &["[CHK0109]", "sasl.mechanism is missing"]);
+    run.says(3, &["[CHK0115]", "sasl.mechanism is missing"]);
 }

@@ -59,7 +59,7 @@ async fn remove(arguments: &RemoveArguments, cluster: &Cluster) -> Result<Exit, 
     let existing = requests::describe(cluster).await?;
     let acls: Vec<&Acl> = existing.iter().filter(|acl| arguments.common.selection.names(acl)).collect();
     if acls.is_empty() && !arguments.if_exists {
-        let problem = Problem::error(Code::Refused, "no ACL matches")
+        let problem = Problem::error(Code::NoTopic, "no ACL matches")
             .why("the options must name the ACL as it was added, with --prefixed and --deny")
             .fix("list the ACLs: chronik-server acl list");
         return Err(Failure::new(problem, Exit::NotFound));

@@ -6,7 +6,7 @@ use futures_util::{StreamExt, stream};
 use serde_json::{Value as Json, json};
 
 use super::arguments::ListArguments;
-use super::failure;
+use super::unreadable;
 use crate::arguments::Output;
 use crate::connection::Failure;
 use crate::exit::Exit;
@@ -40,7 +40,7 @@ impl Catalogue {
     /// Returns all summaries, for a choice that an unreadable one could falsify.
     pub(super) fn complete(mut self) -> Result<Vec<Summary>, Failure> {
         let fix = "name the backup by its ID, or first delete the unreadable one by its ID";
-        self.unreadable.pop().map_or(Ok(self.summaries), |error| Err(failure(Exit::Failed, &error.to_string(), fix)))
+        self.unreadable.pop().map_or(Ok(self.summaries), |error| Err(unreadable(Exit::Failed, &error.to_string(), fix)))
     }
 }
 
@@ -53,7 +53,7 @@ pub(super) async fn manifest(repository: &Repository, id: Option<&str>) -> Resul
 /// `which` completes "has no backup".
 pub(super) fn no_backup(repository: &Repository, which: &str) -> Failure {
     let what = format!("{} has no backup {which}", repository.store.url());
-    failure(Exit::NotFound, what.trim_end(), "list the backups: chronik-server backup list")
+    unreadable(Exit::NotFound, what.trim_end(), "list the backups: chronik-server backup list")
 }
 
 pub(super) async fn list(arguments: &ListArguments, repository: &Repository) -> Result<Exit, Failure> {

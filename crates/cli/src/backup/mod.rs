@@ -126,6 +126,11 @@ async fn until_interrupted<T>(work: LocalBoxFuture<'_, Result<T, Failure>>) -> R
 }
 
 fn failure(exit: Exit, what: &str, fix: &str) -> Failure {
+    Failure::new(Problem::error(Code::BackupFailed, escaped(what)).fix(fix), exit)
+}
+
+/// Returns the failure for a backup that is missing, damaged, or of an unknown format.
+fn unreadable(exit: Exit, what: &str, fix: &str) -> Failure {
     Failure::new(Problem::error(Code::Backup, escaped(what)).fix(fix), exit)
 }
 
@@ -141,12 +146,12 @@ impl From<BackupError> for Failure {
         let what = error.to_string();
         match error {
             BackupError::Store(error) => error.into(),
-            BackupError::Missing(_) | BackupError::Damaged { .. } => failure(
+            BackupError::Missing(_) | BackupError::Damaged { .. } => unreadable(
                 Exit::Failed,
                 &what,
                 "use another backup; if the cluster still has the records, run: chronik-server backup create --full",
             ),
-            BackupError::Version { .. } => failure(Exit::Failed, &what, "use a newer version of chronik-server"),
+            BackupError::Version { .. } => unreadable(Exit::Failed, &what, "use a newer version of chronik-server"),
             BackupError::Busy(_) => {
                 let minutes = LEASE_DURATION.as_secs() / 60;
                 failure(

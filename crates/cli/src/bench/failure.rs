@@ -25,7 +25,7 @@ pub(super) fn explain(error: LoadError) -> Failure {
             Exit::NotFound,
         ),
         LoadError::EmptyTopic(_) => (
-            problem(Code::NoTopic).fix("omit --topic: the run then creates and fills a topic, and deletes it at the end"),
+            problem(Code::Load).fix("omit --topic: the run then creates and fills a topic, and deletes it at the end"),
             Exit::NotFound,
         ),
         LoadError::Load(_) => (
@@ -33,7 +33,7 @@ pub(super) fn explain(error: LoadError) -> Failure {
             Exit::Usage,
         ),
         LoadError::Machine(_) => (
-            problem(Code::Load)
+            problem(Code::SystemLimit)
                 .why("the operating system of this machine refused a resource that the load needs")
                 .fix("check the limits of this machine (ulimit -u, ulimit -n)"),
             Exit::Failed,
@@ -97,7 +97,7 @@ mod tests {
             source: ClientError::ResponseLength(-1).into(),
         };
         for (error, what, why, fix) in [
-            (LoadError::EmptyTopic("t".to_owned()), "[CHK0502]: topic `t` has no records", "", "omit --topic"),
+            (LoadError::EmptyTopic("t".to_owned()), "[CHK0505]: topic `t` has no records", "", "omit --topic"),
             (leader(), "[CHK0501]: cannot connect to b:9092", "the leader of a partition", "limit of connections"),
             (foreign.into(), "[CHK0504]: Metadata at b:9092: ", "not one of Kafka's protocol", "name a listener"),
             (

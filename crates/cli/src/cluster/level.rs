@@ -81,7 +81,7 @@ async fn levels(cluster: &Cluster, name: &str) -> Result<(i16, RangeInclusive<i1
     let finalized = response.finalized_features.iter().find(|feature| feature.name.as_str() == name);
     let Some(supported) = response.supported_features.iter().find(|feature| feature.name.as_str() == name) else {
         let names: Vec<&str> = response.supported_features.iter().map(|feature| feature.name.as_str()).collect();
-        let problem = Problem::error(Code::Refused, format!("the metadata leader has no feature `{}`", escaped(name)))
+        let problem = Problem::error(Code::NoTopic, format!("the metadata leader has no feature `{}`", escaped(name)))
             .fix(format!("upgrade all nodes first, or give --feature with one of: {}", escaped(&names.join(", "))));
         return Err(Failure::new(problem, Exit::NotFound));
     };

@@ -43,7 +43,7 @@ pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags) -> Exit {
         Ok(runtime) => runtime,
         Err(error) => {
             print::problems(&[Problem::error(
-                Code::Broken,
+                Code::SystemLimit,
                 format!("the operating system could not create an event queue: {error}"),
             )
             .fix("check the limits of this machine (ulimit -n)")]);

@@ -87,15 +87,16 @@ fn confirm() -> Result<(), Failure> {
 
 fn explain(error: RecoverError, disk_fix: &str) -> Failure {
     // Errors of the storage go on with advice for a node that starts.
-    let problem = Problem::error(Code::Start, error.to_string().lines().next().unwrap_or_default());
+    let what = error.to_string().lines().next().unwrap_or_default().to_owned();
     match error {
         RecoverError::NotFound(_) => {
             let fix = "give the data_dir of a surviving node, and check that its disk is mounted";
+            let problem = Problem::error(Code::NoDataDirectory, what);
             Failure::new(problem.why("it contains no node.properties").fix(fix), Exit::NotFound)
         }
         RecoverError::Refused(refusal) => {
             Failure::new(Problem::error(Code::Refused, refusal.what).why(refusal.why).fix(refusal.fix), Exit::Refused)
         }
-        RecoverError::Disk { .. } => Failure::new(problem.fix(disk_fix), Exit::Failed),
+        RecoverError::Disk { .. } => Failure::new(Problem::error(Code::Disk, what).fix(disk_fix), Exit::Failed),
     }
 }

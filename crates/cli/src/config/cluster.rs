@@ -217,7 +217,7 @@ fn replicas(settings: &Settings, nodes: usize) -> Vec<Problem> {
     if let Some(in_sync) = given(settings, &schema::MIN_INSYNC_REPLICAS).filter(|in_sync| *in_sync > factor) {
         problems.push(
             Problem::error(
-                Code::Replicas,
+                Code::InSyncReplicas,
                 format!("min_insync_replicas {in_sync} is above the replication factor, which is {factor}"),
             )
             .at(place_of(&in_sync_entry.origin, &in_sync.to_string()))

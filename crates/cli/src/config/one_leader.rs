@@ -110,7 +110,7 @@ fn both(settings: &Settings) -> Problem {
 fn factor(settings: &Settings) -> Option<Problem> {
     settings.entry(&schema::REPLICATION_FACTOR).value.as_ref()?;
     Some(
-        Problem::error(Code::Replicas, "`replication_factor` has no effect on a leader with `followers`")
+        Problem::error(Code::Contradiction, "`replication_factor` has no effect on a leader with `followers`")
             .at(place(settings, &schema::REPLICATION_FACTOR))
             .why("every follower holds a replica of every partition")
             .fix("remove it; `min_insync_replicas` sets how many nodes must have a record before it is acknowledged"),

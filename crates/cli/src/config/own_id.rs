@@ -52,7 +52,7 @@ fn by_address(peers: &[&Peer], layers: &[Layer]) -> Result<(i32, String), Proble
         ),
     };
     let what = format!("`node_id` is not set, so this node could be any of {:?}", ids(candidates));
-    Err(Problem::error(Code::NodeNotListed, what).why(why).fix(format!("{SET_IT},\nor {fix}")))
+    Err(Problem::error(Code::NodeIdUnknown, what).why(why).fix(format!("{SET_IT},\nor {fix}")))
 }
 
 /// Returns whether the hosts and ports that the layers give for listening agree with the addresses of `peer`.

@@ -229,7 +229,7 @@ fn not_listed(peers: &[Peer], node_id: &Entry) -> Option<Problem> {
     let ids = ids?;
     if node_id.origin == Origin::Default {
         return Some(
-            Problem::error(Code::NodeNotListed, format!("`node_id` is not set, so this node could be any of {ids:?}"))
+            Problem::error(Code::NodeIdUnknown, format!("`node_id` is not set, so this node could be any of {ids:?}"))
                 .why("two nodes with the same ID would take each other's place in the cluster")
                 .fix("write node_id = N at the top of the file, or set CHRONIK_NODE_ID=N on each node and use the same file on all nodes"),
         );

@@ -1,5 +1,6 @@
 //! The reference pages of `docs/operate/configuration.md`, made from the schema and held against it.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
@@ -12,7 +13,7 @@ fn the_reference_page_is_current() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate/configuration.md");
     let page = std::fs::read_to_string(&path).expect("the page is there");
     let mut current = page.clone();
-    for (name, content) in [("live keys", live_keys()), ("keys", keys()), ("old names", old_names()), ("codes", codes())] {
+    for (name, content) in [("live keys", live_keys()), ("keys", keys()), ("old names", old_names())] {
         current = with_section(&current, name, &content);
     }
     if std::env::var_os("UPDATE_DOCS").is_some() {
@@ -25,12 +26,15 @@ fn the_reference_page_is_current() {
 }
 
 #[test]
-fn every_error_has_its_line_of_advice() {
+fn error_codes_are_listed_in_order_each_with_its_own_cause() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate/troubleshooting.md");
     let page = std::fs::read_to_string(&path).expect("the page is there");
-    for code in Code::ALL {
-        assert!(page.contains(&format!("| CHK{:04} |", *code as u16)), "{code:?} is not on the page");
-    }
+    let rows: Vec<(&str, &str)> = page.lines().filter_map(|line| line.strip_prefix("| CHK")?.split_once(" | ")).collect();
+    let declared: Vec<String> = Code::ALL.iter().map(|code| format!("{:04}", *code as u16)).collect();
+    assert!(declared.windows(2).all(|pair| pair[0] < pair[1]), "the codes are not in ascending order: {declared:?}");
+    assert_eq!(rows.iter().map(|(number, _)| *number).collect::<Vec<_>>(), declared, "the page lists other codes");
+    let causes: BTreeSet<&str> = rows.iter().filter_map(|(_, rest)| rest.split(" | ").next()).collect();
+    assert_eq!(causes.len(), rows.len(), "two codes have the same cause");
 }
 
 /// `page` with what stands between the marks of `name` replaced.
@@ -96,12 +100,4 @@ fn old_names() -> String {
 /// In backticks, unless parts of the text are.
 fn as_code(text: &str) -> String {
     if text.contains('`') { text.to_owned() } else { format!("`{text}`") }
-}
-
-fn codes() -> String {
-    let mut page = "| code | meaning |\n|---|---|\n".to_owned();
-    for code in Code::ALL {
-        let _ = writeln!(page, "| CHK{:04} | {} |", *code as u16, code.about());
-    }
-    page
 }

@@ -81,7 +81,7 @@ pub(crate) fn of_command(
     }
     config.ok_or_else(|| {
         let fix = "add --store s3://BUCKET/PREFIX or --store DIRECTORY, or a --config file that sets `tier.url`";
-        problems.push(Problem::error(Code::Backup, "no store is given").fix(fix));
+        problems.push(Problem::error(Code::Missing, "no store is given").fix(fix));
         problems
     })
 }

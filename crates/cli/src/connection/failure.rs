@@ -39,7 +39,7 @@ impl Failure {
     pub(crate) fn machine(error: &io::Error) -> Failure {
         let what = format!("the operating system could not create an event queue: {error}");
         Failure::new(
-            Problem::error(Code::Broken, what).fix("check the limits of this machine (ulimit -n)"),
+            Problem::error(Code::SystemLimit, what).fix("check the limits of this machine (ulimit -n)"),
             Exit::Failed,
         )
     }

@@ -45,7 +45,7 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
     let mechanism =
         Mechanism::ALL.into_iter().find(|found| *found != Mechanism::OauthBearer && is_enabled(found.name()));
     let (mechanism, file) = mechanism.zip(text(&keys::ADMIN_PASSWORD_FILE)).ok_or_else(|| {
-        Problem::error(Code::EmptyValue, "the node requires a login, and its configuration has no password for one")
+        Problem::error(Code::Missing, "the node requires a login, and its configuration has no password for one")
             .fix("give --client-config FILE, or set `admin_user` and `admin_password_file` in [sasl]")
     })?;
     let password = Secret::read(Path::new(&file)).map_err(|error| unusable(&error))?;

@@ -41,7 +41,7 @@ pub(super) fn warnings(properties: &Properties, file: Option<&Path>) -> Vec<Prob
     let token_file = properties.value(TOKEN_URL).and_then(|url| url.strip_prefix("file:")).map(Path::new);
     let files = [file.filter(|_| !in_file.is_empty()), tls::key_file(properties), token_file].into_iter().flatten();
     let listed = in_arguments.iter().map(|name| {
-        Problem::warning(Code::ExposedSecret, format!("-X {name} shows a secret in the list of processes"))
+        Problem::warning(Code::SecretArgument, format!("-X {name} shows a secret in the list of processes"))
             .fix("write it into a file for --client-config")
     });
     let unused = (is_configured(properties) && properties.value(PROTOCOL).is_none()).then(|| {
@@ -69,7 +69,7 @@ impl Given<'_> {
 fn sasl(properties: &Properties) -> Result<Sasl, Problem> {
     let mechanism = one_of(properties, &[MECHANISM, "sasl.mechanisms"], Mechanism::NAMES)?;
     let mechanism = mechanism.and_then(Mechanism::from_name).ok_or_else(|| {
-        Problem::error(Code::EmptyValue, format!("{MECHANISM} is missing"))
+        Problem::error(Code::Missing, format!("{MECHANISM} is missing"))
             .why("Kafka's default is GSSAPI (Kerberos), which this program does not support")
             .fix(format!("set it to one of {}", Mechanism::NAMES.join(", ")))
     })?;
@@ -85,7 +85,7 @@ fn sasl(properties: &Properties) -> Result<Sasl, Problem> {
         (Mechanism::OauthBearer, _) => oauth(&given),
         (Mechanism::Plain, Some((user, password))) => Ok(Sasl::Plain { user: user.to_owned(), password }),
         (Mechanism::Scram(hash), Some((user, password))) => Ok(Sasl::scram(hash, user, password)),
-        (_, None) => Err(Problem::error(Code::EmptyValue, format!("{} needs a user and a password", mechanism.name()))
+        (_, None) => Err(Problem::error(Code::Missing, format!("{} needs a user and a password", mechanism.name()))
             .fix("set sasl.username and sasl.password, or `username` and `password` in sasl.jaas.config")),
     }
 }

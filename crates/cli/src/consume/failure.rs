@@ -21,7 +21,7 @@ pub(super) fn of_end(ended: Ended, is_short: bool) -> Result<Exit, Failure> {
 }
 
 pub(super) fn of_output(error: &io::Error) -> Failure {
-    let problem = Problem::error(Code::Data, format!("cannot write to standard output: {error}"));
+    let problem = Problem::error(Code::Output, format!("cannot write to standard output: {error}"));
     Failure::new(problem.fix("look at the disk or the program that reads it"), Exit::Failed)
 }
 

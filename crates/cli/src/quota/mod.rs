@@ -76,7 +76,7 @@ async fn delete(
     let (present, absent): (Vec<&str>, Vec<&str>) = names.iter().partition(|name| limits.contains_key(**name));
     if !if_exists && (present.is_empty() || !absent.is_empty()) {
         let what = absent.first().map_or("no quota is set".to_owned(), |name| format!("{name} is not set"));
-        let problem = Problem::error(Code::Refused, format!("{what} for exactly this user, client id or address"));
+        let problem = Problem::error(Code::NoTopic, format!("{what} for exactly this user, client id or address"));
         return Err(Failure::new(problem.fix("list the quotas: chronik-server quota list"), Exit::NotFound));
     }
     if !present.is_empty() {

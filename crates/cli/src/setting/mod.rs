@@ -116,7 +116,7 @@ fn unknown(name: &str, configs: &Configs) -> Failure {
         None => "list the names: chronik-server setting list --all, with the same scope".to_owned(),
     };
     Failure::new(
-        Problem::error(Code::Refused, format!("there is no setting `{}`", escaped(name))).fix(fix),
+        Problem::error(Code::NoTopic, format!("there is no setting `{}`", escaped(name))).fix(fix),
         Exit::NotFound,
     )
 }

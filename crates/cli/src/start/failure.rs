@@ -10,7 +10,7 @@ use crate::config::problem::{Code, Problem};
 
 /// Explains what happened to a node with this configuration, why, and what to do about it.
 pub(crate) fn explain(error: &RunError, config: &Config) -> Problem {
-    match error {
+    let problem = match error {
         RunError::Start(StartError::Storage(error)) => storage(error, config),
         RunError::Start(StartError::Identity(IdentityError::Io { path, source })) => disk(error, path, source),
         RunError::Start(StartError::Mark(_)) => problem(error)
@@ -20,6 +20,23 @@ pub(crate) fn explain(error: &RunError, config: &Config) -> Problem {
             .why("a node needs threads, and a file descriptor for each file and connection")
             .fix("check the limits of this machine (ulimit -u, ulimit -n)"),
         _ => in_three_parts(error),
+    };
+    Problem { code: code(error), ..problem }
+}
+
+fn code(error: &RunError) -> Code {
+    let RunError::Start(error) = error else { return Code::Start };
+    match error {
+        StartError::Listen { .. } => Code::Listen,
+        StartError::Storage(StorageError::Locked { .. }) => Code::DirectoryInUse,
+        StartError::Identity(IdentityError::OtherNode { .. }) => Code::OtherDirectory,
+        StartError::Storage(StorageError::Io { .. })
+        | StartError::Identity(IdentityError::Io { .. })
+        | StartError::Mark(_) => Code::Disk,
+        StartError::Storage(StorageError::Damaged { .. } | StorageError::Lost { .. })
+        | StartError::Identity(IdentityError::Unreadable { .. } | IdentityError::Missing { .. }) => Code::Damaged,
+        StartError::System(_) => Code::SystemLimit,
+        _ => Code::Start,
     }
 }
 
@@ -42,8 +59,8 @@ fn storage(error: &StorageError, config: &Config) -> Problem {
 fn without_files(config: &Config) -> &'static str {
     match (&config.cluster, &config.one_leader) {
         (Some(_), _) => {
-            "If they are lost, do not start this node again: a cluster accepts no node with a new data directory. The other \
-             nodes continue; move its replicas to them (docs/operate/cluster.md#move-partitions)"
+            "If they are lost, start this node with an empty data directory and run chronik-server cluster replace-node \
+             with its ID: it copies its replicas from the other nodes (docs/operate/cluster.md)"
         }
         (None, Some(OneLeader { part: Part::Follows { .. }, .. })) => {
             "If they are lost, start this follower with an empty data directory: it copies everything from its leader"
@@ -113,7 +130,7 @@ mod tests {
             (Config::default(), "restore a backup of the whole data directory"),
             (
                 Config { cluster: Some(ClusterConfig::new(Vec::new(), listen, listen)), ..Config::default() },
-                "a cluster accepts no node with a new data directory. The other nodes continue",
+                "start this node with an empty data directory and run chronik-server cluster replace-node with its ID",
             ),
             (one_leader(Part::Follows { listen }), "start this follower with an empty data directory"),
             (one_leader(Part::Leads { followers: Vec::new() }), "make a follower the leader"),
@@ -143,7 +160,7 @@ mod tests {
             ),
         ] {
             let text = explain(&error, &Config::default()).to_string();
-            assert!(text.starts_with("error[CHK0401]: ") && text.contains("\nwhy   "), "{text}");
+            assert!(text.starts_with("error[CHK0406]: ") && text.contains("\nwhy   "), "{text}");
             assert!(text.contains(&format!("\nfix   {fix}")), "not said: {fix}\n{text}");
         }
     }

@@ -64,7 +64,7 @@ impl Ports {
 }
 
 fn refused(address: std::net::SocketAddr, error: &std::io::Error, key: &str) -> Problem {
-    Problem::error(Code::Start, format!("cannot listen on {address} for HTTP: {error}"))
+    Problem::error(Code::Listen, format!("cannot listen on {address} for HTTP: {error}"))
         .why(format!("`{key}` in [node.addresses] requires this port"))
         .fix(match key {
             // It is served whether the rest of HTTP is or not.

@@ -82,7 +82,7 @@ pub(super) async fn hanging(arguments: &AbortArguments, cluster: &Cluster) -> Re
         .producers
         .retain(|producer| arguments.start_offset.is_none_or(|offset| producer.start_offset() == Some(offset)));
     if found.producers.is_empty() && !arguments.hanging {
-        let problem = Problem::error(Code::Refused, "no such transaction hangs; nothing was changed")
+        let problem = Problem::error(Code::NoTopic, "no such transaction hangs; nothing was changed")
             .why("a transaction that its coordinator knows must be aborted in all of its partitions together")
             .fix("find its id with `chronik-server transaction describe --topic TOPIC`, and abort that id");
         return Err(Failure::new(problem, Exit::NotFound));

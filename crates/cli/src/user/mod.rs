@@ -120,7 +120,7 @@ async fn delete(arguments: &DeleteArguments, cluster: &Cluster) -> Result<Exit, 
 }
 
 fn unknown(name: &str) -> Failure {
-    let problem = Problem::error(Code::Refused, format!("user `{}` does not exist", escaped(name))).fix(
+    let problem = Problem::error(Code::NoTopic, format!("user `{}` does not exist", escaped(name))).fix(
         "list the users: chronik-server user list\nto change the password of `sasl.admin_user`, edit its password file",
     );
     Failure::new(problem, Exit::NotFound)

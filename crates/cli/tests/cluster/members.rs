@@ -67,7 +67,7 @@ fn a_node_takes_the_id_of_the_peer_with_its_address() {
 
 #[test]
 fn no_peer_has_an_address_of_this_machine() {
-    let what = "error[CHK0203]: `node_id` is not set, so this node could be any of [1, 2, 3]";
+    let what = "error[CHK0209]: `node_id` is not set, so this node could be any of [1, 2, 3]";
     let run = refused(&peers_at(ELSEWHERE), &[what, "no peer has a `raft` address", "set CHRONIK_NODE_ID=N"]);
     assert_eq!(run.stderr.matches("error[").count(), 1, "{}", run.stderr);
 }

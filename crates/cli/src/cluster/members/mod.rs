@@ -111,7 +111,7 @@ async fn run(change: &Change<'_>, cluster: &Cluster, mut client: MemberClient) -
 
 fn print_config(text: &str) -> Result<Exit, Failure> {
     print::bytes_out(text.as_bytes()).map(|()| Exit::Done).map_err(|error| {
-        let problem = Problem::error(Code::Data, format!("the configuration could not be written: {error}"));
+        let problem = Problem::error(Code::Output, format!("the configuration could not be written: {error}"));
         Failure::new(problem.fix("run the command again; it prints the same file"), Exit::Failed)
     })
 }

@@ -185,7 +185,7 @@ async fn selected(arguments: &MoveArguments, file: Option<&Plan>, cluster: &Clus
 async fn check_nodes(cluster: &Cluster, plan: &Plan) -> Result<(), Failure> {
     let Some(registered) = requests::registered(cluster).await? else { return Ok(()) };
     let Some(unknown) = plan.values().flatten().find(|id| !registered.contains(id)) else { return Ok(()) };
-    let problem = Problem::error(Code::Refused, format!("the cluster has no node {unknown}; nothing was changed"));
+    let problem = Problem::error(Code::NoTopic, format!("the cluster has no node {unknown}; nothing was changed"));
     Err(Failure::new(problem.fix("list the nodes: chronik-server cluster list-nodes"), Exit::NotFound))
 }
 

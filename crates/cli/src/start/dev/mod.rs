@@ -34,11 +34,11 @@ pub(crate) fn run(arguments: &StartArguments, old: &OldFlags) -> Exit {
     let place = match Place::make(arguments.node.data_dir.as_deref(), arguments.dev.keep, &plan.file()) {
         Ok(place) => place,
         Err(NoPlace::Io(error)) => {
-            let problem = Problem::error(Code::Start, format!("cannot create the data directory: {error}"));
+            let problem = Problem::error(Code::Disk, format!("cannot create the data directory: {error}"));
             return refuse(vec![problem.fix("give a writable directory: --data-dir DIR")], Exit::Failed);
         }
         Err(NoPlace::Taken(what)) => {
-            let problem = Problem::error(Code::Start, what).why("existing files in this directory would be overwritten");
+            let problem = Problem::error(Code::OtherDirectory, what).why("existing files in this directory would be overwritten");
             return refuse(vec![problem.fix("give another directory: --data-dir DIR")], Exit::Configuration);
         }
     };
@@ -151,6 +151,6 @@ fn refuse(problems: Vec<Problem>, exit: Exit) -> Exit {
 }
 
 fn system(error: &std::io::Error) -> Problem {
-    Problem::error(Code::Start, format!("the system could not create a process or an event queue: {error}"))
+    Problem::error(Code::SystemLimit, format!("the system could not create a process or an event queue: {error}"))
         .fix("check the limits of this machine (ulimit -u, ulimit -n)")
 }

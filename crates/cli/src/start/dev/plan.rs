@@ -33,7 +33,7 @@ pub(super) struct NodePlan {
 impl Plan {
     pub(super) fn of(arguments: &StartArguments, old: &OldFlags) -> Result<Plan, Problem> {
         if let Some((flag, value)) = old.given().into_iter().next() {
-            return Err(Problem::error(Code::OldNameRefused, format!("{flag} cannot be used with --dev"))
+            return Err(Problem::error(Code::Contradiction, format!("{flag} cannot be used with --dev"))
                 .at(Given::flag(flag, &value))
                 .why("--dev generates the configuration of every node")
                 .fix("remove it; --bind HOST and --first-ports KAFKA:WAL:RAFT:HTTP set the addresses of the nodes"));
@@ -71,7 +71,7 @@ impl Plan {
         addresses.find_map(|(id, address)| {
             let error = TcpListener::bind(&address).err()?;
             Some(
-                Problem::error(Code::Start, format!("node {id} cannot listen on {address}: {error}"))
+                Problem::error(Code::Listen, format!("node {id} cannot listen on {address}: {error}"))
                     .why("another process uses the port, perhaps an earlier cluster started with --dev")
                     .fix("stop that process, or use other ports: --first-ports KAFKA:WAL:RAFT:HTTP"),
             )
