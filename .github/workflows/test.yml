@@ -4,18 +4,24 @@ on:
   push:
     branches: [main]
   pull_request:
+  # These two run `cargo xtask test --all`.
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: test-${{ github.ref }}
+  group: test-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
+    env:
+      SCOPE: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '--all' || '' }}
     steps:
       - uses: actions/checkout@v4
         with:
@@ -26,10 +32,9 @@ jobs:
           cache: false
       - name: Install Rust
         run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt
-      # Cases with network namespaces and frozen file systems need root. With CI set, tests fail without Kafka's own bytes,
-      # which are not in the repository.
-      - name: Run all tests
-        run: sudo env -u CI "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" RUSTUP_TOOLCHAIN=1.95 cargo xtask test
+      # Cases with network namespaces and frozen file systems need root.
+      - name: Run the tests
+        run: sudo env "PATH=$PATH" "RUSTUP_HOME=$HOME/.rustup" RUSTUP_TOOLCHAIN=1.95 .ci/run ${SCOPE:+"$SCOPE"}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -50,7 +50,7 @@ def parse(suites):
     parser = argparse.ArgumentParser(prog="cargo xtask conformance", description=__doc__)
     parser.add_argument("words", nargs="*", metavar="SUITE|TEST", help=f"suites ({', '.join(suites)}) and patterns of tests")
     parser.add_argument("--against", choices=BROKERS, default="chronik")
-    parser.add_argument("--subset", action="store_true", help="the short run that belongs to the gate")
+    parser.add_argument("--subset", action="store_true", help="the short run that belongs to `cargo xtask test --all`")
     parser.add_argument("--record", action="store_true", help="write what was seen into the lists, and the page anew")
     parser.add_argument("--page", action="store_true", help="write docs/compatibility.md from the lists, and nothing else")
     parser.add_argument("--list", action="store_true", help="name the tests")

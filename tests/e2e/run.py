@@ -1,7 +1,7 @@
-"""Runs the end-to-end cases: each in a process group of its own, against a fresh broker, two at a time.
+"""Runs the end-to-end cases: each in a process group of its own, against a fresh broker, several at a time.
 
 Called by `cargo xtask test`, which prepares everything that the environment variables name:
-E2E_SERVER, E2E_KAFKA_JARS, E2E_GO_CASES, E2E_NODE_MODULES, E2E_TOXIPROXY, E2E_HELM, E2E_PACKAGES.
+E2E_SERVER, E2E_KAFKA_JARS, E2E_GO_CASES, E2E_NODE_MODULES, E2E_TOXIPROXY, and for cases with `@needs` E2E_HELM and E2E_PACKAGES.
 """
 
 import argparse
@@ -19,34 +19,54 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent))
 
-from harness import frozen, registry  # noqa: E402
-from harness.context import BROKERS, Context  # noqa: E402
+from harness import frozen, registry, report
+from harness.context import BROKERS, Context
+from harness.report import FAILED, PASSED, SKIPPED
 
-
-# What a case ends with that could not be run here.
-SKIPPED = 75
+# The exit code of a case that cannot run on this machine.
+EXIT_SKIPPED = 75
 # Lines of a failed case that are repeated in the summary: CI keeps only the end of the output.
 REPEATED_LINES = 40
+# In the directory of a case: the CPU seconds of its process and of the processes that it has waited for.
+CPU_FILE = "cpu-seconds"
+# Most cases wait longer than they compute. The range of ports suffices for six clusters.
+JOBS = min(len(os.sched_getaffinity(0)) + 1, 6)
 
 
 def main():
     arguments = parse()
-    cases = select(registry.load(), arguments)
-    if arguments.list:
-        print("\n".join(case.name for case in cases))
-        return 0
     if arguments.child:
-        return run_child(registry.CASES[arguments.child], arguments)
-    return Run(arguments, cases).all()
+        return run_child(registry.load_one(arguments.child), arguments)
+    named = [case for case in registry.load().values() if is_named(case, arguments)]
+    if arguments.breadth:
+        cases = [case for case in named if case.breadth]
+    elif arguments.all or arguments.list or (arguments.only and not arguments.gate):
+        cases = named
+    else:
+        cases = [case for case in named if not case.breadth]
+    if arguments.list:
+        print("\n".join(case.name + " (breadth)" * case.breadth for case in cases))
+        return 0
+    if arguments.needs:
+        print("\n".join(sorted({tool for case in cases for tool in case.needs})))
+        return 0
+    return Run(arguments, cases).all(left_out=sum(case.breadth for case in named) - sum(case.breadth for case in cases))
 
 
 def parse():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--against", choices=BROKERS, default="chronik")
-    parser.add_argument("--only", action="append", default=[], metavar="PART", help="cases whose name contains this")
-    parser.add_argument("--list", action="store_true")
-    parser.add_argument("--jobs", type=int, default=2)
+    parser.add_argument("--only", action="append", default=[], metavar="PART", help="cases whose name contains this, also those marked @breadth")
+    kinds = parser.add_mutually_exclusive_group()
+    kinds.add_argument("--all", action="store_true", help="also the cases marked @breadth")
+    kinds.add_argument("--breadth", action="store_true", help="only the cases marked @breadth")
+    kinds.add_argument("--gate", action="store_true", help="no case marked @breadth, even if --only names it")
+    parser.add_argument("--list", action="store_true", help="print the names of the cases and their marks")
+    parser.add_argument("--needs", action="store_true", help="print the tools that the selected cases declare")
+    parser.add_argument("--jobs", type=int, default=JOBS)
     parser.add_argument("--keep", metavar="DIR", help="where logs and data of failed cases are kept")
+    parser.add_argument("--times", type=Path, metavar="FILE", help="write the wall and CPU seconds of each case")
+    parser.add_argument("--summary", type=Path, metavar="FILE", help="write the summary here instead of printing it")
     parser.add_argument("--show", action="store_true", help="also what cases print that pass")
     parser.add_argument("--child", help=argparse.SUPPRESS)
     parser.add_argument("--directory", help=argparse.SUPPRESS)
@@ -54,11 +74,10 @@ def parse():
     return parser.parse_args()
 
 
-def select(cases, arguments):
-    chosen = [case for name, case in cases.items() if not arguments.only or any(part in name for part in arguments.only)]
-    if arguments.against == "kafka":
-        chosen = [case for case in chosen if not case.only_chronik]
-    return chosen
+def is_named(case, arguments):
+    if arguments.against == "kafka" and case.only_chronik:
+        return False
+    return not arguments.only or any(part in case.name for part in arguments.only)
 
 
 def run_child(case, arguments):
@@ -71,11 +90,12 @@ def run_child(case, arguments):
         case.run(context)
     except registry.Skipped as skipped:
         print(skipped)
-        code = SKIPPED
+        code = EXIT_SKIPPED
     except BaseException:
         traceback.print_exc()
         code = 1
     context.close()
+    (context.directory / CPU_FILE).write_text(str(sum(os.times()[:4])))
     sys.stdout.flush()
     sys.stderr.flush()
     # Not `sys.exit`: the background threads of a client may not keep a case that is over.
@@ -89,64 +109,64 @@ class Run:
         self.root = Path(tempfile.mkdtemp(prefix="chronik-e2e-"))
         self.keep = Path(arguments.keep) if arguments.keep else None
         self.shared = {}
-        # The output of each failed case, by its name.
-        self.failures = {}
         self.lock = threading.Lock()
 
-    def all(self):
-        started = time.monotonic()
+    def all(self, left_out):
+        """Runs the cases and returns the exit code. `left_out` is the number of cases that only `--all` runs."""
         try:
             with concurrent.futures.ThreadPoolExecutor(self.arguments.jobs) as pool:
-                outcomes = list(pool.map(self.one, self.cases))
+                results = list(pool.map(self.one, self.cases))
         finally:
             for broker in self.shared.values():
                 broker.kill()
             shutil.rmtree(self.root, ignore_errors=True)
-        passed, lost, skipped = outcomes.count(True), outcomes.count(False), outcomes.count(None)
-        for name, output in self.failures.items():
-            print(f"the last lines of {name}:\n{indent(without_client_log(output), REPEATED_LINES)}")
-        for case, good in zip(self.cases, outcomes):
-            if good is None:
-                print(f"skipped: {case.name}")
-            elif not good:
-                print(f"failed: {case.name}")
-        print(f"end-to-end against {self.arguments.against}: {time.monotonic() - started:.0f} s", flush=True)
-        print(f"{passed} passed, {lost} failed" + (f", {skipped} skipped" if skipped else ""), flush=True)
-        return 0 if lost == 0 and passed + skipped > 0 else 1
+        for result in results:
+            if result.verdict == FAILED:
+                print(f"the last lines of {result.case.name}:\n{indent(without_client_log(result.output), REPEATED_LINES)}")
+        if self.arguments.times:
+            self.arguments.times.write_text(report.times(results))
+        summary = report.summary(results, self.arguments.against, left_out)
+        if self.arguments.summary:
+            self.arguments.summary.write_text(summary)
+        else:
+            print(summary, end="")
+        return 0 if results and all(result.verdict != FAILED for result in results) else 1
 
     def one(self, case):
         directory = self.root / case.name.replace("::", "-")
         directory.mkdir()
         started = time.monotonic()
-        good, output = self.in_child(case, directory)
-        verdict = {True: "ok", False: "FAILED", None: "skipped"}[good]
-        if good:
+        verdict, output = self.in_child(case, directory)
+        # A case that has timed out leaves no such file.
+        cpu_s = float((directory / CPU_FILE).read_text()) if (directory / CPU_FILE).exists() else 0.0
+        result = report.Result(case, verdict, output, time.monotonic() - started, cpu_s)
+        if verdict == PASSED:
             output = without_client_log(output) if self.arguments.show else ""
         shown = f"\n{indent(output)}" if output else ""
-        self.say(f"{case.name} ... {verdict} ({time.monotonic() - started:.1f} s){shown}")
-        if good is False:
-            self.failures[case.name] = output
+        self.say(f"{case.name} ... {verdict} ({result.wall_s:.1f} s, {cpu_s:.1f} s CPU){shown}")
+        if verdict == FAILED:
             self.keep_evidence(case, directory, output)
         shutil.rmtree(directory, ignore_errors=True)
-        return good
+        return result
 
     def in_child(self, case, directory):
         command = [sys.executable, __file__, "--against", self.arguments.against, "--child", case.name]
         command += ["--directory", str(directory)]
         if self.arguments.against == "kafka" and not case.fresh:
             command += ["--port", str(self.shared_broker(case.settings).port)]
-        child = subprocess.Popen(
-            command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, start_new_session=True
-        )
+        # A case that lacks its `@needs` fails in every run, not only when it runs alone.
+        undeclared = {variable for tool, variable in registry.TOOLS.items() if tool not in case.needs}
+        environment = {name: value for name, value in os.environ.items() if name not in undeclared}
+        child = subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL, start_new_session=True)
         try:
             output, _ = child.communicate(timeout=case.timeout_s)
-            good = None if child.returncode == SKIPPED else child.returncode == 0
-        except subprocess.TimeoutExpired:
-            good, output = False, f"still running after {case.timeout_s} s".encode()
+            verdict = {0: PASSED, EXIT_SKIPPED: SKIPPED}.get(child.returncode, FAILED)
+        except subprocess.TimeoutExpired as expired:
+            verdict, output = FAILED, (expired.output or b"") + f"\nstill running after {case.timeout_s} s".encode()
         # Before its processes are ended: one that waits for a disk that hangs cannot be.
         frozen.let_go_below(directory)
         end_group(child)
-        return good, output.decode(errors="replace")
+        return verdict, output.decode(errors="replace")
 
     def shared_broker(self, settings):
         """A JVM takes seconds to start: Kafka is started once for all cases that want the same settings."""

@@ -10,11 +10,14 @@ use crate::toolchain;
 
 /// Hands over to the runner, which knows the suites; everything on the command line is its own.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
+    // The page and the names of the tests need neither server.
+    let runs_suites = !arguments.iter().any(|argument| matches!(argument.as_str(), "--page" | "--help" | "-h"));
+    if runs_suites {
+        toolchain::require_for_suites()?;
+    }
     let mut runner = runner()?;
     runner.args(arguments);
-    // The page and the names of the tests need neither server.
-    if !arguments.iter().any(|argument| matches!(argument.as_str(), "--page" | "--help" | "-h")) {
-        toolchain::require()?;
+    if runs_suites {
         runner.env("E2E_SERVER", server()?).env("E2E_KAFKA_JARS", kafka_jars()?);
     }
     step("conformance suites", &mut runner)

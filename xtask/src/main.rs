@@ -1,4 +1,4 @@
-//! The chores: `cargo xtask test` runs everything that proves this tree, `cargo xtask bench` measures it.
+//! The chores: `cargo xtask test` proves this tree, `cargo xtask bench` measures it.
 
 mod bench;
 mod callgrind;
@@ -19,13 +19,15 @@ use std::process::ExitCode;
 const HELP: &str = "\
 cargo xtask <command>
 
-  test [--only PART]… [--list] [--against chronik|kafka] [--jobs N]
-        Everything that proves this tree: cargo test, then the end-to-end cases with real clients, then the short run of the
-        conformance suites.
-        --only PART   only the end-to-end cases whose name contains PART (repeatable); `--only unit` for cargo test alone,
-                      `--only conformance` for the short run of the suites
-        --list        name the end-to-end cases and stop
+  test [--all] [--only PART]… [--list] [--against chronik|kafka] [--jobs N]
+        The gate: tidy, lints and cargo test, then the end-to-end cases with real clients. Installs missing programs if it runs
+        as root with apt, and names them otherwise. The seconds of each case are written to target/xtask/times.tsv.
+        --all         also the cases marked @breadth, all seeds of the simulations, and the short run of the conformance suites
+        --only PART   only the end-to-end cases whose name contains PART, marked or not (repeatable); `--only unit` for cargo test
+                      alone, `--only conformance` for the short run of the suites, `--only breadth` for what the gate leaves out
+        --list        name the end-to-end cases with their marks, and stop
         --against     run the cases against Apache Kafka instead, to see that they ask for what Kafka does
+        --jobs N      cases at a time; by default one more than there are cores, at most 6
 
   bench [FIGURE]… [--list] [--small] [--keep] [--baseline PROGRAM]
         What the server costs and how fast it is, beside Apache Kafka and the floor broker in the same run: all figures
@@ -40,7 +42,7 @@ cargo xtask <command>
   conformance [SUITE]… [TEST]… [--against chronik|kafka] [--subset] [--record] [--page] [--list] [--jobs N]
         Suites that others wrote for their own clients, and whether they end as the lists in tests/conformance say.
         TEST       a test's name, a part of it or a pattern
-        --subset   the short run that is part of `cargo xtask test`
+        --subset   the short run that is part of `cargo xtask test --all`
         --record   write what was seen into the lists, and docs/compatibility.md anew
         --page     write docs/compatibility.md from the lists, and nothing else
 
@@ -62,7 +64,7 @@ cargo xtask <command>
   faults [--rounds N] [--seed S] [--shipped] [--only PART]…
         Three nodes as processes, and all that can happen to them, at length: 50 rounds of faults under load, disks that hang, a network at fault,
         followers that were away for a million records, a million records through a kill and a stop, as many rounds of nodes that
-        are added, removed and replaced. `test` has short forms of all.
+        are added, removed and replaced. `test --all` has short forms of all.
         --only applications_   only Kafka Streams, Connect and MirrorMaker 2 (docs/operate/applications.md)
         --shipped     with the server as users get it, in place of the one that unit tests are built with
 

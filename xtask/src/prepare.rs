@@ -1,44 +1,42 @@
 //! Fetches and builds what the end-to-end cases need, through package managers, into the cache. A thing is made
 //! anew when the file that pins its versions changes.
 
+use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 
 use crate::package;
 use crate::process::{cache, cargo, linted, root, run};
 
-/// Everything a case may ask for, made and ready: what it is started from, and by.
-pub(crate) struct Prepared {
-    pub(crate) kafka_jars: PathBuf,
-    pub(crate) go_cases: PathBuf,
-    pub(crate) node_modules: PathBuf,
-    pub(crate) toxiproxy: PathBuf,
-    pub(crate) helm: PathBuf,
-    pub(crate) server: PathBuf,
-    /// The directory of the packages that have this server.
-    pub(crate) packages: PathBuf,
+/// Environment variables for the runner of the cases.
+pub(crate) type Environment = Vec<(&'static str, OsString)>;
+
+/// Prepares the clients and Toxiproxy, which any case may use. Does not run cargo, so it can overlap with compiling.
+pub(crate) fn clients() -> Result<Environment> {
+    Ok(vec![
+        ("E2E_KAFKA_JARS", kafka_jars()?.into()),
+        ("E2E_NODE_MODULES", node_modules()?.into()),
+        ("E2E_GO_CASES", go_cases()?.into()),
+        ("E2E_TOXIPROXY", toxiproxy()?.into()),
+    ])
 }
 
-/// Makes all of it; quick when it is there already.
-pub(crate) fn all() -> Result<Prepared> {
-    python()?;
-    let server = server()?;
-    let packages = cache().join("packages");
-    // Those of another version would stay.
-    let _ = fs::remove_dir_all(&packages);
-    package::packages(&server, &packages)?;
-    Ok(Prepared {
-        kafka_jars: kafka_jars()?,
-        go_cases: go_cases()?,
-        node_modules: node_modules()?,
-        toxiproxy: toxiproxy()?,
-        helm: helm()?,
-        server,
-        packages,
-    })
+/// Builds a tool that a case declares with `@needs`. Returns its environment variable.
+pub(crate) fn tool(name: &str, server: &Path) -> Result<(&'static str, OsString)> {
+    match name {
+        "helm" => Ok(("E2E_HELM", helm()?.into())),
+        "packages" => {
+            let packages = cache().join("packages");
+            // Those of another version would stay.
+            let _ = fs::remove_dir_all(&packages);
+            package::packages(server, &packages)?;
+            Ok(("E2E_PACKAGES", packages.into()))
+        }
+        other => bail!("a case needs the unknown tool `{other}`"),
+    }
 }
 
 /// A virtual environment with the pinned clients. The path of its interpreter.

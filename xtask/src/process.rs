@@ -2,9 +2,13 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
+use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+
+/// The steps that have ended, with their durations.
+static STEPS: Mutex<Vec<(String, Duration)>> = Mutex::new(Vec::new());
 
 /// The root of the source tree.
 pub(crate) fn root() -> &'static Path {
@@ -26,10 +30,8 @@ pub(crate) fn cargo() -> Command {
 
 /// Prints what is done, does it, prints the seconds it took, and fails unless it ends well.
 pub(crate) fn run(what: &str, command: &mut Command) -> Result<()> {
-    eprintln!("== {what}");
-    let began = Instant::now();
-    let status = command.status().with_context(|| format!("{what}: {} does not start", program(command)))?;
-    eprintln!("== {what}: {:.0} s", began.elapsed().as_secs_f64());
+    let status =
+        timed(what, || command.status().with_context(|| format!("{what}: {} does not start", program(command))))?;
     if !status.success() {
         bail!("{what}: {} ended with {status}", program(command));
     }
@@ -46,9 +48,22 @@ pub(crate) fn linted(command: &mut Command) -> &mut Command {
 pub(crate) fn timed<T>(what: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
     eprintln!("== {what}");
     let began = Instant::now();
-    let done = work()?;
-    eprintln!("== {what}: {:.0} s", began.elapsed().as_secs_f64());
-    Ok(done)
+    let outcome = work();
+    let duration = began.elapsed();
+    eprintln!("== {what}: {:.0} s", duration.as_secs_f64());
+    STEPS.lock().expect("no thread panics with this lock").push((what.to_owned(), duration));
+    outcome
+}
+
+/// Prints the seconds of each step that took at least one, and the time since `began`.
+pub(crate) fn print_steps(began: Instant) {
+    eprintln!("the parts (fetching and building the clients overlaps with compiling):");
+    for (what, duration) in STEPS.lock().expect("no thread panics with this lock").iter() {
+        if duration.as_secs() > 0 {
+            eprintln!("{:7.0} s  {what}", duration.as_secs_f64());
+        }
+    }
+    eprintln!("{:7.0} s  in all", began.elapsed().as_secs_f64());
 }
 
 fn program(command: &Command) -> String {

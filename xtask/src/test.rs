@@ -1,12 +1,14 @@
-//! `cargo xtask test`: unit, transcript, property and crash tests by cargo, then real clients against the real
-//! server, then what others wrote to test those clients.
+//! `cargo xtask test`: unit, transcript, property and crash tests by cargo, then real clients against the real server.
+//! The gate leaves out the cases marked `@breadth`, most seeds of the simulations, and the conformance suites.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Instant;
+use std::{env, fs, thread};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
-use crate::prepare::{self, Prepared};
+use crate::prepare::{self, Environment};
 use crate::process::{self, cache, cargo, root};
 use crate::{conformance, lint, tidy, toolchain};
 
@@ -14,17 +16,57 @@ use crate::{conformance, lint, tidy, toolchain};
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Options {
     only: Vec<String>,
+    all: bool,
     list: bool,
     against: Option<String>,
     jobs: Option<String>,
     /// Also what cases print that pass.
     show: bool,
+    /// Tests the server as users get it, and not as the unit tests are built.
+    shipped: bool,
+}
+
+/// The parts that a run consists of.
+#[derive(Debug, PartialEq, Eq)]
+struct Parts {
+    unit: bool,
+    cases: bool,
+    conformance: bool,
+}
+
+impl Options {
+    fn names(&self, part: &str) -> bool {
+        self.only.iter().any(|named| named == part)
+    }
+
+    /// Returns the arguments of `--only` that are parts of the names of cases.
+    fn patterns(&self) -> impl Iterator<Item = &String> {
+        self.only.iter().filter(|part| ![UNIT, CONFORMANCE, BREADTH].contains(&part.as_str()))
+    }
+
+    fn has_breadth(&self) -> bool {
+        self.all || self.names(BREADTH)
+    }
+
+    fn parts(&self) -> Parts {
+        let is_whole = self.only.iter().all(|part| part == BREADTH);
+        let is_ours = self.against.is_none();
+        Parts {
+            unit: is_ours && (is_whole || self.names(UNIT)),
+            cases: is_whole || self.patterns().next().is_some(),
+            conformance: self.names(CONFORMANCE) || (is_ours && is_whole && self.has_breadth()),
+        }
+    }
 }
 
 /// The name that stands for `cargo test` in `--only`.
 const UNIT: &str = "unit";
 /// The name that stands for the short run of the conformance suites.
 const CONFORMANCE: &str = "conformance";
+/// The name that stands for everything that the gate leaves out.
+const BREADTH: &str = "breadth";
+/// With this environment variable the seeded Rust tests run all their seeds.
+const ALL_SEEDS: &str = "TEST_ALL_SEEDS";
 /// The cases that have more to do when they are asked for the whole of it.
 const CONNECTIONS: &str = "connections::";
 /// Those of them that have clusters.
@@ -34,56 +76,32 @@ const STORE_SERVERS: [&str; 3] = ["E2E_SEAWEEDFS", "E2E_MINIO", "E2E_AZURITE"];
 const STORE_CASES: [&str; 10] = ["store_parallel::", "store_faults::", "store_providers::", "the_online_check_", "s3_fails_", "killed_with_s3", "failover_during_an_upload", "backups_share_chunks", "topics_change_during_a_backup", "the_recovery_page_"];
 
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    let options = parse(arguments)?;
-    if options.list {
-        return end_to_end(&options, &[]);
-    }
-    toolchain::require()?;
-    let wants_unit =
-        options.against.is_none() && (options.only.is_empty() || options.only.iter().any(|part| part == UNIT));
-    if wants_unit {
-        unit()?;
-    }
-    if options.only == [UNIT] {
-        return Ok(());
-    }
-    if options.only == [CONFORMANCE] {
-        return conformance::subset();
-    }
-    let prepared = prepare::all()?;
-    end_to_end(&options, &environment(&prepared))?;
-    if options.only.is_empty() && options.against.is_none() { conformance::subset() } else { Ok(()) }
+    execute(&parse(arguments)?, Environment::new())
 }
 
 /// The cases of very many connections, with all of their numbers.
 pub(crate) fn stress(arguments: &[String]) -> Result<()> {
-    toolchain::require()?;
     let mut options = parse(arguments)?;
     options.only.push(CONNECTIONS.to_owned());
     options.jobs = Some("1".to_owned());
-    let prepared = prepare::all()?;
-    let mut environment = environment(&prepared);
-    environment.push(("E2E_WHOLE", Path::new("1")));
-    end_to_end(&options, &environment)
+    execute(&options, vec![("E2E_WHOLE", "1".into())])
 }
 
 /// The cases with an object store, against the real servers that the environment names.
 pub(crate) fn stores(arguments: &[String]) -> Result<()> {
-    anyhow::ensure!(
-        STORE_SERVERS.iter().any(|name| std::env::var_os(name).is_some()),
+    ensure!(
+        STORE_SERVERS.iter().any(|name| env::var_os(name).is_some()),
         "name the program of a server in one of {STORE_SERVERS:?}; see docs/operate/object-store.md"
     );
-    toolchain::require()?;
     let mut options = parse(arguments)?;
     if options.only.is_empty() {
         options.only.extend(STORE_CASES.map(str::to_owned));
     }
-    end_to_end(&options, &environment(&prepare::all()?))
+    execute(&options, Environment::new())
 }
 
 /// Clusters and what can happen to them, in the length that the gate has no time for. Without `--only` all such cases.
 pub(crate) fn faults(arguments: &[String]) -> Result<()> {
-    toolchain::require()?;
     let (own, rest) = rounds(arguments)?;
     let mut options = parse(&rest)?;
     if options.only.is_empty() {
@@ -91,16 +109,14 @@ pub(crate) fn faults(arguments: &[String]) -> Result<()> {
     }
     options.jobs.get_or_insert_with(|| "1".to_owned());
     options.show = true;
-    let mut prepared = prepare::all()?;
-    if own.shipped {
-        prepared.server = prepare::shipped_server()?;
-    }
-    let mut environment = environment(&prepared);
-    environment.push(("E2E_WHOLE", Path::new("1")));
-    environment.push(("E2E_ROUNDS", Path::new(&own.rounds)));
-    environment.push(("E2E_MEMBER_ROUNDS", Path::new(&own.rounds)));
-    environment.push(("E2E_SEED", Path::new(&own.seed)));
-    end_to_end(&options, &environment)
+    options.shipped = own.shipped;
+    let environment = vec![
+        ("E2E_WHOLE", "1".into()),
+        ("E2E_ROUNDS", own.rounds.clone().into()),
+        ("E2E_MEMBER_ROUNDS", own.rounds.into()),
+        ("E2E_SEED", own.seed.into()),
+    ];
+    execute(&options, environment)
 }
 
 struct RoundsOptions {
@@ -135,34 +151,85 @@ fn rounds(arguments: &[String]) -> Result<(RoundsOptions, Vec<String>)> {
     Ok((options, others))
 }
 
-/// What needs no client: first the boundaries, since they are quickest to say no.
-fn unit() -> Result<()> {
-    eprintln!("== tidy");
-    tidy::run()?;
-    lint::format(&[])?;
-    conformance::check()?;
-    process::run("cargo test, compiled with clippy", process::linted(cargo().args(["test", "--workspace"])))
+/// Runs the selected parts, and ends with their seconds and the summary of the cases, also after a failure.
+fn execute(options: &Options, environment: Environment) -> Result<()> {
+    let began = Instant::now();
+    let parts = options.parts();
+    if parts.conformance { toolchain::require_for_suites()? } else { toolchain::require()? }
+    if options.list {
+        print!("{}", ask_runner(options, &environment, "--list")?);
+        return Ok(());
+    }
+    // One for each process, since runs may share the cache.
+    let summary = cache().join(format!("summary-{}.txt", std::process::id()));
+    let outcome = run_parts(options, &parts, environment, &summary);
+    process::print_steps(began);
+    if parts.unit && !vectors().is_dir() {
+        eprintln!("skipped: the comparisons with bytes that Apache Kafka has encoded: set CHRONIK_VECTORS (docs/fuzzing.md)");
+    }
+    if let Ok(text) = fs::read_to_string(&summary) {
+        print!("{text}");
+        fs::remove_file(&summary)?;
+    }
+    outcome
 }
 
-fn environment(prepared: &Prepared) -> Vec<(&'static str, &Path)> {
-    vec![
-        ("E2E_SERVER", &prepared.server),
-        ("E2E_KAFKA_JARS", &prepared.kafka_jars),
-        ("E2E_GO_CASES", &prepared.go_cases),
-        ("E2E_NODE_MODULES", &prepared.node_modules),
-        ("E2E_TOXIPROXY", &prepared.toxiproxy),
-        ("E2E_HELM", &prepared.helm),
-        ("E2E_PACKAGES", &prepared.packages),
-    ]
+fn run_parts(options: &Options, parts: &Parts, mut environment: Environment, summary: &Path) -> Result<()> {
+    let (server, clients) = thread::scope(|scope| {
+        let clients = scope.spawn(|| if parts.cases { prepare::clients() } else { Ok(Environment::new()) });
+        (compile(options, parts), clients.join().expect("preparing the clients does not panic"))
+    });
+    let server = server?;
+    environment.extend(clients?);
+    if parts.unit {
+        let seeds = options.has_breadth().then_some((ALL_SEEDS, "1"));
+        process::run("unit tests", cargo_test().envs(seeds))?;
+    }
+    if let Some(server) = server {
+        for tool in ask_runner(options, &environment, "--needs")?.split_whitespace() {
+            environment.push(prepare::tool(tool, &server)?);
+        }
+        let mut runner = runner(options, &environment)?;
+        runner.env("E2E_SERVER", server).arg("--keep").arg(cache().join("failed"));
+        runner.arg("--times").arg(cache().join("times.tsv")).arg("--summary").arg(summary);
+        process::run("end-to-end cases", &mut runner)?;
+    }
+    if parts.conformance { conformance::subset() } else { Ok(()) }
 }
 
-/// Hands over to the runner of the cases, whose last line counts them.
-fn end_to_end(options: &Options, environment: &[(&str, &Path)]) -> Result<()> {
+/// Runs the static checks, which are the quickest to fail, and compiles. Returns the server if cases need one.
+fn compile(options: &Options, parts: &Parts) -> Result<Option<PathBuf>> {
+    if parts.unit {
+        process::timed("tidy", tidy::run)?;
+        lint::format(&[])?;
+        conformance::check()?;
+        process::run("compiling the tests with clippy", cargo_test().arg("--no-run"))?;
+    }
+    parts.cases.then(if options.shipped { prepare::shipped_server } else { prepare::server }).transpose()
+}
+
+fn cargo_test() -> Command {
+    let mut command = cargo();
+    process::linted(command.args(["test", "--workspace"]));
+    command
+}
+
+/// Returns the directory in which the unit tests look for Kafka's own bytes.
+fn vectors() -> PathBuf {
+    env::var_os("CHRONIK_VECTORS").map_or_else(|| root().join("../shared/vectors"), PathBuf::from)
+}
+
+/// Returns the command line of the runner for the selected cases.
+fn runner(options: &Options, environment: &Environment) -> Result<Command> {
     let mut runner = Command::new(prepare::python()?);
-    runner.arg(root().join("tests/e2e/run.py")).envs(environment.iter().copied());
-    runner.arg("--keep").arg(cache().join("failed"));
-    for part in options.only.iter().filter(|part| *part != UNIT) {
-        runner.args(["--only", part]);
+    runner.arg(root().join("tests/e2e/run.py")).envs(environment.iter().cloned());
+    for pattern in options.patterns() {
+        runner.args(["--only", pattern]);
+    }
+    if options.names(BREADTH) {
+        runner.arg("--breadth");
+    } else if options.all {
+        runner.arg("--all");
     }
     if let Some(against) = &options.against {
         runner.args(["--against", against]);
@@ -173,12 +240,15 @@ fn end_to_end(options: &Options, environment: &[(&str, &Path)]) -> Result<()> {
     if options.show {
         runner.arg("--show");
     }
-    if options.list {
-        runner.arg("--list");
-        let status = runner.status().context("the runner of the end-to-end cases does not start")?;
-        return if status.success() { Ok(()) } else { bail!("listing failed") };
-    }
-    process::run("end-to-end cases", &mut runner)
+    Ok(runner)
+}
+
+/// Returns the output of the runner with a flag that runs no case.
+fn ask_runner(options: &Options, environment: &Environment, flag: &str) -> Result<String> {
+    let output = runner(options, environment)?.arg(flag).output();
+    let output = output.context("the runner of the end-to-end cases does not start")?;
+    ensure!(output.status.success(), "the cases cannot be listed:\n{}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 fn parse(arguments: &[String]) -> Result<Options> {
@@ -190,6 +260,7 @@ fn parse(arguments: &[String]) -> Result<Options> {
             "--only" => options.only.push(value()?),
             "--against" => options.against = Some(value()?),
             "--jobs" => options.jobs = Some(value()?),
+            "--all" => options.all = true,
             "--list" => options.list = true,
             // `--only a b c` reads as three parts.
             part if !part.starts_with('-') && !options.only.is_empty() => options.only.push(part.to_owned()),
@@ -209,6 +280,24 @@ mod tests {
         let options = parse(&arguments).unwrap();
         assert_eq!(options.only, ["crash", "java"]);
         assert_eq!(options.jobs.as_deref(), Some("1"));
+    }
+
+    #[test]
+    fn arguments_select_the_parts() {
+        for (line, unit, cases, conformance) in [
+            ("", true, true, false),
+            ("--all", true, true, true),
+            ("--only breadth", true, true, true),
+            ("--only unit --all", true, false, false),
+            ("--only conformance", false, false, true),
+            ("--only crash", false, true, false),
+            ("--only breadth crash", false, true, false),
+            ("--only unit crash", true, true, false),
+            ("--all --against kafka", false, true, false),
+        ] {
+            let arguments: Vec<String> = line.split_whitespace().map(String::from).collect();
+            assert_eq!(parse(&arguments).unwrap().parts(), Parts { unit, cases, conformance }, "{line}");
+        }
     }
 
     #[test]

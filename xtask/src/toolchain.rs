@@ -1,8 +1,11 @@
-//! What has to be on the machine before anything can be fetched by a package manager.
+//! The programs that the tests need on the machine. Missing ones are installed where that is allowed, and named otherwise.
 
+use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, bail};
+
+use crate::process::{cargo, run};
 
 /// A program that is not ours to fetch.
 struct Tool {
@@ -13,6 +16,7 @@ struct Tool {
     debian_package: &'static str,
 }
 
+/// Needed by the end-to-end cases.
 const TOOLS: &[Tool] = &[
     Tool {
         program: "python3",
@@ -27,7 +31,7 @@ const TOOLS: &[Tool] = &[
         debian_package: "iproute2",
     },
     Tool {
-        program: "java",
+        program: "javac",
         probe: &["-version"],
         needed_for: "Apache Kafka and its tools",
         debian_package: "openjdk-17-jdk-headless",
@@ -51,6 +55,16 @@ const TOOLS: &[Tool] = &[
         debian_package: "npm",
     },
     Tool {
+        program: "zstd",
+        probe: &["--version"],
+        needed_for: "unpacking the released versions",
+        debian_package: "zstd",
+    },
+];
+
+/// Needed by the conformance suites in addition.
+const SUITE_TOOLS: &[Tool] = &[
+    Tool {
         program: "g++",
         probe: &["--version"],
         needed_for: "building librdkafka's tests",
@@ -70,21 +84,68 @@ const TOOLS: &[Tool] = &[
     },
 ];
 
-/// Fails with the command that installs what is missing.
+/// Provides the programs for the unit tests and the end-to-end cases.
 pub(crate) fn require() -> Result<()> {
-    let missing: Vec<&Tool> = TOOLS.iter().filter(|tool| !present(tool)).collect();
+    rust_components()?;
+    provide(TOOLS)
+}
+
+/// Provides the programs for the conformance suites.
+pub(crate) fn require_for_suites() -> Result<()> {
+    require()?;
+    provide(SUITE_TOOLS)
+}
+
+/// A minimal toolchain has neither rustfmt nor clippy.
+fn rust_components() -> Result<()> {
+    if ["fmt", "clippy"].iter().all(|command| succeeds(cargo().args([command, "--version"]))) {
+        return Ok(());
+    }
+    if !succeeds(Command::new("rustup").arg("--version")) {
+        bail!("rustfmt or clippy is missing: install both from the source of your Rust toolchain");
+    }
+    run("installing rustfmt and clippy", Command::new("rustup").args(["component", "add", "clippy", "rustfmt"]))
+}
+
+/// Installs the missing tools if this process is root and has apt. Otherwise fails with the command that installs them.
+fn provide(tools: &[Tool]) -> Result<()> {
+    let mut missing: Vec<&Tool> = tools.iter().filter(|tool| !is_present(tool)).collect();
+    if !missing.is_empty() && may_install() {
+        let apt = || {
+            let mut apt = Command::new("apt-get");
+            apt.env("DEBIAN_FRONTEND", "noninteractive").arg("-qq");
+            apt
+        };
+        run("updating the lists of apt", apt().arg("update"))?;
+        let packages = packages(&missing);
+        let what = format!("installing {}", packages.join(" "));
+        run(&what, apt().args(["install", "--yes", "--no-install-recommends"]).args(packages))?;
+        missing.retain(|tool| !is_present(tool));
+    }
     if missing.is_empty() {
         return Ok(());
     }
     let reasons: Vec<String> =
         missing.iter().map(|tool| format!("  {} is missing: needed for {}", tool.program, tool.needed_for)).collect();
-    let packages: Vec<&str> = missing.iter().map(|tool| tool.debian_package).collect();
-    bail!("\n{}\ninstall with:  apt-get install {}", reasons.join("\n"), packages.join(" "))
+    bail!("\n{}\ninstall as root:  apt-get install {}", reasons.join("\n"), packages(&missing).join(" "))
 }
 
-fn present(tool: &Tool) -> bool {
-    Command::new(tool.program)
-        .args(tool.probe)
+fn packages(tools: &[&Tool]) -> Vec<&'static str> {
+    let names: BTreeSet<_> = tools.iter().flat_map(|tool| tool.debian_package.split(' ')).collect();
+    names.into_iter().collect()
+}
+
+fn may_install() -> bool {
+    let is_root = Command::new("id").arg("-u").output().is_ok_and(|id| id.stdout == b"0\n");
+    is_root && succeeds(Command::new("apt-get").arg("--version"))
+}
+
+fn is_present(tool: &Tool) -> bool {
+    succeeds(Command::new(tool.program).args(tool.probe))
+}
+
+fn succeeds(command: &mut Command) -> bool {
+    command
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null())

@@ -10,3 +10,8 @@ pub mod lost_files;
 pub mod model;
 pub mod random;
 pub mod tier;
+
+/// Returns the number of seeds for a test: `all` if `TEST_ALL_SEEDS` is set, as by `cargo xtask test --all`, and else `gate`.
+pub fn seeds(gate: u64, all: u64) -> u64 {
+    if std::env::var_os("TEST_ALL_SEEDS").is_some() { all } else { gate }
+}

@@ -7,6 +7,7 @@ use chronik_state::rule::Rule;
 /// In each of the tests that live through seeds, so that several processors share them. More: `cargo run --release -p chronik-sim --
 /// cluster soak --seeds N`.
 const SEEDS: u64 = 250;
+const SEEDS_IN_GATE: u64 = 40;
 
 /// Within how many seeds each rule has to be missed.
 const SEEDS_TO_MISS: u64 = 250;
@@ -27,7 +28,7 @@ const MISSED_HERE: [Rule; 11] = [
 ];
 
 fn nothing_is_lost_and_everything_heals(quarter: u64) {
-    for seed in quarter * SEEDS..(quarter + 1) * SEEDS {
+    for seed in (quarter * SEEDS..).take(chronik_sim::seeds(SEEDS_IN_GATE, SEEDS) as usize) {
         let outcome = cluster::run(seed, &Plan::default());
         assert_eq!(outcome.broken, None, "cargo run --release -p chronik-sim -- cluster replay {seed}");
         assert!(outcome.statistics.acked > 0 && outcome.statistics.shown > 0, "seed {seed} wrote and read nothing");

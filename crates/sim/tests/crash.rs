@@ -3,16 +3,18 @@
 use chronik_log::Mutation;
 use chronik_sim::crash::{Plan, run, run_traced};
 use chronik_sim::disk::Lies;
+use chronik_sim::seeds;
 
 /// So many lives are lived through here; `cargo run --release -p chronik-sim -- soak` lives through more.
 const SEEDS: u64 = 3_000;
+const SEEDS_IN_GATE: u64 = 600;
 /// Within so many seeds a missing rule must show.
 const SEEDS_TO_NOTICE: u64 = 2_000;
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_is_invented() {
     let (mut torn_tails, mut torn_logs) = (0, 0);
-    for seed in 0..SEEDS {
+    for seed in 0..seeds(SEEDS_IN_GATE, SEEDS) {
         let outcome = run(seed, &Plan::default());
         torn_tails += outcome.statistics.torn_tails;
         torn_logs += outcome.statistics.torn_logs;
@@ -25,7 +27,7 @@ fn nothing_acknowledged_is_lost_and_nothing_is_invented() {
 
 #[test]
 fn the_power_may_fail_at_any_operation() {
-    for seed in 0..5 {
+    for seed in 0..seeds(1, 5) {
         let whole = run(seed, &Plan { cut_at: Some(u64::MAX / 2), ..Plan::default() });
         assert!(whole.failure.is_none(), "{:?}", whole.failure);
         for cut_at in 1..=250 {

@@ -6,6 +6,7 @@ use chronik_state::rule::Rule;
 
 /// More and larger worlds: `cargo run --release -p chronik-sim -- model`.
 const WALKS: u64 = 300;
+const WALKS_IN_GATE: u64 = 60;
 
 /// Within how many walks each rule has to be missed.
 const WALKS_TO_MISS: u64 = 2_000;
@@ -21,7 +22,7 @@ fn small_worlds_hold_in_every_order_of_events() {
 #[test]
 fn larger_worlds_hold_wherever_chance_leads() {
     for bounds in WALKED {
-        for seed in 0..WALKS {
+        for seed in 0..chronik_sim::seeds(WALKS_IN_GATE, WALKS) {
             let walked = model::walk(&Push { bounds }, seed);
             assert_eq!(walked.broken, None, "{bounds:?}, seed {seed}: {:?}", walked.actions);
         }

@@ -27,7 +27,7 @@ other settings, and the tests that run on three nodes. A test that passes on Apa
 | the same on Apache Kafka | add `--against kafka` |
 | several tests at a time (librdkafka, Kafka's client tests) | add `--parallel 4` |
 
-The command fetches and builds what it needs. `cargo xtask test` runs some tests of nearly every suite. A run fails if a test fails
+The command fetches and builds what it needs. `cargo xtask test --all` runs some tests of nearly every suite. A run fails if a test fails
 that is not listed here, if a test that passed before did not run, or if a test that is listed as failing passes.
 
 | suite | version | tests | pass on Kafka | of these, within scope | of these, pass on Chronik | share |

@@ -26,7 +26,7 @@ from harness.broker import free_port
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.messages import errors, values_of
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import Security
 
 TOPIC_DENIED, INVALID_REQUEST, SECURITY_DISABLED = DENIED[TOPIC], 42, 54
@@ -48,6 +48,7 @@ def every_api_needs_its_rights_by_every_mechanism(cx):
     walk_all_apis(Secured(cx), acls.MECHANISMS)
 
 
+@breadth
 @case(acl_walk.SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
 def every_api_needs_its_rights_through_a_node_that_is_not_the_leader(cx):
     secured = Secured(cx)
@@ -169,6 +170,7 @@ def the_documented_rights_suffice_for_clients_and_the_status(cx):
     eventually(lambda: commands.run(cx, "cluster", "status", code=None).code == 0, "the cluster is healthy")
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def a_running_cluster_gets_acls_without_refusing_a_client(cx):
     node, admin = cx.broker, Administrator([cx.broker])
@@ -271,6 +273,7 @@ def a_restarted_follower_waits_for_the_acls_of_its_leader(cx):
     anonymous(follower).do("ListConfigResources", {})
 
 
+@breadth
 @case(acls.SETTINGS, fresh=True, only_chronik=True)
 def ten_thousand_acls_survive_a_crash_and_prevent_a_downgrade(cx):
     admin, valid = Administrator([cx.broker]), Right(READ, TOPIC, "t").creation("User:a")
@@ -290,6 +293,7 @@ def ten_thousand_acls_survive_a_crash_and_prevent_a_downgrade(cx):
     admin.do("UpdateFeatures", downgrade)
 
 
+@breadth
 @case(acls.SETTINGS, fresh=True, only_chronik=True)
 def the_acl_command_and_kafka_acls_agree(cx):
     def ours(line, field="result"):

@@ -4,7 +4,7 @@ from harness import commands
 from harness.backups import destroy
 from harness.context import equal, eventually
 from harness.identities import write_private
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import ADMIN, start_secured
 
 from cases.backup import configs
@@ -19,6 +19,7 @@ def run_as(cx, security, user, line, **options):
     return commands.run(cx, *line.split(), *store, "--client-config", properties, bootstrap=False, **options)
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def only_a_super_user_moves_credentials(cx):
     security = start_secured(cx)

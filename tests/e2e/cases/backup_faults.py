@@ -11,7 +11,7 @@ from harness.backups import MIB, Backups, commit, destroy, fill, records
 from harness.commands import REFUSED
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, end_offset
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.store import S3, Directory
 
 from cases.backup import assert_closed
@@ -61,6 +61,7 @@ def killed_commands_continue_with_a_directory(cx):
     equal(records(cx, "copy"), records(cx, topic))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240)
 def commands_and_leaders_are_killed_with_s3(cx):
     store, cluster = S3(cx), cx.cluster
@@ -114,6 +115,7 @@ def replaced_records_are_backed_up_again(cx):
     equal(records(cx, "copy"), records(cx, topic))
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def a_leader_with_followers_is_backed_up(cx):
     *_, topic = three(cx)
@@ -149,6 +151,7 @@ def follow(cluster, heading):
             last_id = re.findall(backup_id, done.stdout)[-1]
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240)
 def the_recovery_page_brings_a_destroyed_cluster_back(cx):
     store, cluster = S3(cx), cx.new_cluster()

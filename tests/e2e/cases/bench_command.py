@@ -2,13 +2,14 @@
 
 from harness.context import equal, eventually
 from harness.load import bench
-from harness.registry import case
+from harness.registry import breadth, case
 
 
 def is_there(cx, topic):
     return topic in cx.admin().list_topics(timeout=20).topics
 
 
+@breadth
 @case(timeout_s=180)
 def produce(cx):
     for more in (["--keys", 100], ["--compression", "zstd"], ["--acks", 1, "--rate", 2000], ["--acks", 0]):
@@ -21,6 +22,7 @@ def produce(cx):
         eventually(lambda: not is_there(cx, topic), f"{topic} to be deleted")
 
 
+@breadth
 @case(timeout_s=180)
 def consume(cx):
     for codec in ("none", "gzip", "snappy", "lz4", "zstd"):

@@ -10,7 +10,7 @@ from harness.broker import free_port
 from harness.context import equal, eventually
 from harness.members import ElasticCluster, addresses
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import password_of
 
 STILL_RUNNING = 9
@@ -41,6 +41,7 @@ def the_printed_command_gives_partitions_more_copies(cx):
     eventually(lambda: copies() == [3] * 3, lambda: f"each partition has three copies: {copies()}")
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def a_wal_address_that_cannot_be_reached_is_named(cx):
     cluster = ElasticCluster(cx).start()
@@ -56,6 +57,7 @@ def a_wal_address_that_cannot_be_reached_is_named(cx):
     assert f"waiting: other nodes cannot connect to the `wal` address {wal}" in followed.stdout, followed
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def a_follower_that_pauses_again_and_again_is_named(cx):
     cluster, topic, done = cx.cluster, cx.topic(), threading.Event()
@@ -96,6 +98,7 @@ def the_status_says_that_its_user_does_not_see_all_topics(cx):
     equal(problems(cx, *options, bootstrap=address), {})
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def nodes_change_their_addresses_as_the_page_says(cx):
     """docs/operate/cluster.md, "Change the addresses of a node": first an observer, which starts no elections, then a voter."""

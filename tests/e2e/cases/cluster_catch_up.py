@@ -12,7 +12,7 @@ from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, end_offset, verdict
 from harness.load import bench
 from harness.probe import Probe
-from harness.registry import case
+from harness.registry import breadth, case
 
 MILLION = 1_000_000
 # What a node keeps in memory of what is in segments already, over all partitions (`recent_bytes_max`).
@@ -20,6 +20,7 @@ RECENT_BYTES = 48 << 20
 SEGMENT_BYTES = 16 << 20
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def from_memory(cx):
     """It stands still, and wakes up: all that it lacks is young."""
@@ -36,6 +37,7 @@ def from_memory(cx):
     stage.look_at_everything()
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def from_segments(cx):
     """It was killed, and most of what it lacks lies in segments only."""
@@ -52,6 +54,7 @@ def from_segments(cx):
     stage.look_at_everything()
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def after_its_log_diverged(cx):
     """It led, alone, and took records that nobody else has; then the others went on without it."""

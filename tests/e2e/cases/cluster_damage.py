@@ -5,7 +5,7 @@ import struct
 from harness import disk
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 SEGMENT_BYTES = 1 << 20
 RECORDS = 5000
@@ -26,6 +26,7 @@ def a_damaged_leader_stops_nobody(cx):
     mended(cx, damaged, topic, {first: good[first]})
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240)
 def damage_that_nobody_reads_is_found_and_mended(cx):
     """By the scrub, on a replica that leads nothing of it."""

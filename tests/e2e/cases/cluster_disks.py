@@ -11,7 +11,7 @@ from confluent_kafka.admin import NewTopic
 from harness import frozen, wire
 from harness.context import equal, eventually
 from harness.flow import read_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.stage import with_flow
 
 WHOLE = bool(os.environ.get("E2E_WHOLE"))
@@ -22,6 +22,7 @@ HANGS = "the disk does not answer"
 BACK = "the disk answers again"
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def writes_go_on_when_a_disk_hangs(cx):
     """First that of a node which leads a partition, then that of the node which leads the metadata; in the long form several times."""
@@ -65,6 +66,7 @@ def only_copy(cx, on=None):
     return {"topic": name, "leader": leader}
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def an_only_copy_keeps_its_leader_while_the_metadata_log_waits_for_the_disk(cx):
     """The write that hangs is one of the metadata log, so the thread that sends the heartbeats waits for the disk."""

@@ -9,7 +9,7 @@ from harness import wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases.librdkafka_admin import AlterConfigOpType, alter
 
@@ -17,6 +17,7 @@ NO_LEADER = -1
 VALUES = [b"record-%03d" % number for number in range(100)]
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def a_short_disk_does_not_lead(cx):
     """The node with the old snapshot starts before one of the intact ones."""
@@ -34,6 +35,7 @@ def a_short_disk_does_not_lead(cx):
         equal(read(cx, topic, len(VALUES)), VALUES)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def unsynced_replicas_return_after_all_were_killed(cx):
     cluster = cx.new_cluster(storage={"sync": "interval"}).start()
@@ -69,6 +71,7 @@ def an_unclean_election_takes_the_longest_log(cx):
     equal(read(cx, topic, len(VALUES)), VALUES)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def a_follower_keeps_committed_records_until_they_are_given_up(cx):
     """The only other replica stays away for longer than the election waits."""

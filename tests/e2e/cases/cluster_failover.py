@@ -10,7 +10,7 @@ from harness import checker, wire
 from harness.cluster import SESSION_TIMEOUT_MS
 from harness.context import equal
 from harness.flow import IDEMPOTENT, Flow, read_all, verdict
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.stage import PARTITIONS, PER_SECOND, with_flow
 
 # More than was on its way when something happened.
@@ -25,6 +25,7 @@ def one_node_after_the_other_is_killed(cx):
     with_flow(cx, lambda stage: [kill(stage, node) for node in (stage.leader(), stage.metadata_leader(), stage.next())])
 
 
+@breadth
 @case(nodes=3, timeout_s=300)
 def one_node_after_the_other_stands_still(cx):
     """One that stands still does not know that others lead meanwhile: it wakes up and finds its epoch gone."""
@@ -42,6 +43,7 @@ def one_node_after_the_other_stands_still(cx):
     with_flow(cx, faults)
 
 
+@breadth
 @case(nodes=3, timeout_s=300)
 def one_node_after_the_other_is_restarted(cx):
     """Asked to stop, a node hands on what it leads: no client hears of an error that it could not repeat over."""
@@ -81,6 +83,7 @@ def all_nodes_are_killed_at_once(cx):
     with_flow(cx, faults)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def all_nodes_are_stopped_at_once(cx):
     """librdkafka never connects again after a Metadata response without brokers."""
@@ -104,6 +107,7 @@ def all_nodes_are_stopped_at_once(cx):
     with_flow(cx, faults)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def all_nodes_are_killed_after_a_topic_began_to_sync(cx):
     """Who had confirmed records before they were on its disk is certain to have them once it has synced them, and may lead after a crash. If
@@ -123,6 +127,7 @@ def all_nodes_are_killed_after_a_topic_began_to_sync(cx):
     verdict(checker.check(flow.acked, read_all(cx, topic, PARTITIONS), sent=sent))
 
 
+@breadth
 @case(nodes=3, timeout_s=300)
 def two_of_three_are_dead(cx):
     """Nothing is acknowledged by the one that is left, and nothing is wrong when the others are back."""
@@ -151,6 +156,7 @@ def two_of_three_are_dead(cx):
     with_flow(cx, faults)
 
 
+@breadth
 @case(nodes=3, timeout_s=300)
 def killed_before_it_had_caught_up(cx):
     """A node that comes back and dies again before it has everything is in nobody's way, and nobody waits for it."""

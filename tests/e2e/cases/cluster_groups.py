@@ -10,7 +10,7 @@ from harness.context import equal, eventually
 from harness.flow import Flow, read_all
 from harness.groups import IMPATIENT, OFFSETS_TOPIC, Committed, Member, commit, committed_offset, coordinator, other_than
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 PARTITIONS = 6
 HEARTBEAT = 12
@@ -95,6 +95,7 @@ def the_lag_is_known_of_partitions_that_only_another_node_has(cx):
     eventually(lambda: 31 in (lag(leader), lag(third)), "the next coordinator knows it", timeout_s=60)
 
 
+@breadth
 @case(nodes=3, timeout_s=300)
 def a_group_goes_on_while_its_coordinators_die(cx):
     """Three members read and commit while records flow; whoever coordinates them is killed, twice, and stopped once. Nothing is
@@ -125,6 +126,7 @@ def a_group_goes_on_while_its_coordinators_die(cx):
         assert told[partition] <= offset <= ends[partition], (partition, told[partition], offset, ends[partition])
 
 
+@breadth
 @case(nodes=3, timeout_s=200)
 def members_do_not_notice_a_new_coordinator(cx):
     """The next coordinator knows members and generation: nobody is sent to join again."""

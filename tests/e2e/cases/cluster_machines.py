@@ -9,7 +9,7 @@ from pathlib import Path
 from harness.context import equal, eventually
 from harness.machines import OWN_ADDRESS, Machines
 from harness.names import Names
-from harness.registry import case
+from harness.registry import breadth, case
 
 PAGES = Path(__file__).resolve().parents[3] / "docs" / "operate"
 NAMES = [f"node{number}.example.com" for number in (1, 2, 3)]
@@ -42,6 +42,7 @@ def three_machines_as_the_pages_say(cx):
     equal(consume(cx, topic, len(sent)), sent, "records")
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240)
 def nodes_that_dns_knows(cx):
     """As in Kubernetes: the list says who there is, a headless service where; a pod that comes back has another address."""

@@ -7,11 +7,12 @@ from collections import Counter
 from harness import wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
-from harness.registry import case
+from harness.registry import breadth, case
 
 NONE = 0
 
 
+@breadth
 @case(nodes=3, timeout_s=200)
 def topics_are_created_while_metadata_leaders_die(cx):
     """Each node is asked in turn; what was answered is known to every node in the end, also to those that were away."""
@@ -65,6 +66,7 @@ def all_are_killed_at_once_and_know_what_they_knew(cx):
     known_everywhere(cx, creations.finish())
 
 
+@breadth
 @case(nodes=3)
 def another_node_leads_the_metadata(cx):
     """As a node knows it that is left, after a death and after a stop in good order."""

@@ -10,7 +10,7 @@ from harness import checker, disk
 from harness.context import equal, eventually
 from harness.flow import verdict
 from harness.outside import Outside
-from harness.registry import case
+from harness.registry import breadth, case
 
 WHOLE = bool(os.environ.get("E2E_WHOLE"))
 RECORDS = 1_000_000 if WHOLE else 40_000
@@ -23,6 +23,7 @@ CLIENTS = ("librdkafka", "kafka-python")
 MEMBERS = ("librdkafka", "librdkafka", "kafka-python")
 
 
+@breadth
 @case(nodes=3, timeout_s=1800 if WHOLE else 300)
 def all_that_was_sent_is_read_once_through_a_kill_and_a_stop(cx):
     started = time.monotonic()

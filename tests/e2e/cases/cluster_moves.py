@@ -14,7 +14,7 @@ from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, order, read_all, verdict
 from harness.load import bench
 from harness.probe import Probe
-from harness.registry import case
+from harness.registry import breadth, case
 
 REASSIGN = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand"
 CONFIGS = "kafka.admin.ConfigCommand"
@@ -25,6 +25,7 @@ BULK_RECORDS, BULK_BYTES = 150_000, 400
 BULK_THROTTLE = 20_000_000
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=600)
 def partitions_move_under_load(cx):
     """From nodes 1 and 2 to 3 and 2, with node 3 killed on the way; then to 1 and 3. Whoever goes keeps nothing."""
@@ -83,6 +84,7 @@ def partitions_move_under_load(cx):
         verdict(disk.compare(logs))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def a_move_is_called_off(cx):
     """It waits for a node that is down, and another client's tool calls it off."""
@@ -111,6 +113,7 @@ def a_move_is_called_off(cx):
     cluster.wait_in_sync(topic)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def a_move_is_throttled(cx):
     """`--throttle` bounds what the leader sends to the new replica, and nobody else; `--verify` takes it back."""

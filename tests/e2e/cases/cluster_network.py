@@ -14,7 +14,7 @@ from harness.cluster import tolerant
 from harness.context import eventually
 from harness.flow import IMPATIENT, Flow
 from harness.groups import OFFSETS_TOPIC, Committed, Member, coordinator, other_than
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.stage import with_flow
 
 WHOLE = bool(os.environ.get("E2E_WHOLE"))
@@ -30,12 +30,14 @@ ELECTIONS_MAX = 3
 TOPIC_ALREADY_EXISTS = 36
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def whoever_leads_a_partition_is_apart(cx):
     cx.new_cluster(proxied=True).start()
     with_flow(cx, lambda stage: [apart(stage, stage.leader(), way) for way in WAYS])
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def whoever_leads_the_metadata_is_apart(cx):
     """Meanwhile the others decide: topics are created by them."""
@@ -69,6 +71,7 @@ def records_of_a_leader_do_not_arrive(cx):
     with_flow(cx, muted)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def whoever_coordinates_a_group_is_apart(cx):
     cluster = cx.new_cluster(proxied=True).start()
@@ -92,6 +95,7 @@ def whoever_coordinates_a_group_is_apart(cx):
     all_is_read(flow, members)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def clients_that_know_only_the_node_that_is_apart(cx):
     """It leads all that they write and read, and coordinates their group. It cannot say who does so now, and they do not ask."""
@@ -138,6 +142,7 @@ def each_leads_some(cx, topic):
     cx.admin().elect_leaders(ElectionType.PREFERRED).result(30)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def a_slow_follower_leaves_the_in_sync_set_and_returns(cx):
     """What it confirms is older than `replica_lag_max_ms`, all the time. Nobody waits for it then."""
@@ -161,6 +166,7 @@ def a_slow_follower_leaves_the_in_sync_set_and_returns(cx):
     with_flow(cx, faults)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def no_storm_of_elections_where_one_packet_of_ten_is_lost(cx):
     """Connections through a proxy lose nothing; what they show of a loss is that all stands still until it is sent again, 200 ms

@@ -7,7 +7,7 @@ from harness.acls import anonymous
 from harness.context import equal, eventually
 from harness.messages import Caller, errors, values_of
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 REQUEST_TIMED_OUT, NOT_COORDINATOR = 7, 16
 ONE_COORDINATOR = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
@@ -40,6 +40,7 @@ def deleted_records_stay_deleted_after_all_nodes_are_killed(cx):
     equal(values_of(anonymous(*followers).do("ListOffsets", earliest), "Offset"), [15])
 
 
+@breadth
 @case(ONE_COORDINATOR, nodes=3, only_chronik=True)
 def a_replaced_group_coordinator_answers_no_read(cx):
     topic = cx.topic()
@@ -58,6 +59,7 @@ def a_replaced_group_coordinator_answers_no_read(cx):
     check_reads(cx, "__consumer_offsets", reads, lambda nodes: commit(nodes, 100))
 
 
+@breadth
 @case(ONE_COORDINATOR, nodes=3, only_chronik=True)
 def a_replaced_transaction_coordinator_answers_no_read(cx):
     transactions.producer(cx)

@@ -9,7 +9,7 @@ from harness import placement, wire
 from harness.cluster import ChronikNode, tolerant
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 PARTITIONS = 9
 HEALTHY, UNHEALTHY, UNREACHABLE = 0, 10, 4
@@ -55,6 +55,7 @@ def every_answer_tells_of_the_same_placement(cx):
     equal((exit_code, document["problems"], [node["leaders"] for node in document["nodes"]]), (HEALTHY, [], [3, 3, 3]))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def a_majority_is_gone(cx):
     """What the metadata says of silent nodes is old then, and nobody may take it for true."""
@@ -128,6 +129,7 @@ def nodes_that_are_started_by_their_old_flags(cx):
     cluster.stop()
 
 
+@breadth
 @case({"default.replication.factor": "2", "min.insync.replicas": "1"}, nodes=3, only_chronik=True, timeout_s=200)
 def settings_of_a_cluster_are_kept_to(cx):
     """Far from their defaults, so that it need not be measured whether something came a moment early or late."""
@@ -161,6 +163,7 @@ def settings_of_a_cluster_are_kept_to(cx):
     equal(cluster.metadata_leader(asked).node_id, leader.node_id)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def a_node_that_stops_hands_on_what_it_leads_as_it_was_told(cx):
     cluster = cx.new_cluster(replication={"leadership_transfer_timeout_ms": TRANSFER_MS})

@@ -2,13 +2,14 @@
 
 import os
 
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.rounds import Rounds
 
 ROUNDS = int(os.environ.get("E2E_ROUNDS", "10"))
 SEED = int(os.environ.get("E2E_SEED", "1"))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=120 + 60 * ROUNDS)
 def rounds_of_faults(cx):
     print(Rounds(cx, SEED).run(ROUNDS))

@@ -8,7 +8,7 @@ import time
 
 from harness import wire
 from harness.context import equal, eventually
-from harness.registry import case
+from harness.registry import breadth, case
 
 # What an HTTP/2 client says first.
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
@@ -77,6 +77,7 @@ def a_node_with_a_new_disk_is_not_taken_for_the_old_one(cx):
     equal(wire.serves(lost.port), False, "it serves clients")
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=120)
 def a_node_whose_log_is_gone_does_not_come_back_empty(cx):
     """A file system that is not mounted: the others count on this node to have what it has confirmed, so it says no. With its log
@@ -117,6 +118,7 @@ def a_node_of_another_cluster_stays_outside(cx):
     equal(wire.create_topic(cx.cluster[1].port, cx.name(), 3, 2), 0)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=120)
 def nodes_that_mean_different_clusters_found_none(cx):
     """The file of one of three leaves another out: it would found a cluster of two, into which the second would follow. Each says who
@@ -143,6 +145,7 @@ def nodes_that_mean_different_clusters_found_none(cx):
     cluster.wait_for_nodes()
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=180)
 def a_directory_from_an_older_copy_is_not_taken(cx):
     """The others count on this node to have what it has confirmed since: it says what is wrong, and the next metadata leader sends it away."""

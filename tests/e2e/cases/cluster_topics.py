@@ -7,7 +7,7 @@ from harness import wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 TOPIC_ALREADY_EXISTS = 36
 
@@ -47,6 +47,7 @@ def nine_partitions_on_three_nodes(cx):
     equal({message.partition() for message in got}, set(range(9)))
 
 
+@breadth
 @case(nodes=5)
 def ten_partitions_on_five_nodes(cx):
     """Each node leads two, and holds its share of the three copies."""
@@ -57,6 +58,7 @@ def ten_partitions_on_five_nodes(cx):
     equal(replicas, {node: 6 for node in range(1, 6)}, "replicas")
 
 
+@breadth
 @case(nodes=3)
 def nodes_that_start_one_after_the_other(cx):
     """Nobody has to start them in an order, or at once; and once there is a cluster, two of the three will do."""

@@ -6,7 +6,7 @@ from harness import released, wire
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.share import ACCEPT, RELEASE, Member
 from harness.transactions import TRANSACTIONAL, begin, producer, replica_view, shows
 from kafka import KafkaAdminClient, TopicPartition
@@ -34,6 +34,7 @@ def an_open_transaction_moves_with_its_partition(cx):
     shows(cx, topic, [b"open", b"after the move"])
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240)
 def the_next_coordinator_aborts_after_the_timeout(cx):
     cluster, topic = cx.cluster, cx.topic()
@@ -45,6 +46,7 @@ def the_next_coordinator_aborts_after_the_timeout(cx):
     agree(cluster.running(), topic, (2, [0]))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def transactions_begin_after_an_upgrade_and_survive_rolling_restarts(cx):
     cluster = ElasticCluster(cx)

@@ -3,7 +3,7 @@
 from harness import commands, wire
 from harness.context import equal, eventually
 from harness.members import ElasticCluster, wipe
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases.cluster_advice import problem, problems
 
@@ -36,6 +36,7 @@ def a_recovered_copy_does_not_stop_the_majority(cx):
     eventually(lambda: "OTHER_CLUSTER" not in problems(cx), "one cluster is left")
 
 
+@breadth
 @case({"default.replication.factor": "2", "min.insync.replicas": "1"}, nodes=2, only_chronik=True, timeout_s=200)
 def the_first_nodes_of_a_grown_cluster_do_not_create_another_one(cx):
     cluster = ElasticCluster(cx).start()

@@ -9,7 +9,7 @@ from harness.commands import NOT_FOUND, REFUSED, USAGE, document, run
 from harness.context import equal, eventually
 from harness.groups import OFFSETS_TOPIC, coordinator
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases import share_groups, streams_groups
 
@@ -130,6 +130,7 @@ def names_with_control_characters(cx):
     equal(document(cx, "group", "describe", group)[0]["group"], group)
 
 
+@breadth
 @case(nodes=3, timeout_s=200)
 def groups_of_all_coordinators(cx):
     topic = filled(cx)

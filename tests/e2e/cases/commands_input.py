@@ -9,7 +9,7 @@ import time
 
 from harness.commands import CONFIGURATION, FAILED, UNREACHABLE, USAGE, document, run
 from harness.context import equal, eventually
-from harness.registry import case
+from harness.registry import breadth, case
 
 
 @case()
@@ -22,6 +22,7 @@ def client_properties_name_the_cluster_in_any_spelling_or_are_refused(cx):
     assert "read_uncommitted" in run(cx, "consume", topic, "-e", "-X", "isolation.level=uncommitted", code=CONFIGURATION).error
 
 
+@breadth
 @case(only_chronik=True)
 def the_timeout_limits_the_whole_status(cx):
     """Each answer arrives within the timeout, and all of them together do not."""

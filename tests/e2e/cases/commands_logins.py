@@ -15,7 +15,7 @@ from harness.commands import CONFIGURATION, DENIED, DONE, NOT_FOUND, REFUSED, US
 from harness.context import equal, eventually
 from harness.identities import write_private
 from harness.logins import PASSWORD, TOKEN_URL, USER, Site, write_properties
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import password_of, start_secured
 from harness.token_endpoint import CLIENT_ID, CLIENT_SECRET
 
@@ -88,6 +88,7 @@ def wrong_protocols_and_certificates_are_explained(cx):
     fails(cx, tls | {"ssl.crl.location": site.certs / "ca.crl"}, DENIED, "Revoked")
 
 
+@breadth
 @case(fresh=True)
 def client_properties_in_all_forms(cx):
     site = Site(cx)
@@ -217,6 +218,7 @@ def the_printed_configuration_works_and_certificates_are_renewed_and_revoked(cx)
     equal(shown[1:], [(USER, "revoked", []), ("node", "expiring", ["127.0.0.1", "kafka.example.com", "node"]), ("bob", "valid", [])])
 
 
+@breadth
 @case(fresh=True)
 def a_consumer_ends_when_its_user_is_deleted(cx):
     site = Site(cx, session_s=2)

@@ -8,7 +8,7 @@ import time
 from harness.commands import DONE, FAILED, NOT_FOUND, PARTLY, USAGE
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.transactions import stable_offset
 
 INTERRUPTED = 130
@@ -171,6 +171,7 @@ def a_reader_that_has_seen_enough_ends_it(cx):
         equal((done.returncode, done.stdout, done.stderr), (DONE, b"line\n" * 3, b""))
 
 
+@breadth
 @case(timeout_s=180)
 def members_of_a_group_share_and_commit(cx):
     topic, group = cx.topic(partitions=4), cx.name("group")
@@ -235,6 +236,7 @@ def a_topic_is_created_if_the_broker_does_so(cx):
     equal(consume(cx, topic, "-e"), b"first\n")
 
 
+@breadth
 @case(settings={"auto.create.topics.enable": "false"}, timeout_s=180)
 def otherwise_the_error_says_how(cx):
     topic = cx.name()
@@ -242,6 +244,7 @@ def otherwise_the_error_says_how(cx):
     assert f"chronik-server topic create {topic}" in said, said
 
 
+@breadth
 @case(timeout_s=240)
 def a_large_file_takes_little_memory(cx):
     topic = cx.topic(partitions=2)
@@ -258,6 +261,7 @@ def a_large_file_takes_little_memory(cx):
     equal((cx.directory / "copy").stat().st_size, path.stat().st_size)
 
 
+@breadth
 @case(nodes=3, timeout_s=240)
 def a_new_leader_doubles_and_loses_nothing(cx):
     topic = cx.topic(partitions=3)

@@ -8,7 +8,7 @@ from harness import disk
 from harness.commands import CONFIGURATION, FAILED, NOT_FOUND, PARTLY, REFUSED, UNREACHABLE, USAGE, document, run
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases.librdkafka_admin import AlterConfigOpType, alter
 
@@ -105,6 +105,7 @@ def configs_and_partitions_change(cx):
     run(cx, "topic", "set", topic, code=USAGE)
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def thousands_of_topics(cx):
     prefix = cx.name("t")

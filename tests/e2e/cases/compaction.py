@@ -11,7 +11,7 @@ from harness import commands, disk, http, released
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases.cluster_moves import arrives
 from cases.librdkafka_admin import AlterConfigOpType, alter
@@ -47,6 +47,7 @@ def the_policy_is_switched_both_ways(cx):
     equal(len(read(cx, topic)), len(newest) + 50)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def clients_read_over_fillers(cx):
     """With fetches that are smaller than any batch with records."""
@@ -80,6 +81,7 @@ def clients_read_over_fillers(cx):
     equal([line for line in printed.splitlines() if line.isalnum()], wanted)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings=OFTEN)
 def ratio_lag_and_horizon_apply(cx):
     differences = [{"min.cleanable.dirty.ratio": "1"}, {"min.compaction.lag.ms": "3600000"}, {}]
@@ -95,6 +97,7 @@ def ratio_lag_and_horizon_apply(cx):
     assert len(read(cx, lazy)) < 3 and len(read(cx, young)) == 3
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings={**OFTEN, "log.cleaner.io.max.bytes.per.second": "1"})
 def a_throttled_pass_holds_up_neither_producers_nor_a_stop(cx):
     topic = cx.topic(configs={**COMPACT, "max.compaction.lag.ms": "1"})
@@ -174,6 +177,7 @@ def replicas_end_with_equal_content(cx):
     equal(values(cx, topic), ["newest"] * 4)
 
 
+@breadth
 @case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
 def an_unclean_election_restores_values(cx):
     cluster, topic = cx.cluster, on_two_nodes(cx, {**COMPACT, "unclean.leader.election.enable": "true"})
@@ -190,6 +194,7 @@ def an_unclean_election_restores_values(cx):
     equal(values(cx, topic), ["shared"] * 5)
 
 
+@breadth
 @case(ON_COMMAND, nodes=5, only_chronik=True, timeout_s=200)
 def a_killed_copy_restores_values(cx):
     """Node 3 copies a compacted log, and is killed before a checkpoint has its high watermark."""
@@ -216,6 +221,7 @@ def a_killed_copy_restores_values(cx):
     equal(values(cx, topic), ["shared"] * 2)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def fixed_followers_remove_tombstones(cx):
     *nodes, topic = three(cx)
@@ -246,6 +252,7 @@ def fixed_followers_remove_tombstones(cx):
     eventually(lambda: values(cx, topic) == ["new"], "the old leader has dropped the deleted key")
 
 
+@breadth
 @case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
 def a_repair_outlasts_a_lost_tail(cx):
     """The damaged segment ends with a record that the new leader lacks."""
@@ -258,6 +265,7 @@ def a_repair_outlasts_a_lost_tail(cx):
     equal(values(cx, topic), ["committed"] * 2)
 
 
+@breadth
 @case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
 def a_repair_ends_at_the_tail(cx):
     """The same, but the new leader has compacted the damaged part."""

@@ -15,7 +15,7 @@ from cases.hostile import MIB, Watch, open_files
 from harness import wire
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.wire import Connection, frame, header, string
 
 WHOLE = bool(os.environ.get("E2E_WHOLE"))
@@ -31,6 +31,7 @@ HALF_OPEN_BYTES_EACH = 8 << 10
 REST_CORES = 0.1
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=600)
 def idle_and_half_open_connections(cx):
     """Connections that say nothing, and such that say the half of something: what they sent, and little beside it, is kept."""
@@ -65,6 +66,7 @@ def idle_and_half_open_connections(cx):
     at_rest(cx)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def half_open_requests_that_hold_all_memory(cx):
     """Hundreds of large requests that were begun and never end take what memory requests may hold; whoever goes on gets it."""
@@ -96,6 +98,7 @@ def takes(port, body):
             return False
 
 
+@breadth
 @case(fresh=True, timeout_s=900)
 def connection_churn(cx):
     """Connections that come and go in every manner, in the middle of everything; afterwards the broker is at rest."""
@@ -122,6 +125,7 @@ def connection_churn(cx):
     eventually(lambda: open_files(cx.broker.pid) < 200, "descriptors are given back", timeout_s=60)
 
 
+@breadth
 @case(fresh=True, timeout_s=300)
 def a_closed_socket_spins_no_core(cx):
     """Peers that end their side, or vanish, while the broker waits for them or for something else, and a client that
@@ -150,6 +154,7 @@ def a_closed_socket_spins_no_core(cx):
         at_rest(cx, f"{state}, and went")
 
 
+@breadth
 @case(fresh=True, timeout_s=300)
 def slow_readers(cx):
     """Readers that take a few bytes now and then get all that they asked for; they hold bounded memory, and keep nobody waiting."""

@@ -12,7 +12,7 @@ from harness.commands import REFUSED, document, run
 from harness.context import equal, eventually
 from harness.groups import FIND_COORDINATOR, IMPATIENT, NOT_NOW
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 SETTINGS = {
     # librdkafka also uses the interval as the timeout of a heartbeat.
@@ -37,6 +37,7 @@ def members_keep_their_partitions_through_a_restart(cx):
     rebalance_around_a_failure(cx)
 
 
+@breadth
 @case(settings=SETTINGS, nodes=3)
 def members_keep_their_partitions_through_a_failover(cx):
     rebalance_around_a_failure(cx)
@@ -148,6 +149,7 @@ def commands_and_metrics_show_reset_and_delete_a_group(cx):
     equal([join(cx, longest, instance=longest) for _ in range(2)], [0, KafkaError.UNRELEASED_INSTANCE_ID])
 
 
+@breadth
 @case(settings=SETTINGS, nodes=3, only_chronik=True)
 def the_level_is_not_lowered_while_a_consumer_group_exists(cx):
     def lower():

@@ -14,7 +14,7 @@ from harness.kubernetes import Kubernetes
 from harness.machines import OWN_ADDRESS
 from harness.manifests import CHART, Refused, Release, helm
 from harness.names import Names
-from harness.registry import case
+from harness.registry import breadth, case, needs
 
 
 @case(only_chronik=True)
@@ -22,11 +22,14 @@ def compose_one_node(cx):
     compose(cx, "compose.yaml")
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def compose_three_nodes(cx):
     compose(cx, "packaging/compose-three-nodes.yaml")
 
 
+@breadth
+@needs("helm")
 @case(nodes=3, only_chronik=True)
 def chart_three_nodes(cx):
     """DNS alone knows where pods are, and a pod may write to its volume alone."""
@@ -55,6 +58,8 @@ def chart_three_nodes(cx):
     )
 
 
+@breadth
+@needs("helm")
 @case(only_chronik=True)
 def chart_one_node(cx):
     release = Release("small", "data", "replicas=1")
@@ -66,6 +71,8 @@ def chart_one_node(cx):
     one_record(cx)
 
 
+@breadth
+@needs("helm")
 @case(only_chronik=True)
 def chart_is_valid(cx):
     code, output = helm("lint", "--strict", CHART)
@@ -84,6 +91,8 @@ def chart_is_valid(cx):
     equal(release.container("prod-0").volume, image.volume, "where the image has its data")
 
 
+@breadth
+@needs("helm")
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def chart_grows_and_shrinks(cx):
     installation = Installation(cx)
@@ -107,6 +116,8 @@ def chart_grows_and_shrinks(cx):
     wait_for_copies(cx, installation, topic, 3)
 
 
+@breadth
+@needs("helm")
 @case(only_chronik=True, timeout_s=300)
 def chart_grows_from_one_node_and_returns(cx):
     installation = Installation(cx, "replicas=1")
@@ -131,6 +142,8 @@ def chart_grows_from_one_node_and_returns(cx):
     equal(sorted(read_all(cx, topic, 4)), records, "records")
 
 
+@breadth
+@needs("helm")
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def chart_serves_outside_clients_knows_zones_and_backs_up(cx):
     backup = ["backup.schedule=@daily", "backup.store=/backups/prod", "backup.volumeClaim=backups", "backup.keep=1"]
@@ -159,6 +172,8 @@ def chart_serves_outside_clients_knows_zones_and_backs_up(cx):
     assert "needs backup.volumeClaim" in refusal(lambda: Release("prod", "data", *backup[:2]))
 
 
+@breadth
+@needs("helm")
 @case(only_chronik=True)
 def chart_checks_a_change_of_replicas(cx):
     release = Release("prod", "data")

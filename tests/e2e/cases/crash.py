@@ -7,7 +7,7 @@ import time
 from harness import checker
 from harness.context import equal, eventually
 from harness.flow import Flow, order, read_all, verdict
-from harness.registry import case
+from harness.registry import breadth, case
 
 ROUNDS = int(os.environ.get("E2E_CRASH_ROUNDS", "10"))
 PARTITIONS = 3
@@ -28,6 +28,7 @@ def idempotent_librdkafka_producer(cx):
     equal(len(read), len(sent), "records in the log")
 
 
+@breadth
 @case(fresh=True, timeout_s=400)
 def plain_librdkafka_producer(cx):
     """Without idempotence a retry may double a record; still nothing acknowledged is lost or changed."""
@@ -40,6 +41,7 @@ def plain_librdkafka_producer(cx):
     verdict([f for f in checker.check(flow.acked, read, sent=sent) if not f.startswith("doubled")])
 
 
+@breadth
 @case(fresh=True, timeout_s=400)
 def idempotent_franz_go_producer(cx):
     topic = cx.topic(partitions=PARTITIONS)
@@ -61,6 +63,7 @@ def idempotent_franz_go_producer(cx):
     equal(len(read), count)
 
 
+@breadth
 @case(fresh=True, timeout_s=300)
 def a_new_producer_each_round(cx):
     """Each round has its own producers, cut off with the broker: what they had acknowledged is there."""

@@ -7,7 +7,7 @@ from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.messages import Caller
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import start_secured
 from harness.store import S3
 from harness.tiering import FIRST_MS, SETTINGS, TieredTopic, single_node
@@ -87,6 +87,7 @@ def connections_follow_their_configs(cx):
     assert "without effect" in node.log_path.read_text(), node.log_tail()
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings=SETTINGS, timeout_s=200)
 def tiered_reads_follow_their_configs(cx):
     store = S3(cx)

@@ -5,12 +5,13 @@ import random
 import time
 
 from harness.copiers import Chain
-from harness.registry import case
+from harness.registry import breadth, case
 
 ROUNDS = int(os.environ.get("E2E_ROUNDS", "3"))
 SEED = int(os.environ.get("E2E_SEED", "1"))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240 + 30 * ROUNDS)
 def three_nodes_are_killed_in_turn(cx):
     kill_in_turn(cx, cx.cluster.nodes, ROUNDS)

@@ -10,7 +10,7 @@ from harness import disk, released, transactions, wire
 from harness.backups import Backups, records
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.share import Group, Member
 from harness.store import Directory
 from harness.tiering import EARLIEST_LOCAL
@@ -50,6 +50,7 @@ def kafka_go_and_kafkajs_read_them(cx):
     equal(cx.go("kafka-go-read", restored, wanted[-1][0] + 1, 1 << 20), "", "kafka-go after the last record")
 
 
+@breadth
 @case(nodes=3, only_chronik=True, settings=ON_COMMAND, timeout_s=200)
 def followers_leave_them_too(cx):
     """A restored log is in memory at first, and then in a segment that this process has written."""
@@ -65,6 +66,7 @@ def followers_leave_them_too(cx):
         check_every_fetch(follower, name)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings={**ON_COMMAND, "log.retention.check.interval.ms": "100"})
 def so_do_tiered_reads(cx):
     node = cx.use(cx.new_broker("node"))

@@ -17,7 +17,7 @@ from kafka.protocol.metadata.find_coordinator import FindCoordinatorRequest
 from kafka.protocol.metadata.metadata import MetadataRequest
 
 from harness.conversation import Conversation
-from harness.registry import case
+from harness.registry import breadth, case
 
 # A subscription to topic "t", as consumers of version 1 of their own protocol write it.
 SUBSCRIPTION = b"\0\1\0\0\0\1\0\1t\xff\xff\xff\xff\0\0\0\0"
@@ -220,6 +220,7 @@ def static_members(talk):
     talk.ask("list", ListGroupsRequest(states_filter=["Stable", "PreparingRebalance"], types_filter=[]), 5)
 
 
+@breadth
 @case(settings={**QUICK, "group.max.size": "2"}, fresh=True)
 def silence_and_restart(cx):
     talk = begin(cx, "group_time")

@@ -9,7 +9,7 @@ import time
 from harness import wire
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.wire import Connection, frame, header, string, uvarint
 
 MIB = 1 << 20
@@ -130,6 +130,7 @@ def truncated_requests(cx):
         watch.undisturbed()
 
 
+@breadth
 @case(fresh=True, timeout_s=240)
 def mutated_requests(cx):
     """Real requests with bytes flipped, inserted, removed."""
@@ -219,6 +220,7 @@ def broken_record_batches(cx):
     equal([m.value() for m in consume(cx.consumer(), topic, 1)], [b"good"])
 
 
+@breadth
 @case()
 def a_batch_that_takes_long_to_unpack_keeps_its_place(cx):
     """It is looked into apart from the connection's thread; what was sent behind it is answered behind it."""
@@ -233,6 +235,7 @@ def a_batch_that_takes_long_to_unpack_keeps_its_place(cx):
             equal((correlation_id, wire.produce_error(answer)), (number, (0, number)))
 
 
+@breadth
 @case(fresh=True)
 def decompression_bombs(cx):
     """A batch of a few KiB that unpacks to a GiB costs the broker neither memory nor its answer."""
@@ -274,6 +277,7 @@ def nobody_calls_himself_in_to_the_groups(cx):
     equal(error, 17 if cx.against == "chronik" else 87, "error code")
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def half_open_connections(cx):
     """Connections that say nothing, or half a frame, and stay. (Kafka as it ships sets the whole frame's memory aside
@@ -300,6 +304,7 @@ def a_frame_that_comes_byte_by_byte(cx):
         equal(connection.response()[0], 77, "correlation id")
 
 
+@breadth
 @case(fresh=True)
 def connection_churn(cx):
     """Thousands of connections that come, some ask, and go, some with a reset; afterwards the broker is at rest."""
@@ -333,6 +338,7 @@ def pipelined_requests_are_answered_in_order(cx):
         equal([connection.response()[0] for _ in wanted], wanted, "correlation ids")
 
 
+@breadth
 @case(fresh=True)
 def a_reader_that_does_not_read(cx):
     """Asks for megabytes again and again and never takes them: costs bounded memory, and no one else notices."""

@@ -10,7 +10,7 @@ from harness import http, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 RECORDS = 500
 REFERENCE = Path(__file__).resolve().parents[3] / "docs/operate/metrics.md"
@@ -84,6 +84,7 @@ def failures_are_counted_as_such(cx):
     equal(scrape("chronik_kafka_request_duration_seconds_count", api="Metadata", result="closed"), 1)
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def who_holds_connections_open_keeps_nobody_out(cx):
     """Two hundred that say a byte a second, and some that speak Kafka: probes, scrapes and records go on."""
@@ -128,6 +129,7 @@ def drip(connections):
         time.sleep(0.5)
 
 
+@breadth
 @case(nodes=3, timeout_s=180, only_chronik=True)
 def a_cluster_is_healthy_then_degraded_then_healthy(cx):
     cx.new_cluster(metrics={"exporter_names": True}).start()

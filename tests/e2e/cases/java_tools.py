@@ -7,7 +7,7 @@ import time
 
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 TOPICS = "org.apache.kafka.tools.TopicCommand"
 GROUPS = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
@@ -16,6 +16,7 @@ CONSOLE_CONSUMER = "org.apache.kafka.tools.consumer.ConsoleConsumer"
 CONFIGS = "kafka.admin.ConfigCommand"
 
 
+@breadth
 @case(timeout_s=180)
 def topic_command(cx):
     name = cx.name()
@@ -51,6 +52,7 @@ def console_producer_and_consumer(cx):
     equal(out.splitlines(), [f"Partition:0:Offset:{n}:{line}" for n, line in enumerate(lines)])
 
 
+@breadth
 @case()
 def console_consumer_sees_headers_and_nulls(cx):
     topic = cx.topic()
@@ -68,6 +70,7 @@ def console_consumer_sees_headers_and_nulls(cx):
     equal(out.splitlines(), ["a:1,b:2\tkey\tnull"])
 
 
+@breadth
 @case(timeout_s=180)
 def every_compression_from_the_console(cx):
     for codec in ("gzip", "snappy", "lz4", "zstd"):
@@ -104,6 +107,7 @@ def verifiable_producer_and_consumer(cx):
     equal(sum(max((o["offset"] for o in committed if o["partition"] == n), default=0) for n in range(3)), 5000)
 
 
+@breadth
 @case(timeout_s=240)
 def consumer_group_command(cx):
     topic, group = cx.topic(partitions=2), cx.name("group")
@@ -124,6 +128,7 @@ def consumer_group_command(cx):
     assert group not in cx.java_tool(GROUPS, *at, "--list").split()
 
 
+@breadth
 @case()
 def a_group_with_a_member(cx):
     topic, group = cx.topic(partitions=2), cx.name("group")
@@ -154,6 +159,7 @@ def api_versions(cx):
         assert re.search(rf"{re.escape(api)}: \d+ (to \d+ )?\[usable: \d+\]", out), (api, out)
 
 
+@breadth
 @case(timeout_s=180)
 def offsets_by_time(cx):
     topic = cx.topic(partitions=2)
@@ -172,6 +178,7 @@ def offsets_by_time(cx):
     equal(offsets(stamp + 4)[0], f"{topic}:0:4")
 
 
+@breadth
 @case()
 def delete_records_command(cx):
     topic = cx.topic()
@@ -182,6 +189,7 @@ def delete_records_command(cx):
     assert f"partition: {topic}-0\tlow_watermark: 6" in out, out
 
 
+@breadth
 @case(timeout_s=180)
 def config_command(cx):
     topic = cx.topic()
@@ -197,6 +205,7 @@ def config_command(cx):
     assert "num.partitions=4" in cx.java_tool(CONFIGS, *broker, "--describe", "--all")
 
 
+@breadth
 @case()
 def log_dirs_command(cx):
     topic = cx.topic(partitions=2)
@@ -209,6 +218,7 @@ def log_dirs_command(cx):
     assert sizes[f"{topic}-0"] == 0 and sizes[f"{topic}-1"] >= 100_000, sizes
 
 
+@breadth
 @case(timeout_s=180)
 def performance_tools(cx):
     topic = cx.topic(partitions=3)
@@ -225,6 +235,7 @@ def performance_tools(cx):
     equal(int(fields[4]), 20000)
 
 
+@breadth
 @case(settings={"auto.create.topics.enable": "false"})
 def console_producer_to_no_topic(cx):
     code, said = cx.java_tool(

@@ -7,7 +7,7 @@ from harness import disk, frozen, released
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, read_all, verdict
 from harness.records import deliver
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases.released_version import FEATURE, features, wait_for_level
 
@@ -77,6 +77,7 @@ def bypasses_the_log(cx, topic, nodes):
         return False
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_killed_node_keeps_them_in_order(cx):
     streams = [Stream(cx, chronik_sync=sync, segment_bytes="20000000") for sync in ("commit", "interval")]
@@ -90,6 +91,7 @@ def a_killed_node_keeps_them_in_order(cx):
         stream.check()
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def replicas_are_equal_after_leaders_were_killed(cx):
     stream = Stream(cx, segment_bytes="20000000")
@@ -106,6 +108,7 @@ def replicas_are_equal_after_leaders_were_killed(cx):
     verdict(disk.stopped(cx, stream.topic, 1))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def a_leader_whose_segment_write_hangs_is_replaced(cx):
     """No write of the write-ahead log is open, so only the write of the segment shows that the disk hangs."""
@@ -123,6 +126,7 @@ def a_leader_whose_segment_write_hangs_is_replaced(cx):
     cluster.wait_in_sync(topic)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def the_released_program_reads_them_after_a_downgrade(cx):
     old, node = released.program(), cx.broker
@@ -140,6 +144,7 @@ def the_released_program_reads_them_after_a_downgrade(cx):
     stream.check()
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def compact_completes_a_downgrade_after_a_kill(cx):
     old, node = released.program(), cx.broker

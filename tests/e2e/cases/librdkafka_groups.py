@@ -7,7 +7,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 
 @case()
@@ -55,6 +55,7 @@ def partitions_are_shared_and_handed_over(cx):
             member.leave()
 
 
+@breadth
 @case()
 def a_member_that_dies_is_replaced(cx):
     """A member that stops without a word is put out after its session, and its partitions go to who is left."""

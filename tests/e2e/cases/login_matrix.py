@@ -17,7 +17,7 @@ from harness.applications import SOURCES
 from harness.commands import DENIED, run
 from harness.context import equal, eventually
 from harness.logins import Site, allow_urls
-from harness.registry import case
+from harness.registry import breadth, case
 from kafka.net.sasl.oauth import AbstractTokenProvider
 
 SESSION_S = 3
@@ -44,6 +44,7 @@ def results(output):
     return dict(line.split(" ", 1) for line in output.splitlines())
 
 
+@breadth
 @case(fresh=True, timeout_s=300)
 def java(cx):
     def attempt_all(topic, logins):
@@ -88,6 +89,7 @@ def librdkafka(cx):
     check_matrix(cx, in_threads(attempt))
 
 
+@breadth
 @case(fresh=True)
 def kafka_python(cx):
     def attempt(topic, login):
@@ -120,6 +122,7 @@ def kafka_python(cx):
     check_matrix(cx, in_threads(attempt))
 
 
+@breadth
 @case(fresh=True)
 def commands(cx):
     def attempt(topic, login):
@@ -142,6 +145,7 @@ def commands(cx):
     check_matrix(cx, in_threads(attempt))
 
 
+@breadth
 @case(fresh=True, timeout_s=240)
 def kafka_configs_logs_in_with_a_written_client_config_and_creates_a_user(cx):
     site, written = Site(cx), cx.directory / "written.properties"

@@ -8,7 +8,7 @@ from harness import commands, disk, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases.compaction import COMPACT, ON_COMMAND, compact, move, on_two_nodes, pairs, read, values
 
@@ -65,6 +65,7 @@ def lost_files_are_copied_back(cx):
         cluster.wait_in_sync(topic)
 
 
+@breadth
 @case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
 def a_leader_without_its_end_resigns(cx):
     """The lost segment ends with a record that the follower never got, so the follower cannot join that leader."""
@@ -112,6 +113,7 @@ def a_single_node_names_the_way_out(cx):
     equal([offset for offset, *_ in read(cx, topic)], [offset for offset in range(len(VALUES) + 1) if offset not in lost])
 
 
+@breadth
 @case(ON_COMMAND, nodes=3, only_chronik=True, timeout_s=200)
 def an_unclean_election_restarts_a_copy(cx):
     """Node 3 has copied batches without their old values, and the new leader lacks the new values."""

@@ -7,7 +7,7 @@ from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.members import ElasticCluster, addresses
-from harness.registry import case
+from harness.registry import breadth, case
 
 PARTITIONS = 4
 
@@ -25,6 +25,7 @@ def holders(cluster, topic):
     return {node_id for replicas in cluster.assignment(topic).values() for node_id in replicas}
 
 
+@breadth
 @case(nodes=4, only_chronik=True)
 def copies_of_an_absent_node_are_restored_and_return_with_it(cx):
     cluster = ElasticCluster(cx, replication={"restore_copies_after": "3s"}).start()
@@ -40,6 +41,7 @@ def copies_of_an_absent_node_are_restored_and_return_with_it(cx):
     equal(sorted(read_all(cx, topic, PARTITIONS)), records, "records")
 
 
+@breadth
 @case(nodes=4, only_chronik=True, timeout_s=180)
 def an_observer_takes_the_vote_of_a_dead_voter(cx):
     cluster = ElasticCluster(cx, raft={"voters": 3}, replication={"session_timeout_ms": 1500}).start()
@@ -57,6 +59,7 @@ def an_observer_takes_the_vote_of_a_dead_voter(cx):
     cx.admin().create_topics([NewTopic("later", 1, 1)])["later"].result(60)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=180)
 def a_node_that_missed_all_changes_follows_a_leader_that_it_does_not_know(cx):
     cluster = ElasticCluster(cx).start()
@@ -72,6 +75,7 @@ def a_node_that_missed_all_changes_follows_a_leader_that_it_does_not_know(cx):
     cluster.wait_for_voters([1, 4, 5])
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=180)
 def moves_continue_after_all_nodes_were_killed(cx):
     cluster = ElasticCluster(cx).start()
@@ -118,6 +122,7 @@ def a_single_node_becomes_a_cluster_with_its_records_and_offsets(cx):
     equal(cx.consumer("readers").committed([TopicPartition("kept", 0)], timeout=60)[0].offset, 17, "the offset")
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def two_single_nodes_do_not_form_a_cluster(cx):
     cluster = ElasticCluster(cx)

@@ -16,7 +16,7 @@ from harness.commands import FAILED, NOT_FOUND, REFUSED, USAGE
 from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.members import COMMAND_TIMEOUT_S, ElasticCluster, addresses, wipe
-from harness.registry import case
+from harness.registry import breadth, case
 
 STILL_RUNNING, UNHEALTHY, INTERRUPTED = 9, 10, 130
 PARTITIONS = 4
@@ -194,6 +194,7 @@ def bad_input_names_cause_and_fix_and_changes_nothing(cx):
     refused(cluster, ["rebalance", "--timeout", "2s"], "no metadata leader", code=UNHEALTHY)
 
 
+@breadth
 @case(nodes=2, only_chronik=True)
 def a_directory_of_another_cluster_does_not_take_a_reserved_number(cx):
     cluster = ElasticCluster(cx).start()
@@ -210,6 +211,7 @@ def a_directory_of_another_cluster_does_not_take_a_reserved_number(cx):
     equal(listed(cluster, "raft_role")[3], "none", "the role")
 
 
+@breadth
 @case(nodes=2, only_chronik=True)
 def the_released_version_neither_serves_the_commands_nor_joins(cx):
     old = cx.new_broker("old", binary=released.program())
@@ -226,6 +228,7 @@ def the_released_version_neither_serves_the_commands_nor_joins(cx):
     equal(listed(cluster, "raft_role")[3], "none", "the role")
 
 
+@breadth
 @case(nodes=4, only_chronik=True)
 def a_cancelled_removal_restores_the_assignment(cx):
     cluster = ElasticCluster(cx).start()
@@ -248,6 +251,7 @@ def a_cancelled_removal_restores_the_assignment(cx):
     equal(records_of(cx, large), records, "records")
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def a_rebalance_is_planned_cancelled_and_followed_through_a_change_of_the_leader(cx):
     cluster = ElasticCluster(cx).start()
@@ -281,6 +285,7 @@ def a_rebalance_is_planned_cancelled_and_followed_through_a_change_of_the_leader
     equal(records_of(cx, topic), records, "records")
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def an_empty_directory_prints_the_command_that_replaces_the_node(cx):
     cluster = ElasticCluster(cx).start()
@@ -306,6 +311,7 @@ def an_empty_directory_prints_the_command_that_replaces_the_node(cx):
     equal(records_of(cx, topic), records, "records")
 
 
+@breadth
 @case(nodes=5, only_chronik=True)
 def a_forced_removal_demands_consent_for_the_only_copies(cx):
     cluster = ElasticCluster(cx).start()
@@ -334,6 +340,7 @@ def a_forced_removal_demands_consent_for_the_only_copies(cx):
     says(cluster[5].log_tail(), "no longer a member")
 
 
+@breadth
 @case(nodes=4, only_chronik=True)
 def kafkas_tool_unregisters_only_a_dead_node(cx):
     cluster = ElasticCluster(cx).start()
@@ -349,6 +356,7 @@ def kafkas_tool_unregisters_only_a_dead_node(cx):
     all_views_agree(cx, cluster)
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def metadata_leaders_remove_themselves_down_to_one_node_which_grows_again(cx):
     cluster = ElasticCluster(cx).start()

@@ -9,7 +9,7 @@ from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.members import ElasticCluster
-from harness.registry import case
+from harness.registry import breadth, case
 
 
 def check(node):
@@ -48,6 +48,7 @@ def nodes_without_node_id_find_their_entries(cx):
             assert f"this is node {node.node_id}: {reason}" in node.log_path.read_text(), node.log_tail()
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=240)
 def a_shrunk_cluster_starts_with_its_old_list_and_with_a_new_one(cx):
     cluster = ElasticCluster(cx).start()
@@ -76,6 +77,7 @@ def a_shrunk_cluster_starts_with_its_old_list_and_with_a_new_one(cx):
     cluster.add(4)
 
 
+@breadth
 @case(nodes=2, only_chronik=True)
 def moves_keep_to_the_configured_throttle(cx):
     cluster = ElasticCluster(cx, replication={"move_throttle": "1MiB"}).start()

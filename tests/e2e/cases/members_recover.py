@@ -14,7 +14,7 @@ from harness.context import equal, eventually
 from harness.flow import read_all
 from harness.members import ElasticCluster, wipe
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 ACCEPT = "--accept-data-loss"
 
@@ -113,6 +113,7 @@ def one_of_three_survives_and_the_old_majority_is_refused(cx):
     equal(cx.consumer("billing").committed([TopicPartition("orders", 0)], timeout=30)[0].offset, 60)
 
 
+@breadth
 @case({"min.insync.replicas": "1"}, nodes=5, only_chronik=True)
 def the_best_copies_of_two_survivors_lead_after_an_interrupted_recovery(cx):
     cluster = ElasticCluster(cx).start()
@@ -164,6 +165,7 @@ def the_best_copies_of_two_survivors_lead_after_an_interrupted_recovery(cx):
         equal(read(cx, topic), [*range(kept), 99], topic)
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def a_copied_directory_of_the_released_version_is_recovered_and_lost_nodes_are_dropped(cx):
     cluster = ElasticCluster(cx)

@@ -6,12 +6,13 @@ import time
 
 from harness.members import ElasticCluster
 from harness.members_load import Load
-from harness.registry import case
+from harness.registry import breadth, case
 
 ROUNDS = int(os.environ.get("E2E_MEMBER_ROUNDS", "1"))
 SEED = int(os.environ.get("E2E_SEED", "1"))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=180 + 120 * ROUNDS)
 def nodes_come_and_go_under_load(cx):
     cluster = ElasticCluster(cx).start()

@@ -6,11 +6,12 @@ from harness import transactions, wire
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 from cases.released_version import healthy_status
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def it_founds_leads_and_is_replaced_removed_and_added(cx):
     cluster, zero = start_with_node_0(cx, others=3)

@@ -18,7 +18,7 @@ from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.flow import IDEMPOTENT, Flow, end_offset, order, read_all, verdict
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 PARTITIONS = 3
 LAG_MAX_MS = 2000
@@ -134,6 +134,7 @@ def followers_have_everything_and_are_only_read(cx):
     admin.close()
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def only_the_leader_is_backed_up(cx):
     leader, first, _, _ = three(cx)
@@ -176,6 +177,7 @@ def given_up(producer):
     return False
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_follower_that_was_away_has_everything_again(cx):
     """Nobody waits for it, and nobody has to do anything when it is back; one that comes late is treated the same."""
@@ -243,6 +245,7 @@ def a_follower_takes_over_with_all_that_was_acknowledged(cx):
         equal(sorted(follower.read(topic, count=len(wanted))), sorted(wanted), "records on a follower")
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def logs_of_two_leaders_are_never_mixed(cx):
     """A follower takes over while the old leader runs, takes records and does not know; whoever follows the new one stays with it."""
@@ -325,6 +328,7 @@ class Line:
             pass
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def what_was_long_on_its_way_does_not_bring_back_old_metadata(cx):
     """The network lost some packets of a connection that the leader has given up since, and brings them at last."""
@@ -348,6 +352,7 @@ def what_was_long_on_its_way_does_not_bring_back_old_metadata(cx):
     equal(len(first.read(topic)), 100, "records that were acknowledged")
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=200)
 def followers_with_one_number_are_not_taken_for_each_other(cx):
     """Somebody copied the configuration of one to the other, and both come at the same moment."""
@@ -359,6 +364,7 @@ def followers_with_one_number_are_not_taken_for_each_other(cx):
     leader.says("its node ID 2 is used by another follower of this leader")
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def who_was_not_in_sync_does_not_cost_the_others_their_records(cx):
     """The wrong follower is started as the leader: it was away when records were acknowledged, and does not know."""
@@ -375,6 +381,7 @@ def who_was_not_in_sync_does_not_cost_the_others_their_records(cx):
     equal(sorted(second.read(topic)), wanted, "records of the one who was in sync")
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_leader_from_a_backup_is_not_followed(cx):
     """Its epochs name other records than those that the followers have."""
@@ -403,6 +410,7 @@ def a_leader_from_a_backup_is_not_followed(cx):
         equal(leader.stop(), 0)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def what_a_follower_missed_is_not_mistaken_for_what_it_has(cx):
     """Another topic under the same name; another disk under the same number and address."""
@@ -435,6 +443,7 @@ def what_a_follower_missed_is_not_mistaken_for_what_it_has(cx):
     equal(sorted(first.read(topic)), wanted)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def of_two_copies_of_a_leader_one_is_followed(cx):
     """A machine was restored elsewhere, and the old one came back, too: both count in the same way, and say the same of themselves."""

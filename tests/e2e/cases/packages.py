@@ -9,7 +9,7 @@ from pathlib import Path
 
 from harness.containers import ROOT
 from harness.context import equal
-from harness.registry import Skipped, case
+from harness.registry import Skipped, breadth, case, needs
 from harness.rpm import CONFIG, NOREPLACE, Rpm
 from harness.throwaway import ThrowAwayRoot
 
@@ -30,6 +30,8 @@ FILES = {
 }
 
 
+@breadth
+@needs("packages")
 @case(only_chronik=True)
 def archive(cx):
     with tarfile.open(package("*.tar.gz")) as packed:
@@ -46,6 +48,8 @@ def archive(cx):
     assert version.split()[1].partition("+")[0] in top, f"{version} in {top}"
 
 
+@breadth
+@needs("packages")
 @case(only_chronik=True)
 def rpm_says_what_it_installs(cx):
     rpm = Rpm(package("*.rpm"))
@@ -67,6 +71,8 @@ def rpm_says_what_it_installs(cx):
         equal(text.strip(), (ROOT / f"packaging/scripts/{script.replace('_', '-')}.sh").read_text().strip(), script)
 
 
+@breadth
+@needs("packages")
 @case(only_chronik=True)
 def scripts_of_the_rpm(cx):
     """rpm gives them the number of versions that are there: 1 at an installation, 2 at an upgrade, 0 after the removal."""
@@ -85,6 +91,8 @@ def scripts_of_the_rpm(cx):
     machine.run("test", "-f", f"{DATA}/a-record")
 
 
+@breadth
+@needs("packages")
 @case(only_chronik=True)
 def deb_is_installed_upgraded_and_removed(cx):
     if shutil.which("dpkg") is None:

@@ -9,7 +9,7 @@ from harness.broker import free_port
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.conversation import Connection
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import ADMIN, Security
 from harness.share import Group, Member
 from kafka.protocol import admin
@@ -51,6 +51,7 @@ def a_producer_is_muted_until_its_quota_is_removed(cx):
     equal(cx.broker.stop(), 0, "a stop with a muted connection")
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings=ONE_SECOND_OF_BURST)
 def a_consumer_gets_every_record_at_no_more_than_its_quota(cx):
     topic, connection = cx.topic(), Connection(cx.port, "slow")
@@ -70,6 +71,7 @@ def a_consumer_gets_every_record_at_no_more_than_its_quota(cx):
     assert answer["throttle_time_ms"] > 1_000_000, answer["throttle_time_ms"]
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings=ONE_SECOND_OF_BURST)
 def a_new_connection_does_not_escape_the_fetch_quota(cx):
     topic = cx.topic()
@@ -83,6 +85,7 @@ def a_new_connection_does_not_escape_the_fetch_quota(cx):
     equal(records_in(fetch(connections[-1], topic, 0)), 1)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings={"quota.window.num": "1000"})
 def request_time_throttles_every_kind_of_request(cx):
     topic = cx.topic()
@@ -94,6 +97,7 @@ def request_time_throttles_every_kind_of_request(cx):
         equal((free["throttle_time_ms"], throttled["throttle_time_ms"]), (0, 1000), type(request).__name__)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings={"quota.window.num": "1000"})
 def sasl_requests_outside_a_login_count_as_request_time(cx):
     sasl_authenticate, connection = 36, wire.Connection(cx.port)
@@ -104,6 +108,7 @@ def sasl_requests_outside_a_login_count_as_request_time(cx):
     assert time.monotonic() - began > 0.9
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def mutations_are_limited_through_every_node_after_a_crash(cx):
     cluster = cx.cluster
@@ -171,6 +176,7 @@ def connections_are_limited_by_address_and_rate(cx):
     assert_accepts_ten_a_second(cx.port)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings=ONE_SECOND_OF_BURST)
 def a_user_and_a_listener_have_limits_of_their_own(cx):
     node = cx.use(cx.new_broker("broker"))
@@ -190,6 +196,7 @@ def a_user_and_a_listener_have_limits_of_their_own(cx):
     equal(Connection(cx.port, "rdkafka").call(produce(topic), 9)["throttle_time_ms"], 0, "another user")
 
 
+@breadth
 @case(fresh=True, only_chronik=True, settings={"share.coordinator.state.topic.num.partitions": "1"})
 def share_fetches_count_as_fetches(cx):
     topic, connection = cx.topic(), Connection(cx.port, "producer")

@@ -14,7 +14,7 @@ from harness.context import equal, eventually
 from harness.flow import verdict
 from harness.members import ElasticCluster
 from harness.members_load import Load
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.released import V0_7
 from harness.share import ACCEPT, Group, Member
 
@@ -60,6 +60,7 @@ def its_backup_is_restored(cx):
     check_content(cx)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=600)
 def its_cluster_is_upgraded_under_load_and_goes_back(cx):
     old, new = released.program(V0_7), os.environ["E2E_SERVER"]

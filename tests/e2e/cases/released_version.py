@@ -19,7 +19,7 @@ from harness.groups import coordinator
 from harness.members import ElasticCluster, addresses
 from harness.members_load import Load
 from harness.records import drain, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.stage import with_flow
 
 FEATURE = "chronik.version"
@@ -63,6 +63,7 @@ def one_node_after_the_other_is_upgraded_and_goes_back(cx):
     verdict(disk.stopped(cx, load.topics[0], load.partitions))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=500)
 def the_released_program_joins_a_new_cluster_once_the_level_is_lowered(cx):
     """Also after the members have changed, while the files of the old nodes list the first ones."""
@@ -119,6 +120,7 @@ def add_fourth_node(cx, cluster):
     cluster.command("add-node", 4, *addresses(node))
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def finalize_after_raises_the_level_when_all_nodes_have_been_new_for_that_time(cx):
     cluster = ElasticCluster(cx, cluster={"finalize_after": f"{FINALIZE_AFTER_S}s"})
@@ -139,6 +141,7 @@ def finalize_after_raises_the_level_when_all_nodes_have_been_new_for_that_time(c
     assert time.monotonic() - began >= FINALIZE_AFTER_S, "the level was raised too early"
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def nodes_of_both_versions_found_a_cluster(cx):
     """All of them begin with the same metadata, which all of them can read."""
@@ -157,6 +160,7 @@ def nodes_of_both_versions_found_a_cluster(cx):
     wait_for_level(cluster[1], 0)
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def group_lag_is_reported_while_a_released_node_leads(cx):
     """That node does not know the request for it, so the coordinator uses its own replica."""
@@ -203,6 +207,7 @@ def a_released_node_is_read_whole_and_goes_back(cx):
         node.stop()
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=300)
 def a_leader_by_hand_finalizes_once_its_follower_is_upgraded(cx):
     """Told by nobody but the follower itself."""

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from harness import commands, http, sasl, wire
 from harness.context import equal, eventually
 from harness.identities import TokenIssuer
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.sasl import Exchange
 from harness.security import ADMIN, is_served, password_of, start_secured
 
@@ -127,6 +127,7 @@ def users_outlive_a_crash_and_unknown_ones_look_the_same(cx):
     refusal(begun.prove, challenge, password_of("alice"))
 
 
+@breadth
 @case(**OWN)
 def a_session_ends_unless_the_same_user_logs_in_again(cx):
     security = start_secured(cx, sasl={"session_max": "3s"})
@@ -169,6 +170,7 @@ def invalid_tokens_are_refused_with_their_cause_in_the_log(cx):
     eventually(lambda: not security.accepts("alice", "OAUTHBEARER", secret=token()), "the old key is withdrawn")
 
 
+@breadth
 @case(**OWN)
 def keys_from_a_url_follow_the_provider_and_outlast_its_outage(cx):
     published = []

@@ -12,7 +12,7 @@ from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.installation import PODS, Installation
 from harness.node_security import Operator
-from harness.registry import case
+from harness.registry import breadth, case, needs
 from harness.security import ADMIN, password_of, start_secured
 
 from cases.containers import url, wait_until_ready
@@ -84,6 +84,8 @@ def http_demands_the_credentials_of_a_client(cx):
     assert "alive" in get(address, "/livez", tls, basic("alice"))
 
 
+@breadth
+@needs("helm")
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def a_secured_chart_serves_probes_and_grows(cx):
     """The pods listen on all addresses of their own network, so the defaults of `[http]` apply."""
@@ -115,6 +117,7 @@ def a_secured_chart_serves_probes_and_grows(cx):
     equal([[port["name"] for port in node["open_ports"]] for node in nodes], [["wal", "raft"]] * 3 + [[]])
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def failing_logins_do_not_displace_a_probe(cx):
     start_secured(cx, http={"authentication": True, "tls": False})

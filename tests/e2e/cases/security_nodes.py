@@ -16,7 +16,7 @@ from harness.members import ElasticCluster, addresses
 from harness.messages import errors, values_of
 from harness.node_security import Operator, restart, secure_bootstrap, wait_for_line, wait_until_ready
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import ADMIN, Security, password_of
 
 from cases.cluster_damage import SEGMENT_BYTES, VALUES, turn_bits
@@ -26,6 +26,7 @@ TOPIC_DENIED, GROUP_DENIED, EXISTS = {acls.DENIED[acls.TOPIC]}, {acls.DENIED[acl
 ADMIN_BY_CERTIFICATE = {"super_users": f"User:{ADMIN}"}
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=400)
 def a_running_cluster_is_secured_and_rotated_under_load(cx):
     """Follows "Secure a running cluster" in docs/operate/security.md, then "Rotation" in security-nodes.md."""
@@ -155,6 +156,7 @@ def create(user, topic):
     return errors(user.ask("CreateTopics", acls.new_topic(topic))) - EXISTS
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def a_leader_without_acls_is_no_way_round_them(cx):
     cluster = cx.new_cluster()
@@ -187,6 +189,7 @@ def restart_as_follower(cluster, node):
     eventually(follows, "another node is the metadata leader", timeout_s=90)
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def a_released_leader_is_no_way_round_acls(cx):
     cluster = cx.new_cluster()
@@ -225,6 +228,7 @@ def damage_and_repair(node, topic, topic_id):
     eventually(lambda: all(path.read_bytes() == raw for path, raw in good.items()), "the repair", timeout_s=60)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=240)
 def a_secured_follower_forwards_groups_and_repairs_records(cx):
     leader, follower = leader_and_follower(cx)
@@ -247,6 +251,7 @@ def a_secured_follower_forwards_groups_and_repairs_records(cx):
     equal(http.scrape(follower)("chronik_node_connections", type="plain"), 0)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=240)
 def a_released_leader_serves_groups_and_repairs(cx):
     leader, follower = leader_and_follower(cx)

@@ -11,7 +11,7 @@ from confluent_kafka.admin import NewTopic
 from harness import commands, http, wire
 from harness.context import equal, eventually
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.share import ACCEPT, REJECT, RELEASE, RENEW, SHARE_COORDINATOR, STATE_TOPIC, Group, Member, error_of
 
 NOT_LEADER, INVALID_REQUEST, NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, UNKNOWN_TOPIC_ID = 6, 42, 68, 69, 100
@@ -193,6 +193,7 @@ def the_sessions_of_a_node_are_limited(cx):
     eventually(lambda: error_of(second.fetch) == 0, "the session of a closed connection makes room")
 
 
+@breadth
 @case(settings=SETTINGS, nodes=3, only_chronik=True)
 def acknowledgements_survive_the_share_coordinator_and_the_leader(cx):
     cluster, topic, admin = cx.cluster, cx.name(), cx.admin()
@@ -220,6 +221,7 @@ def acknowledgements_survive_the_share_coordinator_and_the_leader(cx):
     equal(member.fetch(), {1: 3, 3: 2, 5: 1})
 
 
+@breadth
 @case(settings=SETTINGS, nodes=3, only_chronik=True, timeout_s=900)
 def a_client_loses_and_repeats_nothing_while_nodes_fail(cx):
     """Every tenth record is released once. With `E2E_WHOLE` each node is killed twice and stopped twice."""
@@ -283,6 +285,7 @@ def compacted_topic_and_state(cx):
     eventually(lambda: member.group.offsets() == [(6, 2)], member.group.offsets)
 
 
+@breadth
 @case(settings=SETTINGS, fresh=True, timeout_s=300)
 def kafkas_tools_consume_describe_reset_and_delete(cx):
     group, at = queue(cx, 3), ["--bootstrap-server", cx.bootstrap]

@@ -5,7 +5,7 @@ import struct
 from harness import wire
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.wire import Connection
 
 DELETE_TOPICS = 20
@@ -14,6 +14,7 @@ KAFKA_STORAGE_ERROR = 56
 BATCH = wire.batch([b"v" * 1000] * 100)
 
 
+@breadth
 @case(fresh=True, timeout_s=240)
 def deleted_while_it_is_being_stored(cx):
     """A topic goes while its records are on their way from the write-ahead log to segments."""
@@ -25,6 +26,7 @@ def deleted_while_it_is_being_stored(cx):
     assert cx.broker.running(), cx.broker.log_tail()
 
 
+@breadth
 @case(fresh=True, timeout_s=240)
 def more_than_the_write_ahead_log_holds(cx):
     """Hundreds of megabytes through a log of which little is kept in memory; all of it is read back."""

@@ -8,7 +8,7 @@ from collections import Counter
 from harness import commands
 from harness.backups import MIB, Backups, fill, records
 from harness.context import equal, eventually
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.store import S3, Directory
 from harness.tiering import EARLIEST_LOCAL, LATEST_TIERED, SEGMENT, SETTINGS, TieredTopic, metric, problem, single_node
 
@@ -17,6 +17,7 @@ tiering_case = case(SETTINGS, fresh=True, only_chronik=True, timeout_s=240)
 BEYOND_RETRIES = 5
 
 
+@breadth
 @tiering_case
 def a_failure_costs_one_request(cx):
     store, node = S3(cx), cx.use(cx.new_broker("node"))
@@ -45,6 +46,7 @@ def a_failure_costs_one_request(cx):
     eventually(lambda: not problem(node, "TIER_FAILING"), "the failure is over")
 
 
+@breadth
 @tiering_case
 def a_throttled_partition_does_not_stop_the_others(cx):
     store = S3(cx)
@@ -99,6 +101,7 @@ def a_lost_owner_is_named_with_its_contents(cx):
     eventually(lambda: metric(node, "owner_missing") == 0, "the object is found again")
 
 
+@breadth
 @tiering_case
 def no_segment_pins_the_disk(cx):
     store = Directory(cx)

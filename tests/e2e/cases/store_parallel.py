@@ -8,7 +8,7 @@ from harness.backups import Backups, records
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.store import S3
 from harness.tiering import metric, seal
 
@@ -36,6 +36,7 @@ def gets(store, ending):
     return sum(method == "GET" and path.endswith(ending) for method, path in store.requests)
 
 
+@breadth
 @case(SETTINGS, fresh=True, only_chronik=True, timeout_s=240)
 def tiering_on_one_node(cx):
     store, node = S3(cx), cx.use(cx.new_broker("node"))
@@ -67,6 +68,7 @@ def tiering_on_one_node(cx):
     equal(store.in_flight_max, CONCURRENCY)
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=240)
 def backups_of_small_partitions(cx):
     store, topic = S3(cx), cx.topic(PARTITIONS)
@@ -85,6 +87,7 @@ def backups_of_small_partitions(cx):
     equal((store.keys(), store.in_flight_max), ([], CONCURRENCY))
 
 
+@breadth
 @case(SETTINGS, nodes=3, only_chronik=True, timeout_s=300)
 def new_replicas(cx):
     store, cluster = S3(cx), ElasticCluster(cx)

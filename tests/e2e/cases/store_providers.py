@@ -8,7 +8,7 @@ from harness.backups import Backups, records
 from harness.commands import CONFIGURATION
 from harness.context import equal
 from harness.other_stores import ACCOUNT, ACCOUNT_KEY, Azure, Google
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.store import S3, Handler, isolate_from_aws, serve
 from harness.tiering import SETTINGS, TieredTopic, single_node
 
@@ -48,6 +48,7 @@ def google_cloud_storage(cx):
     assert "absent.json" in check(cx, store.environment | absent, CONFIGURATION).error
 
 
+@breadth
 @case(SETTINGS, fresh=True, only_chronik=True, timeout_s=240)
 def azurite(cx):
     store = Azure(cx)
@@ -103,6 +104,7 @@ def puts_carry_a_checksum_and_the_key_for_encryption(cx):
     assert headers["authorization"].startswith(f"SharedKey {ACCOUNT}:") and "blobs/write" in error, error
 
 
+@breadth
 @case(fresh=True, only_chronik=True)
 def a_disabled_instance_is_never_asked(cx):
     isolate_from_aws()

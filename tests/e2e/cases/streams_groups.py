@@ -8,7 +8,7 @@ from harness.applications import SETTINGS, SOURCES, Application, kill_coordinato
 from harness.context import dotted, equal, eventually
 from harness.groups import FIND_COORDINATOR, OFFSETS_TOPIC, committed_offset
 from harness.records import produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 
 WORDS = [f"word{number}" for number in range(8)]
 INTERNAL_TOPICS = {"app-counts-changelog", "app-counts-repartition"}
@@ -18,6 +18,7 @@ INVALID_REQUEST, GROUP_MAX_SIZE_REACHED, INVALID_TOPOLOGY = 42, 81, 130
 MISSING_SOURCE_TOPICS, MISSING_INTERNAL_TOPICS = 1, 3
 
 
+@breadth
 @case(settings=SETTINGS, fresh=True, timeout_s=300)
 def an_application_counts_exactly_once_through_a_restart_and_shuts_down(cx):
     application = word_count(cx)

@@ -11,7 +11,7 @@ from harness import acls, commands, disk, http, share, transactions
 from harness.applications import SOURCES, Application
 from harness.context import equal, eventually
 from harness.messages import values_of
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import Security
 from harness.store import S3, Directory
 from harness.tiering import (
@@ -257,6 +257,7 @@ def the_state_of_the_store_needs_describe_on_the_cluster(cx):
         equal(len(values_of(reader.do("ListOffsets", request), tier_status_tag)), count, rights)
 
 
+@breadth
 @tiering_case
 def s3_fails_and_the_node_is_killed(cx):
     store = S3(cx)
@@ -309,6 +310,7 @@ def s3_fails_and_the_node_is_killed(cx):
     topic.until_gone()
 
 
+@breadth
 @tiering_case
 def readers_outnumber_the_cache(cx):
     node, _, topic = in_directory(cx, {"segment.bytes": str(16 << 20), "local.retention.bytes": "0"})
@@ -324,6 +326,7 @@ def readers_outnumber_the_cache(cx):
     topic.check()
 
 
+@breadth
 @case(SETTINGS, fresh=True, only_chronik=True, timeout_s=900)
 def java_clients_read_every_byte(cx):
     """`E2E_TIER_MB` sets the size, of which nine tenths are only in the store."""

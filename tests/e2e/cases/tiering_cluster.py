@@ -4,7 +4,7 @@ from harness import commands, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.members import ElasticCluster
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.store import S3, Directory
 from harness.tiering import (
     EARLIEST,
@@ -45,6 +45,7 @@ def produce_once(topic):
     return eventually(tolerant(send), "the batch is acknowledged")[0]
 
 
+@breadth
 @cluster_case
 def failover_during_an_upload(cx):
     store = S3(cx)
@@ -111,6 +112,7 @@ def a_new_node_uses_the_store(cx):
         whole.until_readable(offset, new)
 
 
+@breadth
 @cluster_case
 def unclean_leader_and_recovery(cx):
     store = Directory(cx)
@@ -141,6 +143,7 @@ def unclean_leader_and_recovery(cx):
     assert store.read(owner).endswith(b"epoch 1\n")
 
 
+@breadth
 @case(fresh=True, only_chronik=True, timeout_s=240)
 def a_follower_is_promoted(cx):
     store = Directory(cx)

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from harness import http, sasl, wire
 from harness.context import equal, eventually
 from harness.identities import Authority
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.security import Security, is_served, start_secured
 
 OWN = {"fresh": True, "only_chronik": True}
@@ -168,6 +168,7 @@ def downgraded_truncated_and_repeated_handshakes_are_refused(cx):
     assert admits(security, certificate=certificate)
 
 
+@breadth
 @case(**OWN)
 def ten_thousand_unfinished_logins_cost_bounded_memory_and_others_are_served(cx):
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]

@@ -6,7 +6,7 @@ from confluent_kafka import KafkaError, KafkaException, TopicPartition
 from harness import commands, http
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
-from harness.registry import case
+from harness.registry import breadth, case
 from harness.transactions import RawProducer, begin, producer, read, shows, stable_offset
 
 TOOL = "org.apache.kafka.tools.TransactionsCommand"
@@ -113,6 +113,7 @@ def version_2_fences_late_batches_and_markers(cx):
     equal(raw.abort_marker(raw.epoch + 1, 100, 2), KafkaError.UNKNOWN_TOPIC_OR_PART)
 
 
+@breadth
 @case(UNVERIFIED, fresh=True, timeout_s=240)
 def an_operator_finds_and_aborts_a_hanging_transaction(cx):
     topic, other = cx.topic(), cx.topic()

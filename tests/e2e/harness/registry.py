@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from typing import Callable
 
 CASES = {}
+# The tools that take minutes to build, with the environment variables that name them.
+TOOLS = {"helm": "E2E_HELM", "packages": "E2E_PACKAGES"}
 
 
 class Skipped(Exception):
@@ -24,17 +26,48 @@ class Case:
     timeout_s: int = 120
     # Cases that say something about our server's own promises, which Kafka does not make.
     only_chronik: bool = False
+    # Left out of the gate.
+    breadth: bool = False
+    # Keys of `TOOLS`.
+    needs: tuple = ()
 
 
 def case(settings=None, fresh=False, nodes=1, timeout_s=120, only_chronik=False):
     """Registers a function as the case `<module>::<function>`; it is called with a `Context`."""
 
     def register(function):
-        name = f"{function.__module__.removeprefix('cases.')}::{function.__name__}"
+        name = name_of(function)
         CASES[name] = Case(name, function, settings or {}, nodes, fresh or nodes > 1, timeout_s, only_chronik)
         return function
 
     return register
+
+
+def breadth(function):
+    """Leaves a case to `cargo xtask test --all`. Stands above `@case`."""
+    CASES[name_of(function)].breadth = True
+    return function
+
+
+def needs(*tools):
+    """Declares the `TOOLS` that a case uses, so that they are built for it. Stands above `@case`."""
+    assert set(tools) <= set(TOOLS), f"{tools}: the tools are {list(TOOLS)}"
+
+    def declare(function):
+        CASES[name_of(function)].needs = tools
+        return function
+
+    return declare
+
+
+def name_of(function):
+    return f"{function.__module__.removeprefix('cases.')}::{function.__name__}"
+
+
+def load_one(name):
+    """Returns one case, and imports only its module."""
+    importlib.import_module(f"cases.{name.partition('::')[0]}")
+    return CASES[name]
 
 
 def load():

@@ -1,4 +1,4 @@
-"""The released versions: their programs, and data directories that they wrote. They lie beside the checkout, and not in it."""
+"""The released versions: their programs, and data directories that they wrote. They lie beside the checkout, or in `E2E_RELEASED`."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from harness.registry import Skipped
 # The commits of the versions.
 V0_1, V0_7 = "79f2a29", "7bfe228"
 CHECKOUT = Path(__file__).resolve().parents[3]
-STORED = CHECKOUT.parent / "shared" / "released"
+STORED = Path(os.environ.get("E2E_RELEASED") or CHECKOUT.parent / "shared" / "released")
 CACHE = Path(os.environ.get("CARGO_TARGET_DIR") or CHECKOUT / "target") / "xtask"
 
 HOW = """

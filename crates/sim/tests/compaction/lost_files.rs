@@ -7,6 +7,7 @@ use chronik_log::{Checked, Compact, LogConfig, Mutation, Place, RepairTerms};
 use chronik_sim::disk::Stop;
 use chronik_sim::lost_files::{lose, lose_file, repair};
 use chronik_sim::random::Random;
+use chronik_sim::seeds;
 use chronik_state::ids::Offset;
 use chronik_state::partition::compaction::{CopySource, has_missed_tombstones};
 use chronik_state::partition::damage::shared_end_offset;
@@ -87,7 +88,7 @@ fn lose_and_repair(seed: u64, mutation: Option<Mutation>) {
 
 #[test]
 fn a_log_without_some_files_goes_on_and_is_repaired() {
-    (0..SEEDS).for_each(|seed| lose_and_repair(seed, None));
+    (0..seeds(60, SEEDS)).for_each(|seed| lose_and_repair(seed, None));
 }
 
 #[test]
@@ -99,7 +100,7 @@ fn a_check_fails_without_the_inventory_or_the_copy() {
 
 #[test]
 fn a_repair_survives_a_crash_at_any_write() {
-    for seed in 0..8 {
+    for seed in 0..seeds(2, 8) {
         let (node, source, terms) = after_a_loss(seed, None);
         let work = |copy: &Node| repair(&copy.log, &[&source.log], terms).is_ok();
         at_every_write(&node, work, |crashed, write| {
