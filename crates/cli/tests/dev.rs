@@ -97,6 +97,25 @@ fn what_is_left_of_a_cluster_is_found_and_says_how_much_that_is() {
     signal("CONT", dev.nodes[2].pid);
 }
 
+#[test]
+fn a_refused_change_and_a_missing_metadata_leader_have_different_codes() {
+    let workplace = Workplace::new();
+    let dev = Dev::start(&workplace, &[]);
+    let first = dev.nodes[0].kafka.as_str();
+    let run = workplace.run(&["cluster", "remove-node", "3", "--force", "--yes", "-b", first], &[]);
+    run.says(7, &["error[CHK0513]: node 3 cannot be removed"]);
+
+    signal("KILL", dev.nodes[1].pid);
+    signal("KILL", dev.nodes[2].pid);
+    let begun = Instant::now();
+    loop {
+        let run = workplace.run(&["cluster", "list-nodes", "--timeout", "2s", "-b", first], &[]);
+        if run.exit == Some(10) || begun.elapsed() > Duration::from_secs(60) {
+            return run.says(10, &["error[CHK0515]: no metadata leader has answered"]);
+        }
+    }
+}
+
 /// The HTTP answer of the node with this address for clients, at the port that `Dev` gives it.
 fn clusterz(kafka: &str) -> Value {
     let port: u16 = kafka.rsplit_once(':').expect("an address").1.parse().expect("a port");

@@ -34,3 +34,12 @@ fn a_credentials_file_that_all_users_can_read_is_named() {
     let run = workplace.run(&["config", "check", "-c", "chronik.toml"], &[]);
     run.says_together(&["warning[CHK0114]", "every user of this machine can read keys"]);
 }
+
+#[test]
+fn a_request_that_no_acl_allows_has_its_own_code() {
+    let workplace = Workplace::new();
+    let server = Server::start(&workplace, &[], &[("CHRONIK_ACL__ENABLED", "true")]);
+    let address = format!("127.0.0.1:{}", server.port);
+    let run = workplace.run(&["topic", "create", "t", "-b", &address], &[]);
+    run.says(5, &["error[CHK0514]", "TOPIC_AUTHORIZATION_FAILED"]);
+}

@@ -99,7 +99,7 @@ async fn check_all_nodes(cluster: &Cluster, arguments: &LevelArguments, level: i
         if let Some(newer) = newer {
             let what = format!("node {id} supports level {}, and the metadata leader only {level}", newer.max_version);
             let fix = "install the new program on all nodes first; chronik-server cluster status shows their versions";
-            return Err(Failure::new(Problem::error(Code::Refused, what).fix(fix), Exit::Refused));
+            return Err(Failure::new(Problem::error(Code::SafetyCheck, what).fix(fix), Exit::Refused));
         }
     }
     Ok(())
@@ -140,6 +140,7 @@ async fn update(
         );
     }
     Err(if code == ErrorCode::InvalidUpdateVersion.code() {
+        failure.problem.code = Code::SafetyCheck;
         Failure { exit: Exit::Refused, ..failure }
     } else {
         failure
@@ -147,7 +148,7 @@ async fn update(
 }
 
 fn wrong_direction(before: i16, after: i16, command: &str) -> Failure {
-    let problem = Problem::error(Code::Refused, format!("the level is {before}; nothing was changed"))
+    let problem = Problem::error(Code::SafetyCheck, format!("the level is {before}; nothing was changed"))
         .fix(format!("for level {after}: chronik-server cluster {command} --level {after}"));
     Failure::new(problem, Exit::Refused)
 }

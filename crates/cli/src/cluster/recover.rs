@@ -94,9 +94,10 @@ fn explain(error: RecoverError, disk_fix: &str) -> Failure {
             let problem = Problem::error(Code::NoDataDirectory, what);
             Failure::new(problem.why("it contains no node.properties").fix(fix), Exit::NotFound)
         }
-        RecoverError::Refused(refusal) => {
-            Failure::new(Problem::error(Code::Refused, refusal.what).why(refusal.why).fix(refusal.fix), Exit::Refused)
-        }
+        RecoverError::Refused(refusal) => Failure::new(
+            Problem::error(Code::SafetyCheck, refusal.what).why(refusal.why).fix(refusal.fix),
+            Exit::Refused,
+        ),
         RecoverError::Disk { .. } => Failure::new(Problem::error(Code::Disk, what).fix(disk_fix), Exit::Failed),
     }
 }

@@ -27,9 +27,17 @@ impl Failure {
             Some(ErrorCode::GroupAuthorizationFailed) => "group",
             Some(ErrorCode::ClusterAuthorizationFailed) => "cluster",
             Some(ErrorCode::TransactionalIdAuthorizationFailed) => "transactional id",
-            _ => return Failure::new(problem, exit_of(code)),
+            _ => {
+                let exit = exit_of(code);
+                let code = match exit {
+                    Exit::NotFound => Code::NoTopic,
+                    Exit::Refused => Code::SafetyCheck,
+                    _ => problem.code,
+                };
+                return Failure::new(Problem { code, ..problem }, exit);
+            }
         };
-        let problem = problem
+        let problem = Problem { code: Code::Forbidden, ..problem }
             .why(format!("the ACLs of the {resource} do not allow it; the broker's log names the principal and the operation"))
             .fix("log in as another user with --client-config, or have an administrator allow it: chronik-server acl add");
         Failure::new(problem, Exit::Denied)
@@ -97,7 +105,7 @@ fn explain(error: &ClusterError) -> Failure {
             Failure::new(problem(Code::NoTopic).fix("list the topics: chronik-server topic list"), Exit::NotFound)
         }
         ClusterError::NoLeader { .. } | ClusterError::NoController | ClusterError::UnknownBroker(_) => Failure::new(
-            problem(Code::Refused).fix("look at the state of the cluster: chronik-server cluster status"),
+            problem(Code::NoLeader).fix("look at the state of the cluster: chronik-server cluster status"),
             Exit::Unhealthy,
         ),
         ClusterError::Refused { .. } | ClusterError::TimedOut { .. } => {

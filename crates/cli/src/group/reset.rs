@@ -101,7 +101,7 @@ fn check_empty(group: &Group) -> Result<(), Failure> {
     let Some(first) = members.first() else { return Ok(()) };
     let name = escaped(&group.listed.name);
     let what = format!("group `{name}` has {}; its offsets were left as they are", counted(members.len(), "member"));
-    let problem = Problem::error(Code::Refused, what)
+    let problem = Problem::error(Code::SafetyCheck, what)
         .why("a member reads on from its own position and commits it over the new one")
         .fix(format!(
             "stop its consumers first, such as client `{}` at {}; to see them all: chronik-server group describe {name}",
@@ -217,7 +217,9 @@ fn conclude(arguments: &ResetArguments, steps: &[Step], refused: &BTreeMap<(Stri
     let problem = Problem::error(Code::Refused, what);
     let failure = match has_members {
         true => Failure::new(
-            problem.why("a consumer has joined the group meanwhile").fix("stop it, and try again"),
+            Problem { code: Code::SafetyCheck, ..problem }
+                .why("a consumer has joined the group meanwhile")
+                .fix("stop it, and try again"),
             Exit::Refused,
         ),
         false => Failure::refused(problem, ErrorCode::from_code(code)),

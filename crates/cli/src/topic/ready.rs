@@ -48,7 +48,7 @@ async fn leaders_answer(cluster: &Cluster, metadata: &Metadata) -> Result<(), Fa
 }
 
 fn not_ready(why: &str) -> Failure {
-    let problem = Problem::error(Code::Refused, "the topics exist, and cannot be used yet")
+    let problem = Problem::error(Code::NoLeader, "the topics exist, and cannot be used yet")
         .why(why)
         .fix("look at the cluster: chronik-server cluster status; to wait longer: --timeout 2m");
     Failure::new(problem, Exit::StillRunning)

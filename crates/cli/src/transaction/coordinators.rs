@@ -75,7 +75,7 @@ impl Catalogue {
         let is_led = before.iter().all(|(leader, _)| leader.is_some_and(|id| brokers.contains(&id)));
         if catalogue.gap.is_none() && (!is_led || coordinators(cluster).await?.1 != before) {
             let problem =
-                Problem::error(Code::Refused, format!("a partition of {TRANSACTION_STATE} has no stable leader"))
+                Problem::error(Code::NoLeader, format!("a partition of {TRANSACTION_STATE} has no stable leader"))
                     .fix("look at chronik-server cluster status, and repeat the command");
             catalogue.gap = Some(Failure::new(problem, Exit::Unhealthy));
         }

@@ -47,7 +47,7 @@ pub(super) async fn require_none(cluster: &Cluster, aborts: bool) -> Result<(), 
     let denial = ErrorCode::TransactionalIdAuthorizationFailed.code();
     let Some(hidden) = states.iter().find(|state| state.error_code == denial) else { return Ok(()) };
     let id = escaped(&hidden.transactional_id.as_str().replace(SUFFIX, "*"));
-    let problem = Problem::error(Code::Refused, format!("ACLs hide the transactional id `{id}` from this user"))
+    let problem = Problem::error(Code::Forbidden, format!("ACLs hide the transactional id `{id}` from this user"))
         .why("its running transactions would be taken for hanging ones")
         .fix("repeat the command as a super user, or allow this user Describe on that id");
     Err(Failure::new(problem, Exit::Denied))

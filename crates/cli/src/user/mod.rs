@@ -47,7 +47,7 @@ async fn add(user: &PasswordArguments, may_exist: bool, session: &Session) -> Re
         false => set_password(user, &[], session).await,
         true if may_exist => Ok(report(user, "exists")),
         true => {
-            let problem = Problem::error(Code::Refused, format!("user `{}` exists already", escaped(&user.name)));
+            let problem = Problem::error(Code::SafetyCheck, format!("user `{}` exists already", escaped(&user.name)));
             Err(Failure::new(problem.fix("change its password with: chronik-server user passwd NAME"), Exit::Refused))
         }
     }

@@ -158,12 +158,13 @@ pub(super) fn accepted(report: MemberReport) -> Result<MemberReport, Failure> {
 /// Returns a refusal in its three parts, with the partitions that would lose records.
 pub(super) fn problem(refusal: &MemberRefusal) -> Problem {
     let places = refusal.partitions.iter().map(|name| Place::Given(format!("partition {}", escaped(name)))).collect();
-    let problem = Problem { places, ..Problem::error(Code::Refused, escaped(&refusal.what)) };
+    let code = if refusal.cause() == Cause::UnknownNode { Code::NoTopic } else { Code::SafetyCheck };
+    let problem = Problem { places, ..Problem::error(code, escaped(&refusal.what)) };
     problem.why(escaped(&refusal.why)).fix(escaped(&refusal.fix))
 }
 
 fn no_leader() -> Failure {
-    let problem = Problem::error(Code::Refused, "no metadata leader has answered")
+    let problem = Problem::error(Code::NoLeader, "no metadata leader has answered")
         .why("the metadata leader lists and changes the members, and it needs a majority of the voters")
         .fix(
             "start the nodes that `chronik-server cluster status` shows as down, and run the command again; \
