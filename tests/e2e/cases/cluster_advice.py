@@ -53,8 +53,9 @@ def a_wal_address_that_cannot_be_reached_is_named(cx):
     node.launch()
     assert f"the `wal` address {wal} of node 4" in problem(cx, "WAL_UNREACHABLE")["title"]
     eventually(lambda: wal in problem(cx, "MOVING_PARTITIONS")["fix"], "the advice for the move names the address")
-    followed = cluster.command("add-node", 4, *addresses(node), "--timeout", "3s", code=STILL_RUNNING)
-    assert f"waiting: other nodes cannot connect to the `wal` address {wal}" in followed.stdout, followed
+    obstacle = f"waiting: other nodes cannot connect to the `wal` address {wal}"
+    follow = "cluster", "add-node", 4, *addresses(node), "--timeout", "3s"
+    eventually(lambda: obstacle in commands.until_it_says(cx, obstacle, *follow, code=STILL_RUNNING).out, "the summary repeats the obstacle")
 
 
 @breadth

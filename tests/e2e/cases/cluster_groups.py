@@ -61,6 +61,7 @@ def offsets_survive_their_coordinator(cx):
     equal(got[0].offset(), 3)
 
 
+@breadth
 @case(nodes=3, only_chronik=True)
 def the_lag_is_known_of_partitions_that_only_another_node_has(cx):
     """It is exact while their leader runs, missing while it does not, and exact again with the next coordinator."""

@@ -35,6 +35,7 @@ def topics_are_created_while_metadata_leaders_die(cx):
     known_everywhere(cx, creations.finish())
 
 
+@breadth
 @case(nodes=3, timeout_s=200)
 def nothing_is_decided_without_a_majority(cx):
     before = cx.name("before")

@@ -14,6 +14,7 @@ from harness.registry import breadth, case
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
 
+@breadth
 @case(nodes=3, only_chronik=True, timeout_s=120)
 def garbage_at_the_ports_between_nodes(cx):
     dice = random.Random(7)

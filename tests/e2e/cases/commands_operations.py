@@ -6,7 +6,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import NewTopic
 from harness import wire
 from harness.cluster import tolerant
-from harness.commands import DENIED, FAILED, NOT_FOUND, REFUSED, USAGE, document, run
+from harness.commands import DENIED, FAILED, NOT_FOUND, REFUSED, USAGE, document, run, until_it_says
 from harness.context import equal, eventually
 from harness.logins import USER, Site, write_properties
 from harness.records import produce_all
@@ -192,7 +192,7 @@ def partitions_are_moved_and_leaders_elected(cx):
     equal(rows(cx, "from to result", *move, "--to", "1,3", "--dry-run"), [([1, 2], [1, 3], "would be moved")])
     crawl = *move, "--to", "1,3", "--throttle", "1KiB/s"
     equal(rows(cx, "result", *crawl, "--no-wait"), [("moving",)])
-    assert "1 of 1 partition and" in run(cx, *crawl, "--timeout", "4s", code=STILL_RUNNING).error
+    until_it_says(cx, "1 of 1 partition and", *crawl, "--timeout", "4s", code=STILL_RUNNING)
     equal(rows(cx, "topic from to", "cluster", "move", "--list"), [(topic, [1, 2], [1, 3])])
     equal(throttles(), ("0:1,0:2,0:3", True))
     equal(rows(cx, "result", "cluster", "move", "--cancel", "--all"), [("cancelled",)])

@@ -150,6 +150,7 @@ def life(talk, version):
     ask("describe when deleted", describe(group), describe_version)
 
 
+@breadth
 @case(settings=QUICK, fresh=True)
 def members_come_and_go(cx):
     talk = begin(cx, "group_members")

@@ -79,6 +79,7 @@ def failures_are_counted_as_such(cx):
     with wire.Connection(cx.port) as connection:
         connection.send(wire.frame(wire.header(wire.METADATA, 99, 1) + b"\0" * 20))
         assert connection.closed_by_peer()
+    eventually(lambda: http.scrape(cx.broker)("chronik_kafka_request_duration_seconds_count", api="Metadata", result="closed"), "the request is counted")
     scrape = http.scrape(cx.broker)
     equal(scrape("chronik_kafka_request_duration_seconds_count", api="Produce", result="error"), 1)
     equal(scrape("chronik_kafka_request_duration_seconds_count", api="Metadata", result="closed"), 1)

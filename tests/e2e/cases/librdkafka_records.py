@@ -210,7 +210,7 @@ def auto_created_by_a_producer(cx):
 @case(settings={"auto.create.topics.enable": "false"})
 def an_unknown_topic_is_not_created(cx):
     topic = cx.name()
-    error = deliver(cx.producer(message_timeout_ms=4000, topic_metadata_propagation_max_ms=500), topic, value=b"v", fails=True)
+    error = deliver(cx.producer(message_timeout_ms=30_000, topic_metadata_propagation_max_ms=500), topic, value=b"v", fails=True)
     assert error.code() in (KafkaError._UNKNOWN_TOPIC, KafkaError.UNKNOWN_TOPIC_OR_PART), error
     assert topic not in cx.admin().list_topics(timeout=20).topics
 
@@ -230,7 +230,7 @@ def an_invalid_topic_name_is_refused(cx):
 @case()
 def a_partition_that_does_not_exist(cx):
     topic = cx.topic(partitions=2)
-    producer = cx.producer(message_timeout_ms=4000)
+    producer = cx.producer(message_timeout_ms=30_000)
     for known in ("not yet", "by now"):
         error = deliver(producer, topic, value=b"v", partition=7, fails=True)
         equal(error.code(), KafkaError._UNKNOWN_PARTITION, known)

@@ -65,6 +65,7 @@ def franz_go(cx):
     check_matrix(cx, attempt_all)
 
 
+@breadth
 @case(fresh=True)
 def librdkafka(cx):
     def attempt(topic, login):

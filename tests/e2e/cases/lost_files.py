@@ -10,7 +10,7 @@ from harness.context import equal, eventually
 from harness.records import produce_all
 from harness.registry import breadth, case
 
-from cases.compaction import COMPACT, ON_COMMAND, compact, move, on_two_nodes, pairs, read, values
+from cases.compaction import COMPACT, ON_COMMAND, compact, configure, move, on_two_nodes, pairs, read, values
 
 SMALL_SEGMENTS = {"segment.bytes": str(1 << 20)}
 # Four segments.
@@ -128,8 +128,12 @@ def an_unclean_election_restarts_a_copy(cx):
     throttle(cx, 1, 50_000)
     move(cluster[1], topic, [1, 2, 3])
     eventually(lambda: compact(cx, cluster[3]) and disk.batches(cluster[3], topic, topic_id, 0), "node 3 has begun", timeout_s=60)
+    # An election waits only a few seconds for a node that has not registered, so it is allowed once node 2 has.
+    configure(cx, topic, {"unclean.leader.election.enable": "false"})
     cluster[1].kill()
     cluster.come_back([cluster[2]])
+    eventually(tolerant(lambda: all(sorted(wire.metadata(node.port).brokers) == [2, 3] for node in cluster.running())), "only node 1 is fenced", timeout_s=60)
+    configure(cx, topic, {"unclean.leader.election.enable": "true"})
     eventually(tolerant(lambda: sorted(cluster.partitions(topic, cluster[2])[0].in_sync) == [2, 3]), "node 3 is in sync", timeout_s=90)
     cluster[3].stop()
     equal(sum(raw.count(b"old") for _, raw in disk.batches(cluster[3], topic, topic_id, 0)), 3)

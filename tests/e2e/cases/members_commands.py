@@ -132,9 +132,9 @@ def an_added_node_starts_with_the_printed_file_and_respects_racks(cx):
     planned = cluster.command(*add, "--dry-run", "--print-config").stdout
     equal(list(listed(cluster, "stage")), [1, 2, 3], "nodes after a dry run")
 
-    waited = cluster.command(*add, "--timeout", "2s", code=STILL_RUNNING)
-    says(waited.stdout, planned)
-    says(waited.stderr, "node 4 has not started yet", "the cluster continues")
+    waited = commands.until_it_says(cx, "node 4 has not started yet", "cluster", *add, "--timeout", "2s", code=STILL_RUNNING)
+    says(waited.out, planned)
+    says(waited.error, "the cluster continues")
     assert re.search(r"4 +DOWN +joining +none", cluster.command("list-nodes").stdout)
     file = tomllib.loads(planned)
     equal((file["node_id"], file["rack"], file["replication"]["move_throttle"]), (4, rack, "32MiB"), "the file")

@@ -113,8 +113,9 @@ def followers_have_everything_and_are_only_read(cx):
     equal(len(wanted), 100)
     for follower in (first, second):
         equal(sorted(value for _, _, value in follower.read(topic, count=100)), wanted, "records on a follower")
-        plain = KafkaConsumer(topic, bootstrap_servers=follower.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=5000)
-        equal(sorted(message.value for message in plain), wanted, "records for a plain client")
+        plain = KafkaConsumer(topic, bootstrap_servers=follower.bootstrap, auto_offset_reset="earliest", consumer_timeout_ms=60_000)
+        equal(sorted(next(plain).value for _ in wanted), wanted, "records for a plain client")
+        equal(sum(plain.end_offsets(list(plain.assignment())).values()), len(wanted), "the end offsets for a plain client")
         plain.close()
         equal(http.document(follower, "/readyz"), (200, {"status": "ready", "reasons": [], "read_only": True}))
     # A group that reads here keeps its offsets with the leader.

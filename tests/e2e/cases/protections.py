@@ -56,14 +56,19 @@ def a_protection_that_ends_is_named(cx):
     security = start_secured(cx, acl={"enabled": True, "super_users": "User:ANONYMOUS"})
     node = cx.broker
     security.add_user("app")
+    # The next review compares with this file, which the node writes after the log line.
+    remembered = node.data_dir / "protections"
+    eventually(remembered.exists, "the node has stored its protections")
     acls.reload(node, enabled=True, super_users="User:ANONYMOUS", log_only=True)
     wait_for_line(node, ENDED + "ACLs are enforced")
+    eventually(lambda: b"ACLs are enforced" not in remembered.read_bytes(), "the node has stored the end of the protection")
     node.stop()
     node.tables |= {"acl": {}, "sasl": {}}
     node.listeners = [{**listener, "protocol": "PLAINTEXT"} for listener in node.listeners if listener["name"] == "SASL_SSL"]
     node.start()
     wait_for_line(node, ENDED + "listener `SASL_SSL` demands a login")
     ended = ["ACLs are enforced", "listener `SASL_SSL` demands TLS", "listener `SASL_SSL` demands a login"]
+    eventually(lambda: len(trail(node.log_path, event="protection")) >= len(ended), "the audit lines are written")
     equal([line["details"] for line in trail(node.log_path, event="protection")], ended)
     (warnings,) = [node["security_warnings"] for node in commands.document(cx, "cluster", "status")["nodes"]]
     for part, warning in zip(["but ACLs are disabled", "no listener of this node demands a login", *ended[1:]], warnings, strict=True):

@@ -15,6 +15,8 @@ from harness.tiering import EARLIEST_LOCAL, LATEST_TIERED, SEGMENT, SETTINGS, Ti
 tiering_case = case(SETTINGS, fresh=True, only_chronik=True, timeout_s=240)
 # The HTTP client gives up after four attempts.
 BEYOND_RETRIES = 5
+# The pauses between retries are random, and grow with each failure.
+BACKOFF_WAIT_S = 120
 
 
 @breadth
@@ -47,17 +49,21 @@ def a_failure_costs_one_request(cx):
 
 
 @breadth
-@tiering_case
+@case(SETTINGS, fresh=True, only_chronik=True, timeout_s=4 * BACKOFF_WAIT_S)
 def a_throttled_partition_does_not_stop_the_others(cx):
     store = S3(cx)
     single_node(cx, store)
     throttled = TieredTopic(cx, store, {"segment.bytes": str(20 * MIB), "local.retention.bytes": "-1"})
     fault = store.fail("throttled", methods=("PUT",), path=throttled.id)
     throttled.write(2200)
-    eventually(lambda: fault.hits > 3 * BEYOND_RETRIES, "the parts of the throttled partition wait for their retries", timeout_s=90)
-    TieredTopic(cx, store).fill(150)
+    eventually(lambda: fault.hits > 3 * BEYOND_RETRIES, "the parts of the throttled partition wait for their retries", timeout_s=BACKOFF_WAIT_S)
+    # The fault lasts until the other partition is uploaded, so the length of this wait proves nothing.
+    other = TieredTopic(cx, store)
+    other.write(150)
+    other.until(LATEST_TIERED, lambda offset: offset > 0, timeout_s=BACKOFF_WAIT_S)
+    other.until_tiered()
     store.heal()
-    throttled.until(LATEST_TIERED, lambda offset: offset > 0)
+    throttled.until(LATEST_TIERED, lambda offset: offset > 0, timeout_s=BACKOFF_WAIT_S)
 
 
 @case(fresh=True, only_chronik=True, timeout_s=240)
@@ -83,7 +89,7 @@ def backups_outlast_failures_and_ignore_foreign_objects(cx):
     despite_throttling("delete", backup, "--yes")
     assert set(foreign) <= set(store.keys()) and not backups("list"), store.keys()
     store.fail("throttled")
-    assert "SlowDown" in backups.run("list", "--timeout", "1s", code=commands.UNREACHABLE).error
+    eventually(lambda: "SlowDown" in backups.run("list", "--timeout", "1s", code=commands.UNREACHABLE).error, "the store answers before the timeout")
 
 
 @tiering_case

@@ -4,6 +4,8 @@ import json
 import os
 import subprocess
 
+from harness.context import eventually
+
 DONE, FAILED, USAGE, CONFIGURATION, UNREACHABLE = 0, 1, 2, 3, 4
 DENIED, NOT_FOUND, REFUSED, PARTLY = 5, 6, 7, 8
 
@@ -30,6 +32,17 @@ def run(cx, *arguments, code=DONE, bootstrap=None, stdin=None, timeout_s=60):
     ended = Ended(done)
     assert code is None or ended.code == code, f"{arguments}: {code} was expected\n{ended}"
     return ended
+
+
+def until_it_says(cx, text, *arguments, code):
+    """Repeats a command with a short `--timeout` until it has got far enough to print the text and end with the code."""
+    attempts = []
+
+    def attempt():
+        attempts.append(ended := run(cx, *arguments, code=None))
+        return ended.code == code and text in ended.error and ended
+
+    return eventually(attempt, lambda: f"{arguments} ends with {code} and says {text!r}: {attempts[-1]}", timeout_s=60)
 
 
 def document(cx, *arguments, code=DONE):

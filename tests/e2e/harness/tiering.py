@@ -103,8 +103,8 @@ class TieredTopic:
 
         eventually(lambda: len(files()) <= 1, "the uploaded files are deleted")
 
-    def until(self, timestamp, holds):
-        eventually(lambda: holds(self.offset(timestamp)), lambda: f"offset {timestamp} moves from {self.offset(timestamp)}")
+    def until(self, timestamp, holds, timeout_s=30):
+        eventually(lambda: holds(self.offset(timestamp)), lambda: f"offset {timestamp} moves from {self.offset(timestamp)}", timeout_s)
 
     def lookup(self, timestamp):
         """Returns error, timestamp, offset and leader epoch (ListOffsets v11)."""
