@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use chronik_council::order::Order;
+use chronik_metadata_raft::order::Order;
 use chronik_sim::{bank, tier};
 use chronik_sim::cluster::{self, MEMBER_ORDERS, MEMBER_RULES};
 use chronik_sim::crash::{self, Plan, Statistics};

@@ -1,6 +1,6 @@
 //! Whole clusters: a thousand bad days; the same seed twice; rules missed when they are taken out.
 
-use chronik_council::order::Order;
+use chronik_metadata_raft::order::Order;
 use chronik_sim::cluster::{self, Plan};
 use chronik_state::rule::Rule;
 

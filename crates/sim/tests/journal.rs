@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chronik_consensus::{Entry, Payload};
-use chronik_council::Journal;
+use chronik_metadata_raft::Journal;
 use chronik_log::disk::Disk;
 use chronik_log::records::BatchBuilder;
 use chronik_log::{Append, LogConfig, Storage, StorageOptions, SyncClass};

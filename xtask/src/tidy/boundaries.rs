@@ -31,14 +31,14 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         "a load knows a broker only from outside",
     ),
     (
-        "chronik-council",
+        "chronik-metadata-raft",
         &["tokio", "mio", "socket2", "chronik-wire", "chronik-broker"],
-        "a seat in the Raft group is the same in the server and in the simulator",
+        "a member of the Raft group is the same in the server and in the simulator",
     ),
     ("chronik-admin", &["chronik-client", "chronik-cli"], "admin asks the broker of its own process and nobody else"),
     ("chronik-broker", &["clap", "toml", "chronik-client", "chronik-cli"], "broker is handed its settings"),
     ("chronik-cli", &["chronik-sim"], "nobody depends on the simulator"),
-    ("chronik-sim", &["tokio", "chronik-broker", "chronik-wire"], "the simulator drives log, council and state"),
+    ("chronik-sim", &["tokio", "chronik-broker", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
 ];
 
 /// Folders of sources, words that must not stand in them, where they may all the same, and why.
@@ -61,7 +61,12 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
         &[],
         "broker neither opens files nor reads the environment",
     ),
-    ("crates/council/src/", &["std::time", "std::fs", "std::net", "SystemTime"], &[], "time and disk are arguments"),
+    (
+        "crates/metadata-raft/src/",
+        &["std::time", "std::fs", "std::net", "SystemTime"],
+        &[],
+        "time and disk are arguments",
+    ),
     ("crates/wire/src/", &["std::fs", "std::net"], &[], "wire knows no sockets and files"),
     ("crates/", &["hyper::", "http_body_util::"], &["crates/admin/src/"], "one crate speaks HTTP"),
     ("crates/admin/src/", &["std::fs", "std::env", "std::process"], &[], "admin looks at the node and at nothing else"),

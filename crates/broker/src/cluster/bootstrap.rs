@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_consensus::{Membership, SavedSnapshot};
-use chronik_council::snapshot::{has_founded, write_founding};
 use chronik_log::disk::Disk;
 use chronik_log::snapshot::SnapshotError;
 use chronik_log::vote::{self, Vote, VoteError};
 use chronik_log::{Identity, IdentityError, Storage};
+use chronik_metadata_raft::snapshot::{has_founded, write_founding};
 use chronik_security::nodes::Transport;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Record};
 use chronik_state::metadata::{LevelRange, members};

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chronik_consensus::{Message, NotTaken, Role, Standing};
-use chronik_council::{Council, StepError};
+use chronik_metadata_raft::{MetadataRaft, StepError};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::{Image, ProducerIdBlock};
 use chronik_wire::members::{MemberCommand, MemberReport};
@@ -187,7 +187,7 @@ pub(crate) async fn look_for_what_was_missed(node: &Node, interval: Duration, up
 async fn stand_at_start(control: Rc<Control>) {
     tokio::time::sleep(Duration::from_millis(50) + control.rank(None) * STAGGER).await;
     if control.cluster().leader.borrow().is_none() {
-        control.attend(|council| council.member.campaign()).await;
+        control.attend(|raft| raft.member.campaign()).await;
     }
 }
 
@@ -226,7 +226,7 @@ impl Control {
     }
 
     /// An event of the Raft group, with all that comes of it.
-    pub(super) async fn attend<R>(&self, event: impl FnOnce(&mut Council) -> R) -> Option<R> {
+    pub(super) async fn attend<R>(&self, event: impl FnOnce(&mut MetadataRaft) -> R) -> Option<R> {
         self.node().metadata.attend(&self.reactor, event).await.ok()
     }
 
@@ -247,7 +247,7 @@ impl Control {
                 Some(message) = outbox.recv() => self.send(message).await,
                 Some(event) = events.recv() => self.on_event(event).await,
                 _ = ticks.tick() => {
-                    self.attend(|council| council.member.tick()).await;
+                    self.attend(|raft| raft.member.tick()).await;
                 }
                 Some(first) = messages.recv() => self.on_messages(first, &mut messages).await,
             }
@@ -261,10 +261,10 @@ impl Control {
         }
         let sent = self.links.borrow().send(message);
         if let Err(message) = sent {
-            self.attend(|council| match carries_snapshot(&message) {
+            self.attend(|raft| match carries_snapshot(&message) {
                 // It would wait for ever to hear what became of it.
-                true => council.member.snapshot_sent(message.to, false),
-                false => council.member.unreachable(message.to),
+                true => raft.member.snapshot_sent(message.to, false),
+                false => raft.member.unreachable(message.to),
             })
             .await;
         }
@@ -274,7 +274,7 @@ impl Control {
         match event {
             Event::LinkDown { id, refused } => self.on_link_down(id, refused).await,
             Event::SnapshotSent { id, arrived } => {
-                self.attend(|council| council.member.snapshot_sent(id, arrived)).await;
+                self.attend(|raft| raft.member.snapshot_sent(id, arrived)).await;
             }
             Event::BrokersChanged => self.update_links(),
             Event::UnknownSender { id, sender } => {
@@ -287,7 +287,7 @@ impl Control {
         }
     }
 
-    /// Whatever waits for more than the council gets a task of its own.
+    /// Whatever waits for more than the Raft member gets a task of its own.
     fn serve(self: &Rc<Self>, event: Event) {
         let control = Rc::clone(self);
         spawn_local(async move {
@@ -346,10 +346,10 @@ impl Control {
         }
         // Who speaks to this node listens to it by now.
         self.denied.borrow_mut().retain(|id| !messages.iter().any(|message| message.from == *id));
-        self.attend(|council| {
+        self.attend(|raft| {
             for message in messages {
                 let from = message.from;
-                match council.step(message) {
+                match raft.step(message) {
                     Ok(()) => {}
                     Err(StepError::NotTaken(NotTaken::Lacks)) => self.on_lack(),
                     Err(error) => debug!(from, "a Raft message was rejected: {error}"),
@@ -389,7 +389,7 @@ impl Control {
     }
 
     async fn on_link_down(self: &Rc<Self>, id: u64, refused: bool) {
-        self.attend(|council| council.member.unreachable(id)).await;
+        self.attend(|raft| raft.member.unreachable(id)).await;
         if !refused {
             return;
         }
@@ -412,10 +412,10 @@ impl Control {
             // It is told again and again until another leads.
             return;
         }
-        self.attend(|council| council.member.leader_gone()).await;
+        self.attend(|raft| raft.member.leader_gone()).await;
         tokio::time::sleep(self.rank(Some(id)) * STAGGER).await;
         if self.cluster().leader.borrow().is_none() {
-            self.attend(|council| council.member.campaign()).await;
+            self.attend(|raft| raft.member.campaign()).await;
         }
         self.gives_up.set(false);
     }
@@ -463,7 +463,7 @@ async fn answer<Q, A, F: Future<Output = A>>(call: Call<Q, A>, serve: impl FnOnc
 }
 
 impl Cluster {
-    /// What the council has come to, after each of its events.
+    /// What the Raft member has come to, after each of its events.
     ///
     /// A leader that has not yet applied what came before it counts as none: it would tell brokers that it does not know them.
     pub(crate) fn observe(&self, standing: Standing, decides: bool, applied_index: u64) {

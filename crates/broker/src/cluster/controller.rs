@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use chronik_council::index_at;
+use chronik_metadata_raft::index_at;
 use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::hearing::Hearing;

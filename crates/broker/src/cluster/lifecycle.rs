@@ -260,13 +260,13 @@ pub(super) async fn leave(control: &Control) {
     let deadline = deadline.max(Instant::now() + HANDOVER);
     while control.cluster().leads() && !control.lacks_majority() && Instant::now() < deadline {
         control
-            .attend(|council| {
-                let own = council.member.id();
-                let mut others = council.member.matched();
+            .attend(|raft| {
+                let own = raft.member.id();
+                let mut others = raft.member.matched();
                 others.retain(|(id, _)| *id != own && voters.contains(id));
                 // The one that lacks least.
                 if let Some((id, _)) = others.into_iter().max_by_key(|(_, matched)| *matched) {
-                    council.member.transfer_leadership(id);
+                    raft.member.transfer_leadership(id);
                 }
             })
             .await;

@@ -1,4 +1,4 @@
-//! The connections to other members: one task for each, which connects, sends what the council says, and begins anew when the
+//! The connections to other members: one task for each, which connects, sends what the Raft member says, and begins anew when the
 //! connection breaks. What cannot be sent is dropped: the Raft group says it again.
 
 use std::cell::{Cell, RefCell};

@@ -1,7 +1,7 @@
 //! What a node does as one of several: the metadata's Raft group, who lives, and requests that only the metadata leader serves.
 //!
 //! ```text
-//!   reactors ──submit──▶ council ──messages──▶ links ──gRPC──▶ other nodes
+//!   reactors ──submit──▶ raft ──messages──▶ links ──gRPC──▶ other nodes
 //!                           ▲                                       │
 //!                           └── control thread ◀── service ◀────────┘
 //! ```
@@ -122,7 +122,7 @@ pub(crate) struct Member {
 pub(crate) struct Unanswered;
 
 impl Cluster {
-    /// `first_offset`: where the metadata log ends as it was found. `outbox`: what the council says to others. `listener`: where they say it to this node.
+    /// `first_offset`: where the metadata log ends as it was found. `outbox`: what the Raft member says to others. `listener`: where they say it to this node.
     pub(crate) fn new(
         directory_id: [u8; 16],
         last_run: LastRun,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use chronik_council::codec::TierChange;
+use chronik_metadata_raft::codec::TierChange;
 use chronik_state::tier::{Change, Outcome};
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};

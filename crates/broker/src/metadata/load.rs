@@ -10,7 +10,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 use chronik_consensus::{Membership, Message, SavedSnapshot, Settings as MemberSettings};
-use chronik_council::{Council, CouncilError, OpenError, Saved, Seat, check_whole, codec, decision, each_record, index_at, offset_of};
+use chronik_metadata_raft::{MetadataRaft, MetadataRaftError, OpenError, Saved, RaftOptions, check_whole, codec, decision, each_record, index_at, offset_of};
 use chronik_log::disk::Disk;
 use chronik_log::snapshot::{self as snapshot_file, Snapshot, SnapshotError};
 use chronik_log::vote::{self, Vote, VoteError};
@@ -57,7 +57,7 @@ pub enum LoadError {
     Vote(#[from] VoteError),
     /// What the group had agreed on could not be applied.
     #[error("{0}")]
-    Council(#[from] CouncilError),
+    MetadataRaft(#[from] MetadataRaftError),
     /// A bug: nobody else could have refused.
     #[error("the single node could not commit its own metadata: {0}")]
     Alone(String),
@@ -76,7 +76,7 @@ pub enum LoadError {
 }
 
 impl Metadata {
-    /// Takes this node's seat in the metadata's Raft group. A node that is the whole group reads what it knew, and registers this
+    /// Takes this node's options in the metadata's Raft group. A node that is the whole group reads what it knew, and registers this
     /// process anew; one of several hears what it missed once it runs.
     pub(crate) fn load(
         storage: &Arc<Storage>,
@@ -89,9 +89,9 @@ impl Metadata {
         let disk = storage.shared_disk();
         let log = storage.create(LogId::METADATA, log_config())?;
         let own_id = raft_id(directory_id(&identity.directory_id));
-        let saved = match chronik_council::saved(disk.as_ref(), &config.data_dir)? {
+        let saved = match chronik_metadata_raft::saved(disk.as_ref(), &config.data_dir)? {
             Some(saved) => saved,
-            None if identity.founded_alone => chronik_council::founded_alone(disk.as_ref(), &config.data_dir, own_id)?,
+            None if identity.founded_alone => chronik_metadata_raft::founded_alone(disk.as_ref(), &config.data_dir, own_id)?,
             None => {
                 let older = snapshot_file::read_latest(disk.as_ref(), &config.data_dir)?;
                 let founding = take_over_older(&log, older, own_id)?;
@@ -99,7 +99,7 @@ impl Metadata {
                 // The snapshot last: it says that the rest is there.
                 vote::write(disk.as_ref(), &config.data_dir, vote)?;
                 let compress = super::snapshot::compresses(config);
-                chronik_council::snapshot::write(disk.as_ref(), &config.data_dir, &founding, compress)?;
+                chronik_metadata_raft::snapshot::write(disk.as_ref(), &config.data_dir, &founding, compress)?;
                 log.advance_log_start(offset_of(founding.index) + 1)?;
                 Saved { snapshot: founding, vote: Some(vote) }
             }
@@ -107,7 +107,7 @@ impl Metadata {
         let alone = config.cluster.is_none();
         let members = saved.snapshot.membership.clone();
         let snapshot_index = saved.snapshot.index;
-        let seat = Seat {
+        let options = RaftOptions {
             settings: member_settings(own_id, config.cluster.as_ref()),
             log: Arc::clone(&log),
             disk,
@@ -123,10 +123,10 @@ impl Metadata {
             // Nobody listens on a node that is alone, or that stops.
             outbox: Box::new(move |message| _ = outbox.send(message)),
         };
-        let mut council = Council::open(seat, saved, now_ms())?;
-        match (is_single(&members, own_id, council.applied()), &config.cluster) {
+        let mut raft = MetadataRaft::open(options, saved, now_ms())?;
+        match (is_single(&members, own_id, raft.applied()), &config.cluster) {
             (false, None) => return Err(LoadError::OneOfSeveral),
-            (true, Some(cluster)) => grow(&mut council, storage, config, cluster, identity)?,
+            (true, Some(cluster)) => grow(&mut raft, storage, config, cluster, identity)?,
             _ => {}
         }
         if !alone && identity.founded_alone {
@@ -135,10 +135,10 @@ impl Metadata {
         let mut broker_epoch = -1;
         if config.follows() {
             // It keeps its copy by itself, and registers with its leader.
-            council.member.campaign();
-            settle_alone(&mut council)?;
+            raft.member.campaign();
+            settle_alone(&mut raft)?;
         } else if alone {
-            broker_epoch = lead_alone(&mut council, config, identity)?;
+            broker_epoch = lead_alone(&mut raft, config, identity)?;
         }
         if alone {
             // All at once what the group of one has decided so far, of which nobody has heard.
@@ -150,14 +150,14 @@ impl Metadata {
         let commit_timeout = config.cluster.as_ref().map_or(5000, |cluster| cluster.rpc_timeout_ms);
         Ok(Metadata {
             // Before the node has caught up, what it knows may be old: nobody is to see it.
-            image: ArcSwap::from_pointee(if alone { council.applied().clone() } else { Image::default() }),
+            image: ArcSwap::from_pointee(if alone { raft.applied().clone() } else { Image::default() }),
             log,
-            term: AtomicU64::new(council.standing().term),
-            applied_index: AtomicU64::new(council.applied_index()),
-            applied_bytes: AtomicU64::new(council.applied_bytes()),
-            disk_calls: council.disk_calls(),
+            term: AtomicU64::new(raft.standing().term),
+            applied_index: AtomicU64::new(raft.applied_index()),
+            applied_bytes: AtomicU64::new(raft.applied_bytes()),
+            disk_calls: raft.disk_calls(),
             broker_epoch: AtomicI64::new(broker_epoch),
-            council: tokio::sync::Mutex::new(council),
+            raft: tokio::sync::Mutex::new(raft),
             alone,
             follows: config.follows(),
             published: watch::Sender::default(),
@@ -172,7 +172,7 @@ impl Metadata {
 
 /// Returns whether the directory holds the data of a node that has never been in a cluster.
 pub(crate) fn is_of_single_node(disk: &dyn Disk, data_directory: &Path, identity: &Identity) -> Result<bool, LoadError> {
-    let Some(Saved { snapshot, .. }) = chronik_council::saved(disk, data_directory)? else { return Ok(identity.founded_alone) };
+    let Some(Saved { snapshot, .. }) = chronik_metadata_raft::saved(disk, data_directory)? else { return Ok(identity.founded_alone) };
     let own_id = raft_id(directory_id(&identity.directory_id));
     let is_alone = snapshot.membership == Membership::of([own_id]);
     // Opening the metadata reports a snapshot that cannot be decoded.
@@ -186,21 +186,21 @@ fn is_single(members: &Membership, own_id: u64, snapshot: &Image) -> bool {
 }
 
 /// Makes a single node the first member of a cluster, and reserves the numbers of its peers. The snapshot completes that.
-fn grow(council: &mut Council, storage: &Storage, config: &Config, cluster: &ClusterConfig, identity: &Identity) -> Result<(), LoadError> {
-    council.member.campaign();
-    settle_alone(council)?;
-    if council.applied().succession().last().is_some_and(|leader| *leader != directory_id(&identity.directory_id)) {
+fn grow(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cluster: &ClusterConfig, identity: &Identity) -> Result<(), LoadError> {
+    raft.member.campaign();
+    settle_alone(raft)?;
+    if raft.applied().succession().last().is_some_and(|leader| *leader != directory_id(&identity.directory_id)) {
         storage.commit()?;
         return Err(LoadError::Follower);
     }
-    lead_alone(council, config, identity)?;
+    lead_alone(raft, config, identity)?;
     let peers: Vec<_> = cluster.peers.iter().map(|peer| (peer.id, peer_endpoints(peer))).collect();
-    let controller = council.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
+    let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
     let records = controller.grow_from_single(config.node_id, &peers);
-    council.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
-    settle_alone(council)?;
+    raft.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
+    settle_alone(raft)?;
     storage.commit()?;
-    council.snapshot(0)?;
+    raft.snapshot(0)?;
     info!(
         "this single node is now node {} of a cluster, with its data. Existing topics keep one copy until you run: \
          chronik-server cluster rebalance --copies {}",
@@ -219,12 +219,12 @@ pub(crate) fn is_untouched(disk: &dyn Disk, data_directory: &Path) -> Result<boo
 const ENTRIES_BETWEEN: u64 = 10_000;
 
 /// A group of one elects itself, applies what it had agreed on, and registers its process.
-fn lead_alone(council: &mut Council, config: &Config, identity: &Identity) -> Result<i64, LoadError> {
-    council.member.campaign();
-    settle_alone(council)?;
-    take_over(council, config, identity)?;
-    let offset = offset_of(council.next_index());
-    let controller = council.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
+fn lead_alone(raft: &mut MetadataRaft, config: &Config, identity: &Identity) -> Result<i64, LoadError> {
+    raft.member.campaign();
+    settle_alone(raft)?;
+    take_over(raft, config, identity)?;
+    let offset = offset_of(raft.next_index());
+    let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
     let start = ClusterStart { cluster_id: identity.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
     let admitted = controller.admit_broker(&start, &registration(config, identity), LastRun::default(), offset);
     let broker_epoch = admitted.reply?;
@@ -237,17 +237,17 @@ fn lead_alone(council: &mut Council, config: &Config, identity: &Identity) -> Re
         );
     }
     let records: Vec<Record> = admitted.records.into_iter().chain(raised).collect();
-    council.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
-    settle_alone(council)?;
-    council.forget_entries();
+    raft.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
+    settle_alone(raft)?;
+    raft.forget_entries();
     Ok(broker_epoch)
 }
 
 /// It leads everything, whoever did before, and those that it is told of are its followers.
-fn take_over(council: &mut Council, config: &Config, identity: &Identity) -> Result<(), LoadError> {
+fn take_over(raft: &mut MetadataRaft, config: &Config, identity: &Identity) -> Result<(), LoadError> {
     let followers = config.followers();
     let stays = |broker: &BrokerRecord| wal_address(broker).is_some_and(|address| followers.contains(&address));
-    let controller = council.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
+    let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
     let mut decided = controller.take_over(config.node_id, directory_id(&identity.directory_id), !followers.is_empty(), stays);
     // A crash has interrupted `grow`.
     let reserved = controller.image().brokers().filter(|broker| broker.transition.is_some());
@@ -255,8 +255,8 @@ fn take_over(council: &mut Council, config: &Config, identity: &Identity) -> Res
     if decided.records.is_empty() {
         return Ok(());
     }
-    council.propose(&decided.records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
-    settle_alone(council)?;
+    raft.propose(&decided.records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
+    settle_alone(raft)?;
     let TakenOver { is_promotion, not_in_sync } = decided.reply;
     if is_promotion {
         info!("this node was a follower and is now the leader; the old leader can return as its follower");
@@ -271,9 +271,9 @@ fn take_over(council: &mut Council, config: &Config, identity: &Identity) -> Res
 }
 
 /// Nobody else writes yet, so nothing has to be waited for; nobody hears of it, so the log is synced by the caller, once.
-fn settle_alone(council: &mut Council) -> Result<(), LoadError> {
+fn settle_alone(raft: &mut MetadataRaft) -> Result<(), LoadError> {
     let sync = async |_| Ok(());
-    let settled = pin!(council.settle(now_ms(), sync, async |_| {})).poll(&mut Context::from_waker(Waker::noop()));
+    let settled = pin!(raft.settle(now_ms(), sync, async |_| {})).poll(&mut Context::from_waker(Waker::noop()));
     match settled {
         Poll::Ready(settled) => Ok(settled?),
         Poll::Pending => unreachable!("a sync that does not wait"),

@@ -17,9 +17,9 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use chronik_consensus::NotTaken;
-pub(crate) use chronik_council::offset_of;
+pub(crate) use chronik_metadata_raft::offset_of;
 pub(crate) use chronik_state::metadata::members::raft_id;
-use chronik_council::{Applied, Change, Council, CouncilError};
+use chronik_metadata_raft::{Applied, Change, MetadataRaft, MetadataRaftError};
 use chronik_log::disk::DiskCalls;
 use chronik_log::{Lsn, PartitionLog};
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
@@ -42,7 +42,7 @@ use crate::node::{Node, now_ms};
 pub(crate) struct Metadata {
     image: ArcSwap<Image>,
     log: Arc<PartitionLog>,
-    /// Copies of what the council says, for those who do not wait for it.
+    /// Copies of what the Raft member says, for those who do not wait for it.
     term: AtomicU64,
     applied_index: AtomicU64,
     applied_bytes: AtomicU64,
@@ -51,7 +51,7 @@ pub(crate) struct Metadata {
     /// What the metadata log calls this process; −1 until it has been registered.
     broker_epoch: AtomicI64,
     /// One event at a time, with all that comes of it.
-    council: tokio::sync::Mutex<Council>,
+    raft: tokio::sync::Mutex<MetadataRaft>,
     /// Nobody else belongs to the group.
     alone: bool,
     /// This node only copies what its leader has decided.
@@ -144,24 +144,24 @@ impl Metadata {
 
     /// At a start, before anything runs: where the brokers are that this node knows of.
     pub(crate) fn introduce_brokers(&self, cluster: &Cluster) {
-        let council = self.council.try_lock().expect("nothing runs yet");
-        cluster.set_quorum(council.member.membership());
-        cluster.on_image(council.applied(), true);
+        let raft = self.raft.try_lock().expect("nothing runs yet");
+        cluster.set_quorum(raft.member.membership());
+        cluster.on_image(raft.applied(), true);
     }
 
     /// Nothing happens in the Raft group on this node while this is held.
-    pub(crate) async fn quiet(&self) -> MutexGuard<'_, Council> {
-        self.council.lock().await
+    pub(crate) async fn quiet(&self) -> MutexGuard<'_, MetadataRaft> {
+        self.raft.lock().await
     }
 
     /// See [`Controller::may_stop`].
     pub(crate) async fn may_stop(&self, broker: BrokerId) -> bool {
-        self.council.lock().await.decider().is_some_and(|controller| controller.may_stop(broker))
+        self.raft.lock().await.decider().is_some_and(|controller| controller.may_stop(broker))
     }
 
     /// See [`Controller::may_be_let_in`].
     pub(crate) async fn may_be_let_in(&self, broker: BrokerId, epoch: i64, applied_offset: Offset) -> bool {
-        self.council.lock().await.decider().is_some_and(|controller| controller.may_be_let_in(broker, epoch, applied_offset))
+        self.raft.lock().await.decider().is_some_and(|controller| controller.may_be_let_in(broker, epoch, applied_offset))
     }
 
     /// How far the metadata log has come.
@@ -176,11 +176,11 @@ impl Metadata {
     /// The members of the metadata's Raft group, whether each votes, and the offset that each gets next, as far as this node knows: all of
     /// them on the leader, only itself elsewhere.
     pub(crate) async fn members(&self) -> Vec<(u64, bool, Offset)> {
-        let council = self.council.lock().await;
-        let (own, voters) = (council.member.id(), council.member.membership().voters);
-        let mut known = council.member.matched();
+        let raft = self.raft.lock().await;
+        let (own, voters) = (raft.member.id(), raft.member.membership().voters);
+        let mut known = raft.member.matched();
         if known.is_empty() {
-            known.push((own, council.standing().last_index));
+            known.push((own, raft.standing().last_index));
         }
         // Entries begin at 2: one that has none gets offset 0 next.
         known.into_iter().map(|(id, index)| (id, voters.contains(&id), (offset_of(index) + 1).max(0))).collect()
@@ -225,11 +225,11 @@ impl Metadata {
         reactor: &Reactor,
         decide: impl FnOnce(&Controller, Option<&[u64]>) -> Decision<R>,
     ) -> Result<R, SubmitError> {
-        let council = self.council.lock().await;
-        let voters = council.quorum().map(|quorum| quorum.voters);
-        let decision = decide(council.decider().ok_or(SubmitError::NotController)?, voters.as_deref());
+        let raft = self.raft.lock().await;
+        let voters = raft.quorum().map(|quorum| quorum.voters);
+        let decision = decide(raft.decider().ok_or(SubmitError::NotController)?, voters.as_deref());
         if !decision.records.is_empty() {
-            self.commit(council, reactor, &decision.records).await?;
+            self.commit(raft, reactor, &decision.records).await?;
         }
         Ok(decision.reply)
     }
@@ -246,18 +246,18 @@ impl Metadata {
         reactor: &Reactor,
         decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
     ) -> Result<R, SubmitError> {
-        let council = self.council.lock().await;
-        let offset = offset_of(council.next_index());
+        let raft = self.raft.lock().await;
+        let offset = offset_of(raft.next_index());
         // Perhaps leader since a moment ago: what came before is being applied.
-        let decision = decide(council.decider().ok_or(SubmitError::NotController)?, offset);
-        self.commit(council, reactor, &decision.records).await?;
+        let decision = decide(raft.decider().ok_or(SubmitError::NotController)?, offset);
+        self.commit(raft, reactor, &decision.records).await?;
         Ok(decision.reply)
     }
 
     /// Proposes `records`, releases the lock, and waits for their commit. Not generic, so that it is compiled once.
     async fn commit(
         &self,
-        mut council: MutexGuard<'_, Council>,
+        mut raft: MutexGuard<'_, MetadataRaft>,
         reactor: &Reactor,
         records: &[Record],
     ) -> Result<(), SubmitError> {
@@ -271,19 +271,19 @@ impl Metadata {
         let tell = move |is_it| _ = tell.send(is_it);
         if records.is_empty() {
             // Still it may have been decided upon what is not agreed on yet.
-            council.when_agreed(tell);
+            raft.when_agreed(tell);
         } else {
-            council.propose(records, tell)?;
-            self.settle(&mut council, reactor).await?;
+            raft.propose(records, tell)?;
+            self.settle(&mut raft, reactor).await?;
         }
-        drop(council);
+        drop(raft);
         match tokio::time::timeout(self.commit_timeout, committed).await {
             Ok(Ok(true)) => {
                 reactor.node.metrics.metadata_commit.observe(proposed.elapsed());
                 Ok(())
             }
             Ok(Ok(false)) => Err(SubmitError::Lost),
-            // The council is gone only with the node.
+            // The Raft member is gone only with the node.
             Ok(Err(_)) => Err(SubmitError::NodeStops),
             Err(_) => Err(SubmitError::TimedOut),
         }
@@ -293,37 +293,37 @@ impl Metadata {
     pub(crate) async fn attend<R>(
         &self,
         reactor: &Reactor,
-        event: impl FnOnce(&mut Council) -> R,
+        event: impl FnOnce(&mut MetadataRaft) -> R,
     ) -> Result<R, SubmitError> {
-        let mut council = self.council.lock().await;
-        let outcome = event(&mut council);
-        self.settle(&mut council, reactor).await?;
+        let mut raft = self.raft.lock().await;
+        let outcome = event(&mut raft);
+        self.settle(&mut raft, reactor).await?;
         Ok(outcome)
     }
 
-    async fn settle(&self, council: &mut Council, reactor: &Reactor) -> Result<(), SubmitError> {
+    async fn settle(&self, raft: &mut MetadataRaft, reactor: &Reactor) -> Result<(), SubmitError> {
         let node = &reactor.node;
         let unfinished = Unfinished { node };
         let sync = async |lsn: Lsn| {
-            reactor.until(Position { lsn, durable: true, needs_segments: false }).await.map_err(|_| CouncilError::NodeStops)
+            reactor.until(Position { lsn, durable: true, needs_segments: false }).await.map_err(|_| MetadataRaftError::NodeStops)
         };
-        let settled = council.settle(now_ms(), sync, async |applied| self.take_in(node, applied).await).await;
+        let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(node, applied).await).await;
         std::mem::forget(unfinished);
         if self.alone {
-            council.forget_entries();
+            raft.forget_entries();
         }
-        let has_applied = council.applied_index() != self.applied_index();
-        self.copy_from(council);
+        let has_applied = raft.applied_index() != self.applied_index();
+        self.copy_from(raft);
         if let Some(cluster) = &node.cluster {
             if has_applied {
-                cluster.set_quorum(council.member.membership());
+                cluster.set_quorum(raft.member.membership());
             }
-            let decides = council.decider().is_some();
-            cluster.observe(council.standing(), decides, council.applied_index());
+            let decides = raft.decider().is_some();
+            cluster.observe(raft.standing(), decides, raft.applied_index());
         }
         match settled {
             Ok(()) => Ok(()),
-            Err(CouncilError::NodeStops) => Err(SubmitError::NodeStops),
+            Err(MetadataRaftError::NodeStops) => Err(SubmitError::NodeStops),
             Err(error) => {
                 node.fail(&error);
                 Err(SubmitError::NodeStops)
@@ -380,10 +380,10 @@ impl Metadata {
         cluster.has_joined();
     }
 
-    fn copy_from(&self, council: &Council) {
-        self.term.store(council.standing().term, Ordering::Relaxed);
-        self.applied_bytes.store(council.applied_bytes(), Ordering::Relaxed);
-        self.applied_index.store(council.applied_index(), Ordering::Release);
+    fn copy_from(&self, raft: &MetadataRaft) {
+        self.term.store(raft.standing().term, Ordering::Relaxed);
+        self.applied_bytes.store(raft.applied_bytes(), Ordering::Relaxed);
+        self.applied_index.store(raft.applied_index(), Ordering::Release);
     }
 }
 

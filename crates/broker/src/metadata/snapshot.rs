@@ -1,9 +1,9 @@
 //! When snapshots of the metadata are taken: on progress since the last one, never because some condition stays true. What is
-//! in one, and what is on disk before what: `chronik_council::snapshot`.
+//! in one, and what is on disk before what: `chronik_metadata_raft::snapshot`.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use chronik_council::CouncilError;
+use chronik_metadata_raft::MetadataRaftError;
 use tracing::{debug, warn};
 
 use super::Metadata;
@@ -57,20 +57,20 @@ impl Metadata {
         }
     }
 
-    pub(super) fn snapshot(&self, counted: &SnapshotMetrics) -> Result<u64, CouncilError> {
+    pub(super) fn snapshot(&self, counted: &SnapshotMetrics) -> Result<u64, MetadataRaftError> {
         // Held to the end: a snapshot from a leader must not come in between.
-        let mut council = self.council.blocking_lock();
+        let mut raft = self.raft.blocking_lock();
         let is_wanted = self.snapshots.wanted.load(Ordering::Acquire);
         // Another member would be sent what is kept.
-        let taken = council.snapshot(if is_wanted { 0 } else { ENTRIES_KEPT })?;
+        let taken = raft.snapshot(if is_wanted { 0 } else { ENTRIES_KEPT })?;
         if is_wanted {
             self.snapshots.wanted.store(false, Ordering::Release);
         }
-        let Some(index) = taken else { return Ok(council.applied_index()) };
+        let Some(index) = taken else { return Ok(raft.applied_index()) };
         self.snapshots.last_index.store(index, Ordering::Relaxed);
         counted.taken.add(1);
-        counted.last_bytes.store(council.snapshot_bytes(), Ordering::Relaxed);
-        self.snapshots.last_bytes.store(council.applied_bytes(), Ordering::Relaxed);
+        counted.last_bytes.store(raft.snapshot_bytes(), Ordering::Relaxed);
+        self.snapshots.last_bytes.store(raft.applied_bytes(), Ordering::Relaxed);
         Ok(index)
     }
 }

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use chronik_consensus::{Payload, SavedSnapshot};
-use chronik_council::{Journal, Saved, check_whole, decision, offset_of};
 use chronik_log::disk::RealDisk;
 use chronik_log::vote::{self, Vote};
 use chronik_log::{Identity, PartitionLog, Storage, StorageError, StorageOptions, mark};
+use chronik_metadata_raft::{Journal, Saved, check_whole, decision, offset_of};
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::members::Refusal;
@@ -44,7 +44,7 @@ impl Directory {
             }
             opened => opened.map_err(failed(path))?,
         };
-        let saved = chronik_council::saved(&RealDisk, path).map_err(failed(path))?;
+        let saved = chronik_metadata_raft::saved(&RealDisk, path).map_err(failed(path))?;
         let Some(Saved { snapshot, .. }) = saved.filter(|_| !identity.founded_alone) else {
             let what = format!("{} holds no metadata of a cluster", path.display());
             let why = "it belongs to a single node, has never joined, or has lost its directory `metadata`";
@@ -73,7 +73,7 @@ impl Directory {
     }
 
     pub(super) fn write_snapshot(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
-        chronik_council::snapshot::write(&RealDisk, &self.path, snapshot, false).map_err(failed(&self.path))
+        chronik_metadata_raft::snapshot::write(&RealDisk, &self.path, snapshot, false).map_err(failed(&self.path))
     }
 
     /// Makes all other files fit the snapshot. `metadata/committed` stays: a snapshot overrides a lower index.

@@ -13,7 +13,7 @@ mod directory;
 use std::path::PathBuf;
 
 use chronik_consensus::{Membership, SavedSnapshot};
-use chronik_council::decision;
+use chronik_metadata_raft::decision;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::members::Refusal;
 use chronik_state::metadata::members::recover::{Recovery, recover};

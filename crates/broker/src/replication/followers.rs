@@ -6,7 +6,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-use chronik_council::decision;
+use chronik_metadata_raft::decision;
 use chronik_security::nodes::NodeStream;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};

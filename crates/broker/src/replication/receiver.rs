@@ -6,7 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use chronik_council::decision;
+use chronik_metadata_raft::decision;
 use chronik_security::nodes::{Incoming, NodeStream};
 use chronik_state::metadata::succession::{NotFollowed, may_follow};
 use prost::Message as _;

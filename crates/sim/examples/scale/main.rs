@@ -5,7 +5,7 @@ mod meter;
 
 use std::process::ExitCode;
 
-use chronik_council::decision;
+use chronik_metadata_raft::decision;
 use chronik_state::metadata::members::{Command, Plan, Quorum, Reconciler, Sizes, Timeouts, next_quorum_change, plan};
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::{Controller, Decision};

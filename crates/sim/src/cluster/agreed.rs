@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chronik_council::{Applied, Change, decision};
+use chronik_metadata_raft::{Applied, Change, decision};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::Record;

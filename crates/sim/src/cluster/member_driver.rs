@@ -36,11 +36,11 @@ impl Seat {
     /// Proposes the next change of the Raft group and the next step of the reconciler. Returns the former.
     pub(super) fn reconcile(&mut self, has_joined: bool, now_ms: TimestampMs) -> Option<QuorumChange> {
         let driver = self.members.as_mut()?;
-        let image = self.council.applied();
+        let image = self.raft.applied();
         if has_joined {
             driver.reconciler.observe(image, now_ms);
         }
-        if self.council.decider().is_none() {
+        if self.raft.decider().is_none() {
             driver.forget_plan();
             return None;
         }
@@ -50,9 +50,9 @@ impl Seat {
             driver.planned = Some(plan(image, &sizes(image)));
             return None;
         }
-        let change = self.council.reconcile_quorum(driver.voters_max, &driver.reconciler.gone(now_ms));
-        let voters = self.council.quorum().map(|quorum| quorum.voters);
-        let step = driver.reconciler.step(self.council.decider()?, voters.as_deref(), &[], now_ms);
+        let change = self.raft.reconcile_quorum(driver.voters_max, &driver.reconciler.gone(now_ms));
+        let voters = self.raft.quorum().map(|quorum| quorum.voters);
+        let step = driver.reconciler.step(self.raft.decider()?, voters.as_deref(), &[], now_ms);
         if !step.records.is_empty() {
             self.propose(&step.records, Asker::Client, Some(Reply::Stepped(step.reply.and_then(counted))));
         }
@@ -61,7 +61,7 @@ impl Seat {
 
     /// Checks a command against the committed image, and decides upon it.
     pub(super) fn decide_command(&self, command: &Command, now_ms: TimestampMs) -> Option<Decided> {
-        let (controller, image) = (self.council.decider()?, self.council.applied());
+        let (controller, image) = (self.raft.decider()?, self.raft.applied());
         let heard = |image: &Image| -> Vec<BrokerId> {
             let nodes = image.brokers().filter(|node| node.raft_id().is_some_and(|id| self.has_heard(id, now_ms)));
             nodes.map(|node| node.id).collect()
@@ -83,14 +83,14 @@ impl Seat {
     /// Returns whether the member is this one, or has sent a Raft message within a session.
     pub(super) fn has_heard(&self, raft_id: u64, now_ms: TimestampMs) -> bool {
         let heard_ms = self.members.as_ref().and_then(|driver| driver.contacts.get(&raft_id));
-        raft_id == self.council.member.id() || heard_ms.is_some_and(|heard_ms| now_ms - heard_ms <= SESSION_MS)
+        raft_id == self.raft.member.id() || heard_ms.is_some_and(|heard_ms| now_ms - heard_ms <= SESSION_MS)
     }
 
     /// Returns whether the address of a member is known, from its broker record or from a recent message.
     pub(super) fn has_address_of(&self, raft_id: u64, now_ms: TimestampMs) -> bool {
         self.members.is_none()
             || self.has_heard(raft_id, now_ms)
-            || self.council.applied().brokers().any(|node| node.raft_id() == Some(raft_id))
+            || self.raft.applied().brokers().any(|node| node.raft_id() == Some(raft_id))
     }
 }
 

@@ -1,11 +1,11 @@
 //! Whole clusters in one thread: the real machines of `chronik-state`, the real logs of `chronik-log` and the real Raft group of
-//! `chronik-council` on faked disks, a faked network and a virtual clock, all determined by a seed.
+//! `chronik-metadata-raft` on faked disks, a faked network and a virtual clock, all determined by a seed.
 //!
 //! ```text
 //!   clients ──▶ nodes (replica.rs: machine + log) ◀──▶ network        faults
 //!                  ▲ roles    │ registrations, heartbeats, proposals      │
 //!                  │          ▼                                           ▼
-//!               seat.rs: the council of the metadata's Raft group      checkers/
+//!               seat.rs: the Raft member of the metadata's Raft group      checkers/
 //! ```
 //! What a node asks of the metadata leader goes through the network, and so do the messages of the group, in any order.
 
@@ -22,7 +22,7 @@ mod requests;
 mod seat;
 mod world;
 
-use chronik_council::order::Order;
+use chronik_metadata_raft::order::Order;
 use chronik_state::rule::Rule;
 
 pub use member_counts::MemberCounts;

@@ -1,6 +1,6 @@
 //! What is asked of the metadata leader, and how it decides: by the real controller, upon everything decided so far.
 
-use chronik_council::offset_of;
+use chronik_metadata_raft::offset_of;
 use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TimestampMs};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::members::{Applicant, Command};
@@ -71,8 +71,8 @@ pub(super) type Decided = (Vec<Record>, Option<Reply>);
 impl Seat {
     /// Decides, if it is this node's to decide; nothing comes back where it is not.
     pub(super) fn decide(&mut self, from: Option<BrokerId>, request: Request, now_ms: TimestampMs) -> Option<Decided> {
-        let next_offset = offset_of(self.council.next_index());
-        let controller = self.council.decider()?;
+        let next_offset = offset_of(self.raft.next_index());
+        let controller = self.raft.decider()?;
         match (request, from) {
             (Request::Admit(applicant), _) => Some((controller.admit_directory(&applicant).records, None)),
             (Request::Command(command), _) => self.decide_command(&command, now_ms),
@@ -130,12 +130,12 @@ impl Seat {
 
     /// Brokers that have been silent for too long leave every in-sync set: one at a time. Those never heard begin their session now.
     pub(super) fn fence_silent(&mut self, own: BrokerId, now_ms: TimestampMs) -> Option<Vec<Record>> {
-        let term = self.council.standing().term;
+        let term = self.raft.standing().term;
         let stalled = now_ms - std::mem::replace(&mut self.looked_ms, now_ms) > STALLED_MS;
         if std::mem::replace(&mut self.heard_in_term, term) != term || stalled {
             self.heard.clear();
         }
-        let controller = self.council.decider()?;
+        let controller = self.raft.decider()?;
         for broker in controller.image().brokers().filter(|broker| !broker.fenced && broker.id != own) {
             let session = self.heard.entry(broker.id).or_insert((broker.epoch, now_ms));
             if session.0 != broker.epoch {

@@ -1,4 +1,4 @@
-//! A simulated node's seat in the metadata's Raft group: the server's own council, on a faked disk.
+//! A simulated node's seat in the metadata's Raft group: the server's own Raft member, on a faked disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,8 +8,8 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::task::{Context, Poll, Waker};
 
 use chronik_consensus::{Membership, Message, SavedSnapshot, Settings};
-use chronik_council::snapshot::write_founding;
-use chronik_council::{Applied, Council, CouncilError, saved};
+use chronik_metadata_raft::snapshot::write_founding;
+use chronik_metadata_raft::{Applied, MetadataRaft, MetadataRaftError, saved};
 use chronik_log::disk::Disk;
 use chronik_log::vote::{self, Vote};
 use chronik_log::{LogConfig, Storage};
@@ -32,7 +32,7 @@ const HEARTBEAT_TICKS: usize = 2;
 
 /// See the module.
 pub(super) struct Seat {
-    pub(super) council: Council,
+    pub(super) raft: MetadataRaft,
     outbox: Receiver<Message>,
     /// Tickets of decisions that are committed, or lost.
     told: Receiver<(u64, bool)>,
@@ -57,7 +57,7 @@ pub(super) struct Settled {
     pub(super) applied: Vec<Applied>,
     pub(super) replies: Vec<(Asker, Reply)>,
     /// Nothing more may be said in this member's name.
-    pub(super) error: Option<CouncilError>,
+    pub(super) error: Option<MetadataRaftError>,
 }
 
 /// What a member is called: a node with a new disk is another.
@@ -113,7 +113,7 @@ impl Seat {
         let saved = found.ok_or("the directory belongs to no group")?;
         let (outbox, messages) = channel();
         let (tell, told) = channel();
-        let seat = chronik_council::Seat {
+        let seat = chronik_metadata_raft::RaftOptions {
             settings: Settings { message_bytes_max: 500, in_flight_max: 8, ..Settings::new(id, ELECTION_TICKS, HEARTBEAT_TICKS, seed) },
             log,
             disk: Arc::clone(&disk),
@@ -124,7 +124,7 @@ impl Seat {
             outbox: Box::new(move |message| _ = outbox.send(message)),
         };
         Ok(Seat {
-            council: Council::open(seat, saved, now_ms).map_err(|error| error.to_string())?,
+            raft: MetadataRaft::open(seat, saved, now_ms).map_err(|error| error.to_string())?,
             outbox: messages,
             told,
             tell,
@@ -140,8 +140,8 @@ impl Seat {
 
     /// Term and index of the last entry.
     pub(super) fn last_entry(&self) -> (u64, u64) {
-        let standing = self.council.standing();
-        (self.council.last_term(), standing.last_index)
+        let standing = self.raft.standing();
+        (self.raft.last_term(), standing.last_index)
     }
 
     /// Proposes what was decided. Whoever asked hears of it once it is committed, and all that it was decided upon.
@@ -151,16 +151,16 @@ impl Seat {
         let tell = move |committed| _ = tell.send((ticket, committed));
         self.waiting.insert(ticket, (asker, reply));
         if records.is_empty() {
-            self.council.when_agreed(tell);
-        } else if self.council.propose(records, tell).is_err() {
+            self.raft.when_agreed(tell);
+        } else if self.raft.propose(records, tell).is_err() {
             _ = self.tell.send((ticket, false));
         }
     }
 
     /// Returns whether this leader has proposed a step of the reconciler that is not committed yet.
     pub(super) fn waits_for_step(&self) -> bool {
-        let standing = self.council.standing();
-        let is_pending = self.council.decider().is_some() && standing.commit < standing.last_index;
+        let standing = self.raft.standing();
+        let is_pending = self.raft.decider().is_some() && standing.commit < standing.last_index;
         is_pending && self.waiting.values().any(|(_, reply)| matches!(reply, Some(Reply::Stepped(_))))
     }
 
@@ -168,9 +168,9 @@ impl Seat {
     /// power fails.
     pub(super) fn settle(&mut self, storage: &Storage, now_ms: TimestampMs) -> Settled {
         let mut settled = Settled::default();
-        let sync = async |_| storage.commit().map(|_| ()).map_err(CouncilError::Disk);
+        let sync = async |_| storage.commit().map(|_| ()).map_err(MetadataRaftError::Disk);
         let applied = &mut settled.applied;
-        let polled = pin!(self.council.settle(now_ms, sync, async |news| applied.push(news))).poll(&mut Context::from_waker(Waker::noop()));
+        let polled = pin!(self.raft.settle(now_ms, sync, async |news| applied.push(news))).poll(&mut Context::from_waker(Waker::noop()));
         settled.error = match polled {
             Poll::Ready(outcome) => outcome.err(),
             Poll::Pending => unreachable!("a sync that does not wait"),

@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use chronik_council::decision;
-use chronik_council::order::{self, Order};
+use chronik_metadata_raft::decision;
+use chronik_metadata_raft::order::{self, Order};
 use chronik_log::Storage;
 use chronik_state::disk::DiskWatch;
 use chronik_state::group::GroupRecord;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
-use chronik_council::codec::TierChange;
-use chronik_council::decision;
+use chronik_metadata_raft::codec::TierChange;
+use chronik_metadata_raft::decision;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use chronik_state::metadata::record::*;
 use chronik_state::metadata::{AlterConfigs, Controller, ControllerSettings, Image, ResourceConfigs};

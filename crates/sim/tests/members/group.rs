@@ -8,11 +8,11 @@ use std::sync::mpsc::{Receiver, channel};
 use std::task::{Context, Poll, Waker};
 
 use chronik_consensus::{Change, Membership, Message, SavedSnapshot, Settings};
-use chronik_council::snapshot::write_founding;
-use chronik_council::{Council, CouncilError, Seat, saved};
 use chronik_log::disk::Disk;
 use chronik_log::vote::{self, Vote};
 use chronik_log::{LogConfig, Storage, StorageOptions};
+use chronik_metadata_raft::snapshot::write_founding;
+use chronik_metadata_raft::{MetadataRaft, MetadataRaftError, RaftOptions, saved};
 use chronik_sim::disk::{Faults, SimDisk, Stop};
 use chronik_sim::random::Random;
 use chronik_state::ids::LogId;
@@ -31,7 +31,7 @@ pub(crate) struct Group {
 struct Member {
     disk: SimDisk,
     storage: Arc<Storage>,
-    council: Council,
+    raft: MetadataRaft,
     outbox: Receiver<Message>,
 }
 
@@ -50,7 +50,7 @@ impl Group {
             write_founding(&disk, Path::new(DATA), &records, |data| SavedSnapshot::founding(members, data)).unwrap();
             group.start(*id, disk);
         }
-        group.with(voters[0], |council| council.member.campaign());
+        group.with(voters[0], |raft| raft.member.campaign());
         group
     }
 
@@ -81,12 +81,12 @@ impl Group {
         self.delivers = Box::new(|message| ids.contains(&message.from) == ids.contains(&message.to));
     }
 
-    pub(crate) fn council(&self, id: u64) -> &Council {
-        &self.members[&id].council
+    pub(crate) fn raft(&self, id: u64) -> &MetadataRaft {
+        &self.members[&id].raft
     }
 
     pub(crate) fn voters(&self, id: u64) -> Vec<u64> {
-        let mut voters = self.council(id).member.membership().voters;
+        let mut voters = self.raft(id).member.membership().voters;
         voters.sort_unstable();
         voters
     }
@@ -94,7 +94,7 @@ impl Group {
     /// Lets member 1 propose one change after the other.
     pub(crate) fn change(&mut self, changes: &[Change]) {
         for change in changes {
-            self.with(1, |council| _ = council.member.change_membership(&[*change]).unwrap());
+            self.with(1, |raft| _ = raft.member.change_membership(&[*change]).unwrap());
             self.run(4);
         }
     }
@@ -102,39 +102,37 @@ impl Group {
     /// Returns whether the group commits a new entry after time for some elections.
     pub(crate) fn commits(&mut self) -> bool {
         self.run(100);
-        let leader = self.members.keys().copied().find(|id| self.council(*id).decider().is_some());
+        let leader = self.members.keys().copied().find(|id| self.raft(*id).decider().is_some());
         let (Some(leader), (tell, told)) = (leader, channel()) else { return false };
-        self.with(leader, |council| {
-            _ = council.propose(&[cluster_record()], move |committed| _ = tell.send(committed))
-        });
+        self.with(leader, |raft| _ = raft.propose(&[cluster_record()], move |committed| _ = tell.send(committed)));
         told.try_recv() == Ok(true)
     }
 
     pub(crate) fn run(&mut self, ticks: usize) {
         let ids: Vec<u64> = self.members.keys().copied().collect();
-        ids.repeat(ticks).into_iter().for_each(|id| self.with(id, |council| council.member.tick()));
+        ids.repeat(ticks).into_iter().for_each(|id| self.with(id, |raft| raft.member.tick()));
     }
 
     /// Gives a member an event, and delivers all messages that follow from it.
-    pub(crate) fn with(&mut self, id: u64, event: impl FnOnce(&mut Council)) {
+    pub(crate) fn with(&mut self, id: u64, event: impl FnOnce(&mut MetadataRaft)) {
         self.attend(id, event);
         while let Some(message) = self.network.pop_front() {
             let (from, to, is_snapshot) = (message.from, message.to, message.snapshot.is_some());
             let arrives = (self.delivers)(&message);
             if arrives {
-                self.attend(to, |council| _ = council.step(message));
+                self.attend(to, |raft| _ = raft.step(message));
             }
             if is_snapshot {
-                self.attend(from, |council| council.member.snapshot_sent(to, arrives));
+                self.attend(from, |raft| raft.member.snapshot_sent(to, arrives));
             }
         }
     }
 
-    fn attend(&mut self, id: u64, event: impl FnOnce(&mut Council)) {
+    fn attend(&mut self, id: u64, event: impl FnOnce(&mut MetadataRaft)) {
         let Some(member) = self.members.get_mut(&id).filter(|member| member.disk.is_powered()) else { return };
-        event(&mut member.council);
-        let sync = async |_| member.storage.commit().map(drop).map_err(CouncilError::Disk);
-        let settled = pin!(member.council.settle(1, sync, async |_| ())).poll(&mut Context::from_waker(Waker::noop()));
+        event(&mut member.raft);
+        let sync = async |_| member.storage.commit().map(drop).map_err(MetadataRaftError::Disk);
+        let settled = pin!(member.raft.settle(1, sync, async |_| ())).poll(&mut Context::from_waker(Waker::noop()));
         assert!(matches!(settled, Poll::Ready(Ok(()))) || !member.disk.is_powered(), "{settled:?}");
         self.network.extend(member.outbox.try_iter());
     }
@@ -145,7 +143,7 @@ impl Group {
         (options.wal_file_bytes, options.wal_reserve_bytes, options.chunk_bytes) = (128 << 10, 16 << 10, 16 << 10);
         let (storage, _) = Storage::open(Arc::clone(&shared), options, 1).unwrap();
         let (send, outbox) = channel();
-        let seat = Seat {
+        let seat = RaftOptions {
             settings: Settings::new(id, 10, 2, 7),
             log: storage.create(LogId::METADATA, LogConfig { delete: false, ..LogConfig::default() }).unwrap(),
             disk: shared,
@@ -155,8 +153,8 @@ impl Group {
             controller: ControllerSettings::default(),
             outbox: Box::new(move |message| _ = send.send(message)),
         };
-        let council = Council::open(seat, saved(&disk, Path::new(DATA)).unwrap().unwrap(), 1).unwrap();
-        self.members.insert(id, Member { disk, storage, council, outbox });
+        let raft = MetadataRaft::open(seat, saved(&disk, Path::new(DATA)).unwrap().unwrap(), 1).unwrap();
+        self.members.insert(id, Member { disk, storage, raft, outbox });
         self.attend(id, |_| ());
     }
 }

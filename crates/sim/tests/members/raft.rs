@@ -1,7 +1,7 @@
 //! The membership of the Raft group reaches new members and survives power cuts.
 
 use chronik_consensus::Change::{Learner, Remove, Voter};
-use chronik_council::order::{Order, without};
+use chronik_metadata_raft::order::{Order, without};
 
 use crate::group::Group;
 
@@ -26,12 +26,12 @@ fn replace(group: &mut Group, old: u64, new: u64) {
 
 /// Restarts members 2 and 3 apart from the others. Returns whether both sides commit entries of their own.
 fn splits(mut group: Group) -> bool {
-    let shared = group.council(1).standing().last_index;
+    let shared = group.raft(1).standing().last_index;
     group.isolate(&[2, 3]);
     group.power_cycle(2);
     group.power_cycle(3);
     group.commits();
-    [1, 2].iter().all(|id| group.council(*id).standing().commit > shared)
+    [1, 2].iter().all(|id| group.raft(*id).standing().commit > shared)
 }
 
 #[test]
@@ -87,10 +87,10 @@ fn a_member_that_confirmed_two_changes_forms_no_second_majority() {
 fn an_applied_change_survives_a_power_cut_before_its_snapshot() {
     let forgets_at = |operations| {
         let mut group = with_two_learners();
-        let index = group.council(1).next_index();
+        let index = group.raft(1).next_index();
         group.cut_power_after(2, operations);
         group.change(&[Voter(4)]);
-        let was_applied = group.council(2).applied_index() >= index;
+        let was_applied = group.raft(2).applied_index() >= index;
         group.power_cycle(2);
         was_applied && group.voters(2) != [1, 2, 3, 4]
     };

@@ -13,15 +13,15 @@ fn commits_after_reconciling(cluster: &Cluster, down: u64) -> bool {
     group.lose(down);
     group.run(25);
     for _ in 0..10 {
-        group.with(1, |council| _ = council.reconcile_quorum(5, &[]));
-        group.with(1, |council| {
-            let (Some(controller), Some(quorum)) = (council.decider(), council.quorum()) else { return };
+        group.with(1, |raft| _ = raft.reconcile_quorum(5, &[]));
+        group.with(1, |raft| {
+            let (Some(controller), Some(quorum)) = (raft.decider(), raft.quorum()) else { return };
             let step = reconciler().step(controller, Some(&quorum.voters), &[], 0);
             if !step.records.is_empty() {
-                council.propose(&step.records, drop).unwrap();
+                raft.propose(&step.records, drop).unwrap();
             }
         });
-        let image = group.council(1).applied().clone();
+        let image = group.raft(1).applied().clone();
         (2..=3).filter(|id| image.broker(*id as BrokerId).is_none()).for_each(|id| group.lose(id));
         group.run(3);
     }
@@ -59,7 +59,7 @@ fn an_observer_takes_the_vote_of_a_node_that_is_gone() {
     group.lose(2);
     for (gone, voters) in [(&[][..], [1, 2, 3]), (&[2], [1, 3, 4])] {
         for _ in 0..10 {
-            group.with(1, |council| _ = council.reconcile_quorum(3, gone));
+            group.with(1, |raft| _ = raft.reconcile_quorum(3, gone));
             group.run(3);
         }
         assert_eq!(group.voters(1), voters);

@@ -56,7 +56,7 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
         reconciler.borrow_mut().set_plan(plan, steady_ms());
     }
     let gone = reconciler.borrow().gone(steady_ms());
-    let change = control.attend(|council| council.reconcile_quorum(control.config.voters_max, &gone)).await.flatten();
+    let change = control.attend(|raft| raft.reconcile_quorum(control.config.voters_max, &gone)).await.flatten();
     change.into_iter().for_each(|change| log_quorum_change(control, change));
     let has_leftovers = image.move_origins().next().is_some() || image.rebalance() != RebalanceRecord::default();
     if !image.has_member_changes() && !has_leftovers && image.brokers().all(|broker| !broker.fenced) {

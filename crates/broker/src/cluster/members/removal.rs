@@ -28,7 +28,7 @@ async fn watch_membership(control: &Control, request: &IntroduceRequest) {
     let mut answers = 0;
     for turn in 0.. {
         sleep(ASK_EVERY).await;
-        let known = control.attend(|council| (council.applied().clone(), council.applied_index())).await;
+        let known = control.attend(|raft| (raft.applied().clone(), raft.applied_index())).await;
         let Some((image, applied_index)) = known.filter(|(image, _)| image.cluster_id().is_some()) else { continue };
         if image.chronik_version() >= LEVEL && !image.is_member(node.config.node_id, cluster.directory_id) {
             return stop(control);

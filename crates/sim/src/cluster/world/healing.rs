@@ -51,8 +51,8 @@ impl World {
         let partitions = image.topics().flat_map(|topic| topic.partitions.iter().map(|(index, held)| (place_of(topic.id, *index), held)));
         let running = || self.nodes.iter().filter_map(|(id, node)| Some((*id, node.running.as_ref()?)));
         for (id, node) in running() {
-            let council = &node.seat.council;
-            let alike = self.agreed.check(id, council.applied_index(), council.applied());
+            let raft = &node.seat.raft;
+            let alike = self.agreed.check(id, raft.applied_index(), raft.applied());
             alike.map_err(|what| format!("all nodes have the same metadata: {what}"))?;
         }
         // One that has registered anew, and does not know of it yet, is not what the metadata means.

@@ -1,6 +1,6 @@
 //! What a node does with what is agreed: it takes roles once it knows of its own registration, and not before.
 
-use chronik_council::Applied;
+use chronik_metadata_raft::Applied;
 use chronik_log::LogConfig;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::Image;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use chronik_council::offset_of;
+use chronik_metadata_raft::offset_of;
 use chronik_log::disk::Disk;
 use chronik_log::{Commit, Storage, StorageOptions};
 use chronik_state::disk::DiskWatch;
@@ -52,13 +52,13 @@ impl World {
             Err(error) => return Err(format!("a stopped node starts again: node {id}: {error}")),
         };
         seat.members = self.members.as_ref().map(Members::driver);
-        let applied = seat.council.applied_index();
-        self.agreed.check(id, applied, seat.council.applied()).map_err(|what| format!("all nodes have the same metadata: {what}"))?;
+        let applied = seat.raft.applied_index();
+        self.agreed.check(id, applied, seat.raft.applied()).map_err(|what| format!("all nodes have the same metadata: {what}"))?;
         check_stored(&self.history, seat_id, seat.last_entry())?;
         let mut incarnation = directory_id(id, node.directory);
         incarnation[8..12].copy_from_slice(&life.to_be_bytes());
         // The mark is taken before anything is written.
-        let last_run = LastRun { stopped_epoch: node.stopped_epoch.take(), metadata_end_offset: Some(offset_of(seat.council.next_index())) };
+        let last_run = LastRun { stopped_epoch: node.stopped_epoch.take(), metadata_end_offset: Some(offset_of(seat.raft.next_index())) };
         node.running = Some(Running {
             storage,
             seat,
@@ -184,7 +184,7 @@ impl World {
                 last_run: running.last_run,
                 rack: self.rack(id),
             },
-            Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.council.applied_index() },
+            Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.raft.applied_index() },
         };
         let asker = Asker::Node(id, node.life);
         self.ask(asker, id, request);
@@ -218,7 +218,7 @@ impl World {
         }
         if takes_snapshot {
             // The log is still whole where it could not be taken.
-            let _ = running.seat.council.snapshot(keep);
+            let _ = running.seat.raft.snapshot(keep);
         }
     }
 

@@ -112,7 +112,7 @@ impl World {
         let Some(leader) = self.raft_leader() else { return Ok(()) };
         let change = [Change::Voter(new), Change::Remove(old)];
         // Not now, perhaps: it is asked for again.
-        self.attend(leader, |seat| _ = seat.council.member.change_membership(&change))
+        self.attend(leader, |seat| _ = seat.raft.member.change_membership(&change))
     }
 
     /// Do all members of the group have the disks that their nodes have now?
@@ -121,7 +121,7 @@ impl World {
             return self.unfinished_change().is_none();
         }
         let Some(running) = self.raft_leader().and_then(|leader| self.nodes[&leader].running.as_ref()) else { return false };
-        let members = running.seat.council.member.membership();
+        let members = running.seat.raft.member.membership();
         let has_its_disk = |id: &u64| {
             self.nodes.get(&node_of(*id)).is_some_and(|node| u64::from(node.directory) == *id & 0xff)
         };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use chronik_council::Change;
+use chronik_metadata_raft::Change;
 use chronik_consensus::{Message, Role, Voted, stored, voted};
 use chronik_state::ids::BrokerId;
 use chronik_state::partition::leader::Confirmation;
@@ -16,7 +16,7 @@ impl World {
     pub(super) fn raft_tick(&mut self, id: BrokerId) -> Result<(), String> {
         let life = self.nodes[&id].life;
         self.after(RAFT_TICK_MS, Event::RaftTick { node: id, life });
-        self.attend(id, |seat| seat.council.member.tick())?;
+        self.attend(id, |seat| seat.raft.member.tick())?;
         if self.lives(id, life) { self.look_for_silent(id) } else { Ok(()) }
     }
 
@@ -33,11 +33,11 @@ impl World {
             driver.contacts.insert(message.from, now_ms);
         }
         // What a member refuses it refuses for a reason; nobody hears of it.
-        self.attend(to, |seat| _ = seat.council.step(message))
+        self.attend(to, |seat| _ = seat.raft.step(message))
     }
 
     pub(super) fn on_snapshot_sent(&mut self, id: BrokerId, to: u64, arrived: bool) -> Result<(), String> {
-        self.attend(id, |seat| seat.council.member.snapshot_sent(to, arrived))
+        self.attend(id, |seat| seat.raft.member.snapshot_sent(to, arrived))
     }
 
     /// Something is asked of the metadata leader. Nobody answers where that is not this node.
@@ -75,8 +75,8 @@ impl World {
         event(&mut running.seat);
         let storage = Arc::clone(&running.storage);
         let Settled { messages, applied, replies, error } = running.seat.settle(&storage, now_ms);
-        let standing = running.seat.council.standing();
-        let own = running.seat.council.member.id();
+        let standing = running.seat.raft.standing();
+        let own = running.seat.raft.member.id();
         // What it said before it failed was said.
         self.send_raft(id, messages);
         if standing.role == Role::Leader {
@@ -161,7 +161,7 @@ impl World {
     /// Takes a request to whoever a node holds for the metadata leader.
     pub(super) fn ask(&mut self, asker: Asker, by: BrokerId, request: Request) {
         let Some(running) = &self.nodes[&by].running else { return };
-        let Some(leader) = running.seat.council.standing().leader else { return };
+        let Some(leader) = running.seat.raft.standing().leader else { return };
         let to = node_of(leader);
         if !self.is_blocked(by, to) && !self.is_unlucky() {
             let delay = self.delay_ms();
@@ -173,10 +173,10 @@ impl World {
     pub(super) fn raft_leader(&self) -> Option<BrokerId> {
         let leads = |id: &&BrokerId| {
             let running = self.nodes[id].running.as_ref();
-            running.is_some_and(|running| running.seat.council.standing().role == Role::Leader)
+            running.is_some_and(|running| running.seat.raft.standing().role == Role::Leader)
         };
         self.nodes.keys().filter(leads).max_by_key(|id| {
-            self.nodes[id].running.as_ref().map(|running| running.seat.council.standing().term)
+            self.nodes[id].running.as_ref().map(|running| running.seat.raft.standing().term)
         }).copied()
     }
 }

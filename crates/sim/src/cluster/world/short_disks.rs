@@ -6,8 +6,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use chronik_council::offset_of;
 use chronik_log::{Storage, vote};
+use chronik_metadata_raft::offset_of;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::survey::Waits;
 use chronik_state::partition::leader::Confirmation;
@@ -145,14 +145,14 @@ impl World {
         let keeps_vote = vote::read(&trial, Path::new(DATA)).ok() == vote::read(&node.disk, Path::new(DATA)).ok();
         let Ok((storage, _)) = Storage::open(Arc::new(trial), options, now_ms) else { return false };
         let Ok(seat) = Seat::open(&storage, raft_id(id, node.directory), self.seed, now_ms) else { return false };
-        let (last, members) = (running.seat.last_entry(), running.seat.council.member.membership());
+        let (last, members) = (running.seat.last_entry(), running.seat.raft.member.membership());
         let has_last =
             |other: &BrokerId| self.nodes[other].running.as_ref().map(|it| it.seat.last_entry()) == Some(last);
         let others_have_entries = all_crash && members.voters.len() > 2 && self.ids().iter().all(has_last);
         keeps_vote
-            && seat.council.member.membership() == members
+            && seat.raft.member.membership() == members
             && (seat.last_entry() == last || others_have_entries)
-            && running.broker_epoch.is_some_and(|epoch| offset_of(seat.council.next_index()) > epoch)
+            && running.broker_epoch.is_some_and(|epoch| offset_of(seat.raft.next_index()) > epoch)
             && (!self.one_may_do || is_prefix(&storage, running))
     }
 }

@@ -256,7 +256,7 @@ impl World {
         let to = raft_id(to, self.nodes[&to].directory);
         let running = self.nodes.get_mut(&leader).and_then(|node| node.running.as_mut());
         // What comes of it is carried out at its next tick.
-        running.into_iter().for_each(|running| running.seat.council.member.transfer_leadership(to));
+        running.into_iter().for_each(|running| running.seat.raft.member.transfer_leadership(to));
     }
 
     pub(super) fn end_trouble(&mut self) {

@@ -114,8 +114,8 @@ impl World {
 
     /// Returns whether a majority of the voters survives the loss of this disk, also after the changes under way.
     pub(in crate::cluster::world) fn quorum_survives_loss_of(&self, id: BrokerId) -> bool {
-        let (Some(members), Some(council)) = (&self.members, self.leading_council()) else { return false };
-        let (Some(quorum), Some(controller)) = (council.quorum(), council.decider()) else { return false };
+        let (Some(members), Some(raft)) = (&self.members, self.leading_raft()) else { return false };
+        let (Some(quorum), Some(controller)) = (raft.quorum(), raft.decider()) else { return false };
         let image = controller.image();
         let voters = || image.brokers().filter(|node| node.raft_id().is_some_and(|id| quorum.voters.contains(&id)));
         let is_waiting = |event: &Event| matches!(event, Event::Ask { request: Request::Command(_), .. });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use chronik_council::Council;
+use chronik_metadata_raft::MetadataRaft;
 use chronik_state::metadata::record::RebalanceRecord;
 
 use crate::cluster::world::World;
@@ -11,8 +11,8 @@ impl World {
     /// Describes the first thing that is left of a membership change.
     pub(in crate::cluster::world) fn unfinished_change(&self) -> Option<String> {
         let (voters_max, image) = (self.members.as_ref()?.voters_max, self.agreed.image());
-        let Some(quorum) = self.leading_council().and_then(Council::quorum) else {
-            let running = self.nodes.values().filter_map(|node| Some(&node.running.as_ref()?.seat.council.member));
+        let Some(quorum) = self.leading_raft().and_then(MetadataRaft::quorum) else {
+            let running = self.nodes.values().filter_map(|node| Some(&node.running.as_ref()?.seat.raft.member));
             let views: Vec<_> = running.map(|it| (it.id(), it.membership().voters, it.standing())).collect();
             return Some(format!("the Raft group commits nothing: {views:x?}"));
         };
@@ -29,7 +29,7 @@ impl World {
             return Some(format!("{quorum:x?} does not fit the nodes {named:x?} with at most {voters_max} voters"));
         }
         self.nodes.iter().find_map(|(id, node)| {
-            let known = node.running.as_ref()?.seat.council.member.membership();
+            let known = node.running.as_ref()?.seat.raft.member.membership();
             if !self.is_member(*id) {
                 return Some(format!("node {id} is no member and still runs"));
             }
@@ -38,7 +38,7 @@ impl World {
         })
     }
 
-    pub(super) fn leading_council(&self) -> Option<&Council> {
-        Some(&self.nodes[&self.raft_leader()?].running.as_ref()?.seat.council)
+    pub(super) fn leading_raft(&self) -> Option<&MetadataRaft> {
+        Some(&self.nodes[&self.raft_leader()?].running.as_ref()?.seat.raft)
     }
 }

@@ -1,6 +1,6 @@
 //! A process asks for admission, reconciles, and stops when it learns that its directory is no member.
 
-use chronik_council::Council;
+use chronik_metadata_raft::MetadataRaft;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::LevelRange;
 use chronik_state::metadata::members::{Applicant, QuorumChange};
@@ -33,8 +33,8 @@ impl World {
     fn apply(&mut self, id: BrokerId) -> bool {
         let ids = self.ids();
         let (peer, directory_id) = (*self.random.pick(&ids), directory_id(id, self.nodes[&id].directory));
-        let Some(council) = self.reachable_council(id, peer) else { return false };
-        if council.applied().is_member(id, directory_id) {
+        let Some(raft) = self.reachable_raft(id, peer) else { return false };
+        if raft.applied().is_member(id, directory_id) {
             return true;
         }
         let applicant = Applicant { id, directory_id, endpoints: Vec::new(), levels: LevelRange::OURS };
@@ -87,30 +87,29 @@ impl World {
     fn learns_of_removal(&self, id: BrokerId) -> bool {
         let (node, now_ms) = (&self.nodes[&id], self.clock_ms(id));
         let Some(seat) = node.running.as_ref().map(|running| &running.seat) else { return false };
-        let (image, directory) = (seat.council.applied(), directory_id(id, node.directory));
+        let (image, directory) = (seat.raft.applied(), directory_id(id, node.directory));
         if image.cluster_id().is_none() {
             return false;
         }
         if !image.is_member(id, directory) {
             return true;
         }
-        if seat.council.standing().leader.is_some_and(|leader| seat.has_heard(leader, now_ms)) {
+        if seat.raft.standing().leader.is_some_and(|leader| seat.has_heard(leader, now_ms)) {
             return false;
         }
-        let mut peers = image.brokers().filter_map(|peer| self.reachable_council(id, peer.id));
-        peers
-            .any(|peer| peer.applied_index() > seat.council.applied_index() && !peer.applied().is_member(id, directory))
+        let mut peers = image.brokers().filter_map(|peer| self.reachable_raft(id, peer.id));
+        peers.any(|peer| peer.applied_index() > seat.raft.applied_index() && !peer.applied().is_member(id, directory))
     }
 
     /// Returns whether the process knows none of the present members. An operator has to stop it then.
     pub(super) fn cannot_learn_of_removal(&self, id: BrokerId) -> bool {
-        let mut known = self.nodes[&id].running.iter().flat_map(|running| running.seat.council.applied().brokers());
+        let mut known = self.nodes[&id].running.iter().flat_map(|running| running.seat.raft.applied().brokers());
         !known.any(|peer| self.is_member(peer.id))
     }
 
-    fn reachable_council(&self, from: BrokerId, to: BrokerId) -> Option<&Council> {
+    fn reachable_raft(&self, from: BrokerId, to: BrokerId) -> Option<&MetadataRaft> {
         let node = self.nodes.get(&to).filter(|node| node.paused_until_ms <= self.now_ms)?;
         let running = node.running.as_ref().filter(|_| !self.is_blocked(from, to) && !self.is_blocked(to, from))?;
-        Some(&running.seat.council)
+        Some(&running.seat.raft)
     }
 }

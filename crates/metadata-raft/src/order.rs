@@ -1,4 +1,4 @@
-//! What a seat keeps to, each rule under its name, with what is lost without it (Ongaro, "Consensus: Bridging Theory and Practice",
+//! The rules of a Raft member, each rule under its name, with what is lost without it (Ongaro, "Consensus: Bridging Theory and Practice",
 //! §3; raft-rs, `raw_node.rs`). The simulator can take one out: then something has to break, or nothing tests it.
 
 /// A rule of the order in which a round is carried out, or of what is decided upon what.

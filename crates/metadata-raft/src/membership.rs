@@ -4,7 +4,7 @@ use chronik_consensus::Change;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::members::{Quorum, QuorumChange, next_quorum_change};
 
-use crate::Council;
+use crate::MetadataRaft;
 use crate::order::{Order, upheld};
 
 /// A member that lacks at most so many committed entries counts as caught up.
@@ -12,7 +12,7 @@ const LAG_ENTRIES_MAX: u64 = 16;
 /// Entries that stay in memory after the snapshot of a new membership, for members that are a little behind.
 const ENTRIES_KEPT: u64 = 1000;
 
-impl Council {
+impl MetadataRaft {
     /// Returns the Raft group, if this member leads it and no change of it is pending.
     pub fn quorum(&self) -> Option<Quorum> {
         self.decider().filter(|_| !self.member.is_change_pending())?;
@@ -26,7 +26,7 @@ impl Council {
         Some(quorum)
     }
 
-    /// Proposes the [`next_quorum_change`] and returns it. [`Council::settle`] has to follow.
+    /// Proposes the [`next_quorum_change`] and returns it. [`MetadataRaft::settle`] has to follow.
     pub fn reconcile_quorum(&mut self, voters_max: usize, gone: &[BrokerId]) -> Option<QuorumChange> {
         let quorum = self.quorum()?;
         let change = next_quorum_change(&self.applied, &quorum, voters_max, gone)?;

@@ -1,4 +1,4 @@
-//! A seat at a start: the vote, the newest snapshot, and what the log holds behind it.
+//! A Raft member at a start: the vote, the newest snapshot, and what the log holds behind it.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,9 +19,9 @@ use thiserror::Error;
 use crate::codec::CodecError;
 use crate::journal::{Journal, JournalError, offset_of};
 use crate::order::{Order, upheld};
-use crate::{Council, decision, snapshot};
+use crate::{MetadataRaft, decision, snapshot};
 
-/// Why a seat cannot be taken. Nobody may guess here.
+/// Why the Raft member cannot be opened. The node does not guess.
 #[derive(Debug, Error)]
 pub enum OpenError {
     /// The snapshot is damaged.
@@ -108,8 +108,8 @@ fn hard_state(saved: &Saved, own_id: u64, newest_term: Option<u64>) -> Result<(H
     }
 }
 
-/// What a seat is made with.
-pub struct Seat {
+/// The settings and handles that a [`MetadataRaft`] is opened with.
+pub struct RaftOptions {
     /// The member's id and times.
     pub settings: Settings,
     /// `LogId::METADATA` of the node's storage.
@@ -128,21 +128,21 @@ pub struct Seat {
     pub outbox: Box<dyn Fn(Message) + Send>,
 }
 
-impl Council {
-    /// Takes the seat that the disk speaks of.
+impl MetadataRaft {
+    /// Opens the member from the state on its disk.
     ///
     /// # Errors
     /// Nobody may act in this member's name.
-    pub fn open(seat: Seat, saved: Saved, now_ms: TimestampMs) -> Result<Council, OpenError> {
-        let own_id = seat.settings.id;
+    pub fn open(options: RaftOptions, saved: Saved, now_ms: TimestampMs) -> Result<MetadataRaft, OpenError> {
+        let own_id = options.settings.id;
         let members = &saved.snapshot.membership;
         let alone = members.voters == [own_id] && members.learners.is_empty() && !members.is_joint();
-        let journal = Journal::new(seat.log);
+        let journal = Journal::new(options.log);
         cut_to_fit(&journal, &saved.snapshot, alone)?;
         let entries = journal.read(saved.snapshot.index + 1, now_ms)?;
         let (mut hard_state, vote) = hard_state(&saved, own_id, entries.last().map(|entry| entry.term))?;
         let changes: Vec<u64> = entries.iter().filter(|entry| matches!(entry.payload, Payload::Membership(_))).map(|entry| entry.index).collect();
-        let committed = if alone && changes.is_empty() { None } else { set_aside(seat.disk.as_ref(), &seat.data_directory)? };
+        let committed = if alone && changes.is_empty() { None } else { set_aside(options.disk.as_ref(), &options.data_directory)? };
         hard_state.commit = committed.as_ref().map_or(0, CommittedIndex::index);
         if let [.., earlier, _] = changes[..]
             && upheld(Order::EarlierChangesAreCommitted)
@@ -154,9 +154,9 @@ impl Council {
         let image = decision::image(&snapshot.data)
             .map_err(|source| OpenError::Record { offset: offset_of(snapshot.index), source })?;
         let applied_index = snapshot.index;
-        let member = Member::new(seat.settings, consensus::Saved { hard_state, snapshot, entries })?;
-        Ok(Council {
-            controller: Controller::new(seat.controller.clone(), image.clone()),
+        let member = Member::new(options.settings, consensus::Saved { hard_state, snapshot, entries })?;
+        Ok(MetadataRaft {
+            controller: Controller::new(options.controller.clone(), image.clone()),
             applied: image,
             applied_index,
             applied_bytes: 0,
@@ -167,16 +167,16 @@ impl Council {
             membership_has_changed: false,
             member,
             journal,
-            disk: seat.disk,
+            disk: options.disk,
             disk_calls: Arc::default(),
-            data_directory: seat.data_directory,
-            cluster_id: seat.cluster_id,
-            compress_snapshots: seat.compress_snapshots,
+            data_directory: options.data_directory,
+            cluster_id: options.cluster_id,
+            compress_snapshots: options.compress_snapshots,
             vote,
             vote_is_written,
             committed,
-            settings: seat.controller,
-            outbox: seat.outbox,
+            settings: options.controller,
+            outbox: options.outbox,
         })
     }
 }

@@ -1,11 +1,11 @@
-//! A node's seat in the metadata's Raft group: its log, its vote and its snapshots on a disk that is handed in, and what is on that disk
+//! A node's member of the metadata's Raft group: its log, its vote and its snapshots on a disk that is handed in, and what is on that disk
 //! before what is said.
 //!
 //! Only this crate may carry out the rounds of a member (`chronik-consensus`), so that the server and the simulator do it in the same
-//! order. It has no clock, no network, no threads and no runtime: time is an argument, messages go to whoever made the seat.
+//! order. It has no clock, no network, no threads and no runtime: time is an argument, messages go to the caller's outbox.
 //!
 //! ```text
-//!   events ──▶ Council ──▶ messages                     docs/format.md has the bytes
+//!   events ──▶ MetadataRaft ──▶ messages                docs/format.md has the bytes
 //!                │  ├────▶ journal.rs: entries           the log LogId::METADATA
 //!                │  ├────▶ the vote                      metadata/vote
 //!                │  └────▶ snapshot.rs                   metadata/*.snapshot
@@ -14,15 +14,15 @@
 //! ```
 
 pub mod codec;
-mod council;
 pub mod decision;
 mod journal;
 mod membership;
 mod open;
 pub mod order;
+mod raft;
 pub mod snapshot;
 
 pub use codec::CodecError;
-pub use council::{Applied, Change, Council, CouncilError, StepError};
 pub use journal::{Journal, JournalError, each_record, index_at, offset_of};
-pub use open::{OpenError, Saved, Seat, check_whole, founded_alone, saved};
+pub use open::{OpenError, RaftOptions, Saved, check_whole, founded_alone, saved};
+pub use raft::{Applied, Change, MetadataRaft, MetadataRaftError, StepError};

@@ -1,4 +1,4 @@
-//! This node's seat in the metadata's Raft group: what is proposed goes into the journal, what is committed is applied.
+//! This node's member of the metadata's Raft group: what is proposed goes into the journal, what is committed is applied.
 //!
 //! ```text
 //!   decide ──▶ propose ──▶ journal, synced ──▶ committed by a majority ──▶ applied ──▶ published, answered
@@ -28,9 +28,9 @@ use crate::open::set_aside;
 use crate::order::{Order, upheld};
 use crate::snapshot;
 
-/// See the module.
-pub struct Council {
-    /// Takes events: each is followed by [`Council::settle`].
+/// A node's member of the metadata Raft group: it stores, sends, commits and applies entries, in that order.
+pub struct MetadataRaft {
+    /// Takes events: each is followed by [`MetadataRaft::settle`].
     pub member: Member,
     pub(crate) journal: Journal,
     pub(crate) disk: Arc<dyn Disk>,
@@ -84,7 +84,7 @@ pub(crate) struct Leads {
 
 /// The member can no longer keep its promises: the node stops.
 #[derive(Debug, Error)]
-pub enum CouncilError {
+pub enum MetadataRaftError {
     /// The log took nothing.
     #[error("{0}")]
     Journal(#[from] JournalError),
@@ -144,7 +144,7 @@ pub enum Change {
     Whole,
 }
 
-impl Council {
+impl MetadataRaft {
     /// Everything decided so far, if it is this node's to decide: not yet while a new leader applies what came before it.
     pub fn decider(&self) -> Option<&Controller> {
         let leads = self.leads?;
@@ -199,7 +199,7 @@ impl Council {
         Ok(self.member.step(message)?)
     }
 
-    /// Proposes records that were decided upon [`Council::decider`]. `tell` hears true once they are committed and applied, false if
+    /// Proposes records that were decided upon [`MetadataRaft::decider`]. `tell` hears true once they are committed and applied, false if
     /// something else was committed in their place.
     ///
     /// # Errors
@@ -236,9 +236,9 @@ impl Council {
     pub async fn settle(
         &mut self,
         now_ms: TimestampMs,
-        sync: impl AsyncFn(Lsn) -> Result<(), CouncilError>,
+        sync: impl AsyncFn(Lsn) -> Result<(), MetadataRaftError>,
         mut publish: impl AsyncFnMut(Applied),
-    ) -> Result<(), CouncilError> {
+    ) -> Result<(), MetadataRaftError> {
         self.look_at_role();
         while let Some(mut work) = self.member.begin() {
             self.send(std::mem::take(&mut work.messages));
@@ -268,9 +268,9 @@ impl Council {
         &mut self,
         work: &Work,
         now_ms: TimestampMs,
-        sync: &impl AsyncFn(Lsn) -> Result<(), CouncilError>,
+        sync: &impl AsyncFn(Lsn) -> Result<(), MetadataRaftError>,
         publish: &mut impl AsyncFnMut(Applied),
-    ) -> Result<(), CouncilError> {
+    ) -> Result<(), MetadataRaftError> {
         if let Some(snapshot) = &work.snapshot {
             self.install(snapshot, publish).await?;
         }
@@ -289,18 +289,18 @@ impl Council {
 
     /// What is applied next is known to be committed from now on, also after a crash of this process; and who belongs to the group, also after
     /// one of the machine. All of it is on disk by now.
-    fn note_committed(&mut self, due: &[Committed]) -> Result<(), CouncilError> {
+    fn note_committed(&mut self, due: &[Committed]) -> Result<(), MetadataRaftError> {
         let changes_group = due.iter().any(|committed| matches!(committed.effect, Effect::Membership(_)));
         self.membership_has_changed |= changes_group;
         if changes_group && self.committed.is_none() {
             let opened = self.disk_calls.during(|| set_aside(self.disk.as_ref(), &self.data_directory));
-            self.committed = opened.map_err(CouncilError::Committed)?;
+            self.committed = opened.map_err(MetadataRaftError::Committed)?;
         }
         let (Some(last), Some(known)) = (due.last(), &mut self.committed) else { return Ok(()) };
         if !upheld(Order::CommitIsKept) {
             return Ok(());
         }
-        self.disk_calls.during(|| known.note(last.index, changes_group)).map_err(CouncilError::Committed)
+        self.disk_calls.during(|| known.note(last.index, changes_group)).map_err(MetadataRaftError::Committed)
     }
 
     /// The term and the vote are on disk when this returns.
@@ -317,9 +317,9 @@ impl Council {
     }
 
     /// The snapshot is on disk before the entries that it replaces are gone.
-    async fn install(&mut self, snapshot: &SavedSnapshot, publish: &mut impl AsyncFnMut(Applied)) -> Result<(), CouncilError> {
+    async fn install(&mut self, snapshot: &SavedSnapshot, publish: &mut impl AsyncFnMut(Applied)) -> Result<(), MetadataRaftError> {
         let image = decision::image(&snapshot.data)
-            .map_err(|source| CouncilError::Entry { index: snapshot.index, source })?;
+            .map_err(|source| MetadataRaftError::Entry { index: snapshot.index, source })?;
         self.check_own(&image)?;
         if upheld(Order::SnapshotBeforeLog) {
             self.write_snapshot(snapshot)?;
@@ -337,7 +337,7 @@ impl Council {
     }
 
     /// Beside a snapshot there is a vote.
-    fn write_snapshot(&mut self, snapshot: &SavedSnapshot) -> Result<(), CouncilError> {
+    fn write_snapshot(&mut self, snapshot: &SavedSnapshot) -> Result<(), MetadataRaftError> {
         if !self.vote_is_written {
             self.disk_calls.during(|| vote::write(self.disk.as_ref(), &self.data_directory, self.vote))?;
             self.vote_is_written = true;
@@ -348,11 +348,11 @@ impl Council {
     }
 
     /// An image of another cluster would delete every partition here.
-    fn check_own(&self, image: &Image) -> Result<(), CouncilError> {
-        if image.cluster_id() == Some(self.cluster_id.as_str()) { Ok(()) } else { Err(CouncilError::Foreign) }
+    fn check_own(&self, image: &Image) -> Result<(), MetadataRaftError> {
+        if image.cluster_id() == Some(self.cluster_id.as_str()) { Ok(()) } else { Err(MetadataRaftError::Foreign) }
     }
 
-    async fn apply(&mut self, committed: Committed, publish: &mut impl AsyncFnMut(Applied)) -> Result<(), CouncilError> {
+    async fn apply(&mut self, committed: Committed, publish: &mut impl AsyncFnMut(Applied)) -> Result<(), MetadataRaftError> {
         let Committed { index, term, effect } = committed;
         let own = self.proposed.front() == Some(&(index, term));
         if own {
@@ -361,7 +361,7 @@ impl Council {
         self.applied_index = index;
         if let Effect::Data(data) = effect {
             self.applied_bytes += data.len() as u64;
-            let records = decision::decode(&data).map_err(|source| CouncilError::Entry { index, source })?;
+            let records = decision::decode(&data).map_err(|source| MetadataRaftError::Entry { index, source })?;
             if !own {
                 records.iter().for_each(|record| self.controller.apply(record));
             }
@@ -418,7 +418,7 @@ impl Council {
     ///
     /// # Errors
     /// The log is still whole then.
-    pub fn snapshot(&mut self, keep: u64) -> Result<Option<u64>, CouncilError> {
+    pub fn snapshot(&mut self, keep: u64) -> Result<Option<u64>, MetadataRaftError> {
         let data = Bytes::from(decision::encode(&self.applied.to_records()));
         let Some(snapshot) = self.member.compact(data, keep) else { return Ok(None) };
         self.write_snapshot(&snapshot)?;
