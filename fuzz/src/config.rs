@@ -2,7 +2,7 @@
 
 use std::sync::OnceLock;
 
-use chronik_broker::settings::Settings;
+use chronik_node::settings::Settings;
 use chronik_cli::check_text;
 
 use crate::Plain;

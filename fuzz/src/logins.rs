@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use chronik_broker::harness::converse;
-use chronik_broker::{Advertise, Config, SecurityConfig};
+use chronik_node::harness::converse;
+use chronik_node::{Advertise, Config, SecurityConfig};
 use chronik_security::sasl::Mechanism;
 use chronik_security::{Protocol, Secret};
 use chronik_sim::disk::SimDisk;

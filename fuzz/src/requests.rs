@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
-use chronik_broker::harness::{converse, served};
-use chronik_broker::{Advertise, Config};
+use chronik_node::harness::{converse, served};
+use chronik_node::{Advertise, Config};
 use chronik_sim::disk::{SimDisk, Stop};
 use chronik_sim::random::Random as SimRandom;
 use chronik_wire::messages::{KafkaEncode, KafkaRequest};

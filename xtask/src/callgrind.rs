@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::process::{cache, cargo, root, run as step};
 
 const BASELINE: &str = "bench/results/callgrind.json";
-/// Requests that the test makes inside of each counted function (`crates/broker/src/instructions.rs`).
+/// Requests that the test makes inside of each counted function (`crates/node/src/instructions.rs`).
 const REQUESTS: u64 = 100;
 /// How much worse than the baseline is too much.
 const WORSE: f64 = 0.02;
@@ -51,7 +51,7 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
 fn build() -> Result<PathBuf> {
     eprintln!("== building");
     let mut build = cargo();
-    build.args(["test", "--release", "--package", "chronik-broker", "--lib", "--no-run", "--message-format", "json"]);
+    build.args(["test", "--release", "--package", "chronik-node", "--lib", "--no-run", "--message-format", "json"]);
     let output = build.stderr(std::process::Stdio::inherit()).output()?;
     ensure!(output.status.success(), "building ended with {}", output.status);
     let lines = String::from_utf8(output.stdout)?;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use chronik_broker::{Config, HttpClient, HttpLogin, HttpRefusal, Observer};
+use chronik_node::{Config, HttpClient, HttpLogin, HttpRefusal, Observer};
 use chronik_security::rustls::pki_types::CertificateDer;
 use chronik_security::tls::Certificates;
 use chronik_security::{FileError, Secret};

@@ -1,6 +1,6 @@
 //! What is answered, as documents: keys and codes do not change within a major version.
 
-use chronik_broker::{ClusterReport, NodeReport, Reason, health};
+use chronik_node::{ClusterReport, NodeReport, Reason, health};
 use hyper::StatusCode;
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Speaks HTTP: health, metrics, and what a node knows of its cluster.
 //!
-//! One thread, which sleeps until somebody asks. It looks at the node through [`chronik_broker::Observer`] and changes nothing.
+//! One thread, which sleeps until somebody asks. It looks at the node through [`chronik_node::Observer`] and changes nothing.
 
 mod access;
 mod answers;
@@ -11,7 +11,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 
 pub use access::Access;
-use chronik_broker::Observer;
+use chronik_node::Observer;
 use tracing::warn;
 
 /// What a port serves.
@@ -36,7 +36,7 @@ impl Port {
     /// # Errors
     /// As the system gives them.
     pub fn bind(address: SocketAddr, surface: Surface, access: Access) -> io::Result<Port> {
-        Ok(Port { listener: chronik_broker::bind(address)?, surface, access })
+        Ok(Port { listener: chronik_node::bind(address)?, surface, access })
     }
 
     /// Where it is, with the port that the system gave.

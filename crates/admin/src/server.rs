@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use chronik_broker::Observer;
+use chronik_node::Observer;
 use chronik_security::tokio_rustls::TlsAcceptor;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;

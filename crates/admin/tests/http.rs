@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use chronik_admin::{Access, Port, Surface};
-use chronik_broker::Observer;
+use chronik_node::Observer;
 use serde_json::Value;
 
 fn serve(surface: Surface) -> SocketAddr {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use chronik_broker::{Kind, METRICS, Metric};
+use chronik_node::{Kind, METRICS, Metric};
 use serde_json::Value;
 
 fn read(path: &str) -> String {

@@ -4,7 +4,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use chronik_broker::{CompactError, Compaction, Config, RunError, compact_running, compact_stopped};
+use chronik_node::{CompactError, Compaction, Config, RunError, compact_running, compact_stopped};
 use clap::Args;
 use serde_json::json;
 
@@ -86,7 +86,7 @@ pub(crate) fn not_ours(command: &str, data_dir: &Path, owner: u32) -> Exit {
 fn tell(done: &Compaction, is_running: bool, output: Output) {
     let Compaction { node_id, before, after, topics, duration } = done;
     if output != Output::Table {
-        let wal_use = |wal: &chronik_broker::WalUse| json!({ "file_bytes": wal.file_bytes, "replay_bytes": wal.replay_bytes });
+        let wal_use = |wal: &chronik_node::WalUse| json!({ "file_bytes": wal.file_bytes, "replay_bytes": wal.replay_bytes });
         let document = json!({
             "node_id": node_id,
             "was_running": is_running,

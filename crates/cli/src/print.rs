@@ -294,7 +294,7 @@ pub(crate) fn bytes(bytes: u64) -> String {
 
 /// Without what moves the cursor of a terminal: some of it was said by others.
 pub(crate) fn harmless(text: &str) -> String {
-    text.chars().map(|c| if chronik_broker::is_unprintable(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
+    text.chars().map(|c| if chronik_node::is_unprintable(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
 }
 
 /// Scalars, and lists of scalars, are written as JSON writes them, which YAML reads alike.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chronik_broker::{CompactError, Damage, repair_stopped};
+use chronik_node::{CompactError, Damage, repair_stopped};
 use clap::Args;
 use serde_json::json;
 

@@ -1,6 +1,6 @@
 //! Text that users gave to topics and groups, made fit for a terminal.
 
-use chronik_broker::is_unprintable;
+use chronik_node::is_unprintable;
 
 /// Escapes what moves a terminal's cursor or turns the direction of writing: `\n`, `\u{1b}`, `\u{202e}`.
 pub(crate) fn escaped(text: &str) -> String {

@@ -9,14 +9,14 @@ use chronik_state::metadata::configs::{BROKER_CONFIGS, GROUP_CONFIGS, TOPIC_CONF
 /// A test, and the configs whose effect it shows.
 #[rustfmt::skip]
 const SHOWN: &[(&str, &[&str])] = &[
-    ("crates/broker/src/metadata/tests.rs::what_is_set_on_a_broker_holds_at_once_for_its_topics", &["max.message.bytes", "message.max.bytes", "min.insync.replicas"]),
-    ("crates/broker/src/partition/examine/tests.rs::a_compacted_topic_names_the_records_without_key", &["cleanup.policy", "log.cleanup.policy"]),
-    ("crates/broker/src/partition/examine/tests.rs::bounds_are_the_topics", &["log.message.timestamp.after.max.ms", "log.message.timestamp.before.max.ms", "max.decompressed.message.bytes", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms"]),
-    ("crates/broker/src/partition/examine/tests.rs::the_topic_says_how_hard_records_are_compressed", &["compression.gzip.level", "compression.zstd.level"]),
-    ("crates/broker/src/partition/examine/tests.rs::the_topic_says_how_records_are_compressed", &["compression.type"]),
-    ("crates/broker/src/replication/tests/leading.rs::a_follower_that_lags_leaves_the_set_and_comes_back", &["replica.lag.time.max.ms"]),
-    ("crates/broker/src/replication/tests/mod.rs::a_topic_that_does_not_wait_for_the_disk_is_replicated_too", &["chronik.sync"]),
-    ("crates/broker/src/replication/tests/reading.rs::a_reader_is_sent_to_the_replica_in_its_rack", &["broker.rack"]),
+    ("crates/node/src/metadata/tests.rs::what_is_set_on_a_broker_holds_at_once_for_its_topics", &["max.message.bytes", "message.max.bytes", "min.insync.replicas"]),
+    ("crates/node/src/partition/examine/tests.rs::a_compacted_topic_names_the_records_without_key", &["cleanup.policy", "log.cleanup.policy"]),
+    ("crates/node/src/partition/examine/tests.rs::bounds_are_the_topics", &["log.message.timestamp.after.max.ms", "log.message.timestamp.before.max.ms", "max.decompressed.message.bytes", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms"]),
+    ("crates/node/src/partition/examine/tests.rs::the_topic_says_how_hard_records_are_compressed", &["compression.gzip.level", "compression.zstd.level"]),
+    ("crates/node/src/partition/examine/tests.rs::the_topic_says_how_records_are_compressed", &["compression.type"]),
+    ("crates/node/src/replication/tests/leading.rs::a_follower_that_lags_leaves_the_set_and_comes_back", &["replica.lag.time.max.ms"]),
+    ("crates/node/src/replication/tests/mod.rs::a_topic_that_does_not_wait_for_the_disk_is_replicated_too", &["chronik.sync"]),
+    ("crates/node/src/replication/tests/reading.rs::a_reader_is_sent_to_the_replica_in_its_rack", &["broker.rack"]),
     ("crates/cli/tests/keys.rs::a_connection_above_the_limit_is_closed", &["max.connections"]),
     ("crates/cli/tests/keys.rs::a_silent_connection_and_a_request_that_is_too_large_are_closed", &["connections.max.idle.ms", "socket.request.max.bytes"]),
     ("crates/cli/tests/keys.rs::fetches_stay_within_the_limits_of_the_node", &["fetch.max.bytes", "max.incremental.fetch.session.cache.slots"]),

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use chronik_broker::harness::converse;
 use chronik_log::records::BatchBuilder;
+use chronik_node::harness::converse;
 use chronik_wire::messages::*;
 use chronik_wire::{Bytes, decode_response, message};
 

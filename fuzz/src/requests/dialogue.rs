@@ -181,7 +181,7 @@ pub(super) fn topic_id(by_id: bool) -> Uuid {
         return Uuid::ZERO;
     }
     let disk = template().duplicate();
-    let answered = chronik_broker::harness::converse(std::sync::Arc::new(disk), 1, super::config(), &[known()]).expect("an honest node");
+    let answered = chronik_node::harness::converse(std::sync::Arc::new(disk), 1, super::config(), &[known()]).expect("an honest node");
     topics_of(frames(&answered[0])[0]).topics.iter().find(|topic| topic.name.as_deref() == Some("t")).expect("it was created").topic_id
 }
 

@@ -9,7 +9,7 @@ HANDLER = re.compile(r"(?:serves!\(|Api \{\s*key: ApiKey::)(\w+)")
 
 
 def table():
-    handlers = (pins.ROOT / "crates/broker/src/api").rglob("*.rs")
+    handlers = (pins.ROOT / "crates/kafka/src/api").rglob("*.rs")
     served = {"Produce", *(name for file in handlers for name in HANDLER.findall(file.read_text()))}
     lines = ["\n## APIs\n\nKafka's APIs between brokers and controllers are not served.\n\n| key | API | versions |\n|---|---|---|\n"]
     for name, key, first, last in VERSIONS.findall((pins.ROOT / "crates/wire/src/api.rs").read_text()):

@@ -9,36 +9,36 @@ const EDGES: &[(&str, &[&str], &str)] = &[
     ("chronik-state", &["tokio", "bytes", "rand", "chronik-log", "chronik-wire"], "state decides and does nothing"),
     (
         "chronik-log",
-        &["tokio", "mio", "socket2", "chronik-wire", "kafka-wire", "chronik-broker"],
+        &["tokio", "mio", "socket2", "chronik-wire", "kafka-wire", "chronik-node"],
         "log opens files and knows no network, request or runtime",
     ),
     (
         "chronik-wire",
-        &["tokio", "mio", "socket2", "chronik-state", "chronik-log", "chronik-broker"],
+        &["tokio", "mio", "socket2", "chronik-state", "chronik-log", "chronik-node"],
         "wire knows Kafka's bytes and nothing else",
     ),
     (
         "chronik-security",
-        &["chronik-state", "chronik-log", "chronik-wire", "chronik-broker"],
+        &["chronik-state", "chronik-log", "chronik-wire", "chronik-node"],
         "security proves identities, and decides no rights",
     ),
-    ("chronik-tier", &["chronik-wire", "chronik-broker", "chronik-client"], "tier knows the store, and no request"),
-    ("chronik-client", &["chronik-state", "chronik-log", "chronik-broker"], "client knows only the wire"),
-    ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-broker"], "lines only converts records"),
+    ("chronik-tier", &["chronik-wire", "chronik-node", "chronik-client"], "tier knows the store, and no request"),
+    ("chronik-client", &["chronik-state", "chronik-log", "chronik-node"], "client knows only the wire"),
+    ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-node"], "lines only converts records"),
     (
         "chronik-load",
-        &["chronik-state", "chronik-log", "chronik-broker", "chronik-cli"],
+        &["chronik-state", "chronik-log", "chronik-node", "chronik-cli"],
         "a load knows a broker only from outside",
     ),
     (
         "chronik-metadata-raft",
-        &["tokio", "mio", "socket2", "chronik-wire", "chronik-broker"],
+        &["tokio", "mio", "socket2", "chronik-wire", "chronik-node"],
         "a member of the Raft group is the same in the server and in the simulator",
     ),
     ("chronik-admin", &["chronik-client", "chronik-cli"], "admin asks the broker of its own process and nobody else"),
-    ("chronik-broker", &["clap", "toml", "chronik-client", "chronik-cli"], "broker is handed its settings"),
+    ("chronik-node", &["clap", "toml", "chronik-client", "chronik-cli"], "broker is handed its settings"),
     ("chronik-cli", &["chronik-sim"], "nobody depends on the simulator"),
-    ("chronik-sim", &["tokio", "chronik-broker", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
+    ("chronik-sim", &["tokio", "chronik-node", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
 ];
 
 /// Folders of sources, words that must not stand in them, where they may all the same, and why.
@@ -56,7 +56,7 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
         "files are opened in disk.rs alone; time is an argument",
     ),
     (
-        "crates/broker/src/",
+        "crates/node/src/",
         &["std::fs", "std::env", "std::process"],
         &[],
         "broker neither opens files nor reads the environment",

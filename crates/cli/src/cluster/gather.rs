@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use chronik_broker::health::TierStatus;
+use chronik_node::health::TierStatus;
 use chronik_client::members::{MemberCommand, MemberReport};
 use chronik_client::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_client::messages::describe_configs_request::DescribeConfigsResource;

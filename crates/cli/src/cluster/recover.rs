@@ -4,7 +4,7 @@ mod report;
 
 use std::path::PathBuf;
 
-use chronik_broker::{PreparedRecovery, RecoverError};
+use chronik_node::{PreparedRecovery, RecoverError};
 use clap::Args;
 
 use crate::arguments::{Output, OutputArgument};

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-use chronik_broker::Advertise;
+use chronik_node::Advertise;
 
 use super::place_of;
 use super::problem::{Code, Problem};

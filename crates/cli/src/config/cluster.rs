@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use chronik_broker::{ClusterConfig, Dns, HostPort, Peer, SnapshotCompression};
+use chronik_node::{ClusterConfig, Dns, HostPort, Peer, SnapshotCompression};
 
 use super::addresses::{self, Resolve};
 use super::peers::{self, SERVICES};
@@ -309,7 +309,7 @@ pub(super) fn port_conflict(
 
 #[cfg(test)]
 mod tests {
-    use chronik_broker::Advertise;
+    use chronik_node::Advertise;
 
     use super::super::check_text;
     use super::*;

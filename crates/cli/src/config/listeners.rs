@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use chronik_broker::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
+use chronik_node::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
 
 use super::addresses::{Resolve, is_wildcard};
 use super::peers::Listed;

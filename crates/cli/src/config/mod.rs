@@ -52,7 +52,7 @@ use value::{Address, Mismatch, Value};
 #[derive(Debug)]
 pub(crate) struct Loaded {
     pub(crate) settings: Settings,
-    pub(crate) broker: chronik_broker::Config,
+    pub(crate) broker: chronik_node::Config,
     pub(crate) http: http::Http,
     /// Told before the start, and not in its way.
     pub(crate) warnings: Vec<Problem>,
@@ -206,7 +206,7 @@ pub struct Checked {
     /// A node could be started with it.
     pub is_valid: bool,
     /// What the node would be given.
-    pub broker: chronik_broker::Config,
+    pub broker: chronik_node::Config,
 }
 
 /// Reads and checks `text` as a whole configuration file: what `config check` does, but for asking the system for the

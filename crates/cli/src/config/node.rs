@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use chronik_broker::{Config, Detail, MetricsConfig, OneLeader, Part, SyncPolicy};
+use chronik_node::{Config, Detail, MetricsConfig, OneLeader, Part, SyncPolicy};
 use chronik_state::metadata::configs::{GROUP_CONFIGS, HEARTBEATS_AND_SESSIONS};
 
 use super::addresses::Resolve;

@@ -1,6 +1,6 @@
 //! Reads and checks the keys that secure the ports for nodes and for HTTP.
 
-use chronik_broker::{Config, HttpSecurity};
+use chronik_node::{Config, HttpSecurity};
 use chronik_security::nodes::{ClusterSecrets, Mode, NodeSecurity};
 use chronik_security::tls::TlsFiles;
 

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use chronik_broker::{HostPort, OneLeader, Part};
+use chronik_node::{HostPort, OneLeader, Part};
 
 use super::addresses::{self, Resolve, is_wildcard};
 use super::cluster::port_conflict;

@@ -14,7 +14,7 @@ const START: &str = "crates/cli/tests/start.rs";
 const RAFT: (&str, &str) = ("crates/consensus/src/tests.rs", "a_leader_says_as_much_and_as_often_as_it_was_set");
 const STORE: (&str, &str) = ("tests/e2e/cases/object_store.py", "the_online_check_names_what_is_missing");
 const CREDENTIALS: (&str, &str) = (STORE.0, "credentials_come_from_a_role_a_profile_variables_or_a_file");
-const SNAPSHOTS: &str = "crates/broker/src/metadata/snapshot.rs";
+const SNAPSHOTS: &str = "crates/node/src/metadata/snapshot.rs";
 const MACHINES: &str = "tests/e2e/cases/cluster_machines.py";
 const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
 const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
@@ -37,7 +37,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("log_format", (START, "a_card_for_machines_is_one_line_of_the_log")),
     ("replication_factor", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
     ("min_insync_replicas", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
-    ("rack", ("crates/broker/src/replication/tests/reading.rs", "a_reader_is_sent_to_the_replica_in_its_rack")),
+    ("rack", ("crates/node/src/replication/tests/reading.rs", "a_reader_is_sent_to_the_replica_in_its_rack")),
     ("node.addresses.kafka", (START, "the_card_says_where_the_node_is")),
     ("node.addresses.wal", (OPERATOR, "every_answer_tells_of_the_same_placement")),
     ("node.addresses.raft", (OPERATOR, "every_answer_tells_of_the_same_placement")),
@@ -56,11 +56,11 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("raft.max_inflight_messages", RAFT),
     ("raft.max_append_entries_size", RAFT),
     ("replication.session_timeout_ms", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
-    ("replication.replica_lag_max_ms", ("crates/broker/src/replication/tests/leading.rs", "a_follower_that_lags_leaves_the_set_and_comes_back")),
+    ("replication.replica_lag_max_ms", ("crates/node/src/replication/tests/leading.rs", "a_follower_that_lags_leaves_the_set_and_comes_back")),
     ("replication.enable_leadership_transfer", (OPERATOR, "a_node_that_stops_hands_on_what_it_leads_as_it_was_told")),
     ("replication.leadership_transfer_timeout_ms", (OPERATOR, "a_node_that_stops_hands_on_what_it_leads_as_it_was_told")),
-    ("replication.fetch_from_followers", ("crates/broker/src/replication/tests/reading.rs", "where_followers_are_not_read_nobody_is_sent_there")),
-    ("replication.discovery_interval_secs", ("crates/broker/src/replication/tests/mod.rs", "a_node_that_does_not_know_where_another_is_looks_again")),
+    ("replication.fetch_from_followers", ("crates/node/src/replication/tests/reading.rs", "where_followers_are_not_read_nobody_is_sent_there")),
+    ("replication.discovery_interval_secs", ("crates/node/src/replication/tests/mod.rs", "a_node_that_does_not_know_where_another_is_looks_again")),
     ("replication.restore_copies_after", (AUTOMATIC, "copies_of_an_absent_node_are_restored_and_return_with_it")),
     ("replication.move_throttle", (MEMBERS, "moves_keep_to_the_configured_throttle")),
     ("cluster.finalize_after", ("tests/e2e/cases/released_version.py", "finalize_after_raises_the_level_when_all_nodes_have_been_new_for_that_time")),

@@ -835,7 +835,7 @@ impl Key {
     pub(crate) fn is_live(&self) -> bool {
         let own = [&LOG_LEVEL, &METRICS_DETAIL, &METRICS_EXPORTERS, &METRICS_SERIES, &MAX_CONNECTIONS];
         let of_acls = [&acl::SUPER_USERS, &acl::ALLOW_EVERYONE, &acl::LOG_ONLY, &acl::KAFKA_SUPER_USERS, &acl::KAFKA_ALLOW_EVERYONE];
-        own.iter().chain(&of_acls).any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_broker::is_live(self.name))
+        own.iter().chain(&of_acls).any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_node::is_live(self.name))
     }
 
     /// Whether the key carries Kafka's name and unit.
@@ -924,7 +924,7 @@ const fn kafka_integer(
 mod tests {
     use std::collections::BTreeSet;
 
-    use chronik_broker::settings;
+    use chronik_node::settings;
     use chronik_state::metadata::configs::{TOPIC_CONFIGS, broker_config};
 
     use super::*;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use chronik_broker::{Config, DEFAULT_LISTENER, SecurityConfig};
+use chronik_node::{Config, DEFAULT_LISTENER, SecurityConfig};
 use chronik_security::oauth::{KeySource, OauthConfig};
 use chronik_security::principal_rules::PrincipalRules;
 use chronik_security::sasl::Mechanism;

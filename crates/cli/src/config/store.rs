@@ -3,7 +3,7 @@
 use std::mem::discriminant;
 use std::path::PathBuf;
 
-use chronik_broker::config::TierConfig;
+use chronik_node::config::TierConfig;
 use chronik_tier::{Location, StoreConfig, Variables};
 
 use super::problem::{Code, Place, Problem, Severity};

@@ -1,6 +1,6 @@
 //! The lines of the start card that say which clients may connect.
 
-use chronik_broker::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
+use chronik_node::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
 use chronik_security::nodes::Mode;
 use chronik_security::tls::ClientCertificates;
 

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-use chronik_broker::{Advertise, Config, HostPort, OneLeader, Part, SyncPolicy};
+use chronik_node::{Advertise, Config, HostPort, OneLeader, Part, SyncPolicy};
 
 use crate::config::value::Address;
 use crate::version::VERSION;
@@ -134,7 +134,7 @@ fn absolute(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use chronik_broker::{ClusterConfig, Peer};
+    use chronik_node::{ClusterConfig, Peer};
 
     use super::*;
 

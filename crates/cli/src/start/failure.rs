@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use chronik_broker::{Config, OneLeader, Part, RunError, StartError};
+use chronik_node::{Config, OneLeader, Part, RunError, StartError};
 use chronik_log::{IdentityError, StorageError};
 
 use crate::config::problem::{Code, Problem};
@@ -109,7 +109,7 @@ fn in_three_parts(error: &dyn std::error::Error) -> Problem {
 
 #[cfg(test)]
 mod tests {
-    use chronik_broker::ClusterConfig;
+    use chronik_node::ClusterConfig;
 
     use super::*;
 

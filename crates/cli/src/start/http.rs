@@ -1,7 +1,7 @@
 //! The HTTP ports: taken before the node begins, served once it is up.
 
 use chronik_admin::{Access, Port, Surface};
-use chronik_broker::{Config, Observer};
+use chronik_node::{Config, Observer};
 use tracing::warn;
 
 use crate::config::http::Http;

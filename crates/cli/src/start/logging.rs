@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use chronik_broker::AUDIT_TARGET;
+use chronik_node::AUDIT_TARGET;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::writer::BoxMakeWriter;

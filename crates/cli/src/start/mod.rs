@@ -19,7 +19,7 @@ mod reload;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use chronik_broker::{Config, Observer, Ready};
+use chronik_node::{Config, Observer, Ready};
 use tracing::{info, warn};
 
 use crate::arguments::{NodeArguments, OldFlags};
@@ -97,7 +97,7 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
         // It may wait for others, or have a log to replay, and is to say so.
         ports.serve(&observer);
     }
-    let ended = chronik_broker::run(config.clone(), &observer, |ready| {
+    let ended = chronik_node::run(config.clone(), &observer, |ready| {
         tell_ready(&loaded, &config, ready, &ports.told);
         ports.serve(&observer);
     });

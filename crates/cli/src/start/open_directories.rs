@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::thread;
 
-use chronik_broker::Config;
+use chronik_node::Config;
 use chronik_tier::Location;
 use tracing::warn;
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use chronik_broker::ProcessUsage;
+use chronik_node::ProcessUsage;
 use rustix::process::{Resource, getrlimit};
 
 /// Of the times under `/proc`: the same on every machine (`USER_HZ`).

@@ -1,6 +1,6 @@
 //! The output of `cluster recover`, as text and as a document.
 
-use chronik_broker::PreparedRecovery;
+use chronik_node::PreparedRecovery;
 use chronik_state::metadata::members::recover::{RecoveredPartition, SurvivingCopy, UnassignedLog};
 use serde_json::{Value as Json, json};
 

@@ -1,0 +1,305 @@
+//! What a node does as one of several: the metadata's Raft group, who lives, and requests that only the metadata leader serves.
+//!
+//! ```text
+//!   reactors ──submit──▶ raft ──messages──▶ links ──gRPC──▶ other nodes
+//!                           ▲                                       │
+//!                           └── control thread ◀── service ◀────────┘
+//! ```
+//! One thread, [`control`], owns it all: the clock of the Raft group, the connections to other nodes, the service for them. A node
+//! that is alone has none of this.
+
+pub(crate) mod bootstrap;
+mod callers;
+pub(crate) mod client_port;
+mod contacts;
+pub(crate) mod control;
+pub(crate) mod controller;
+pub(crate) mod disk;
+mod dismissals;
+mod finalize;
+pub(crate) mod forward;
+pub(crate) mod group_lags;
+mod leaders;
+mod lifecycle;
+mod links;
+mod listeners;
+pub(crate) mod log_reports;
+pub(crate) mod members;
+pub(crate) mod messages;
+pub(crate) mod peer_request;
+mod service;
+mod sessions;
+pub(crate) mod share_state;
+mod tier;
+mod transport;
+mod waiting;
+
+use std::collections::BTreeMap;
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use chronik_consensus::{Membership, Message};
+use chronik_runtime::config::{ClusterConfig, HostPort};
+use chronik_runtime::metrics::Elections;
+use chronik_state::health::Shortage;
+use chronik_state::ids::{BrokerId, Offset};
+use chronik_state::metadata::{Image, LastRun};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+
+use crate::controller::metadata::raft_id;
+use contacts::{Contact, Contacts};
+use messages::{ForwardRequest, ForwardResponse};
+use sessions::Sessions;
+
+/// The name of a broker's listener for the Raft group, in the metadata.
+pub(crate) const RAFT_ENDPOINT: &str = "RAFT";
+
+/// What the node's threads share of its cluster.
+pub(crate) struct Cluster {
+    /// Fresh at every start of the process.
+    pub(crate) incarnation_id: [u8; 16],
+    pub(crate) raft_id: u64,
+    /// What its directory is called.
+    pub(crate) directory_id: [u8; 16],
+    /// What its disk says of the run before.
+    pub(crate) last_run: LastRun,
+    /// The first offset of the metadata log that was not there when this process began.
+    first_offset: Offset,
+    /// Where the configuration says that nodes are.
+    peers: BTreeMap<BrokerId, HostPort>,
+    events: mpsc::UnboundedSender<control::Event>,
+    inbox: Mutex<Option<Inbox>>,
+    /// Where the others are, by their ids in the Raft group.
+    members: RwLock<BTreeMap<u64, Member>>,
+    /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
+    known: Arc<ArcSwap<Image>>,
+    /// The voters and learners of the Raft group, as far as this node has applied them.
+    quorum: ArcSwap<Membership>,
+    /// Who leads the metadata, as far as this node knows: an id in the Raft group.
+    leader: watch::Sender<Option<u64>>,
+    /// True once the node is registered and knows what the cluster knows.
+    joined: watch::Sender<bool>,
+    /// Who is heard of, on the metadata leader.
+    sessions: Mutex<Sessions>,
+    /// A heartbeat came.
+    heard: Notify,
+    /// Which other members this node hears itself.
+    contacts: Mutex<Contacts>,
+    /// Nodes whose disks have too little free space to take records, as the metadata leader says.
+    shortages: Mutex<BTreeMap<BrokerId, Shortage>>,
+    /// More of the metadata has been applied here.
+    applied: watch::Sender<u64>,
+    /// How often this node has sent its clients away, because no metadata leader answered it.
+    pub(crate) dismissals: AtomicU32,
+    /// Who led the metadata, and for how long nobody did.
+    pub(crate) elections: Elections,
+    /// Whether the disk of this node answers.
+    pub(crate) disk: Arc<disk::DiskState>,
+}
+
+/// What the control thread begins with.
+struct Inbox {
+    events: mpsc::UnboundedReceiver<control::Event>,
+    outbox: mpsc::UnboundedReceiver<Message>,
+    listener: TcpListener,
+}
+
+/// Another member of the Raft group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Member {
+    pub(crate) node_id: BrokerId,
+    pub(crate) raft: HostPort,
+    /// Where it may be as well: what it said of itself and what the operator says can differ, and either may be the older.
+    pub(crate) also: Option<HostPort>,
+}
+
+/// A request to the metadata leader has no answer.
+#[derive(Debug)]
+pub(crate) struct Unanswered;
+
+impl Cluster {
+    /// `first_offset`: where the metadata log ends as it was found. `outbox`: what the Raft member says to others. `listener`: where they say it to this node.
+    pub(crate) fn new(
+        directory_id: [u8; 16],
+        last_run: LastRun,
+        first_offset: Offset,
+        peers: BTreeMap<BrokerId, HostPort>,
+        members: BTreeMap<u64, Member>,
+        outbox: mpsc::UnboundedReceiver<Message>,
+        listener: TcpListener,
+    ) -> Self {
+        let (events, receiver) = mpsc::unbounded_channel();
+        Cluster {
+            incarnation_id: chronik_runtime::ids::random_id(),
+            raft_id: raft_id(directory_id),
+            directory_id,
+            last_run,
+            first_offset,
+            peers,
+            events,
+            inbox: Mutex::new(Some(Inbox { events: receiver, outbox, listener })),
+            members: RwLock::new(members),
+            known: Arc::default(),
+            quorum: ArcSwap::default(),
+            leader: watch::Sender::new(None),
+            joined: watch::Sender::new(false),
+            sessions: Mutex::default(),
+            heard: Notify::new(),
+            contacts: Mutex::new(Contacts::since(Instant::now())),
+            shortages: Mutex::default(),
+            applied: watch::Sender::new(0),
+            dismissals: AtomicU32::new(0),
+            elections: Elections::default(),
+            disk: Arc::default(),
+        }
+    }
+
+    /// The brokers that the metadata knows, as members of the Raft group.
+    fn on_brokers(&self, image: &Image) {
+        let members = image.brokers().filter_map(|broker| {
+            let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == RAFT_ENDPOINT)?;
+            let recorded = HostPort { host: endpoint.host.clone(), port: endpoint.port };
+            // What a node says when it registers holds; but of one that has not registered since this process began, what the
+            // operator says now: nodes that have all moved would look for each other where nobody is.
+            // What was in the log at the start is of an earlier run, also where it is applied only now: an epoch is an offset there.
+            let is_old = broker.epoch < self.first_offset;
+            let said = self.peers.get(&broker.id).filter(|said| **said != recorded).cloned();
+            // Which is newer cannot always be told: of what others knew at the start, and this node hears only now, both are tried.
+            let (raft, also) = match said {
+                Some(said) if is_old => (said, Some(recorded)),
+                said => (recorded, said),
+            };
+            Some((broker.raft_id()?, Member { node_id: broker.id, raft, also }))
+        });
+        let members: BTreeMap<_, _> = members.collect();
+        // Nobody is known before the first word of the others; then what was heard at the founding holds.
+        if !members.is_empty() {
+            *self.members.write() = members;
+        }
+    }
+
+    /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
+    pub(crate) fn known(&self) -> Arc<Image> {
+        self.known.load_full()
+    }
+
+    /// Returns the voters and learners of the Raft group.
+    pub(crate) fn quorum(&self) -> Arc<Membership> {
+        self.quorum.load_full()
+    }
+
+    /// Notes the members after an entry was applied.
+    pub(crate) fn set_quorum(&self, quorum: Membership) {
+        self.quorum.store(Arc::new(quorum));
+    }
+
+    /// Returns whether a Raft message of the member came within `within`.
+    fn has_heard(&self, member: u64, within: Duration) -> bool {
+        self.contacts.lock().has_heard(member, within, Instant::now())
+    }
+
+    /// The node's number of a member.
+    pub(crate) fn node_of(&self, raft_id: u64) -> Option<BrokerId> {
+        self.members.read().get(&raft_id).map(|member| member.node_id)
+    }
+
+    /// How long ago a broker was heard of, on the metadata leader.
+    pub(crate) fn heard_ms_ago(&self, broker: BrokerId) -> Option<i64> {
+        let heard = self.sessions.lock().heard_at(broker)?;
+        i64::try_from(heard.elapsed().as_millis()).ok()
+    }
+
+    /// For how long the disk of a broker has not answered, as that broker tells everybody.
+    pub(crate) fn disk_silent_ms(&self, broker: BrokerId) -> Option<u64> {
+        let since = self.sessions.lock().disk_silent_since(broker, Instant::now())?;
+        u64::try_from(since.elapsed().as_millis()).ok()
+    }
+
+    /// This node's own knowledge of the node with that directory.
+    pub(crate) fn contact(&self, directory_id: [u8; 16], patience: Duration) -> Contact {
+        self.contacts.lock().contact(raft_id(directory_id), patience, Instant::now())
+    }
+
+    /// For how long this node has known of no metadata leader; none while it knows one.
+    pub(crate) fn leaderless(&self) -> Option<Duration> {
+        self.contacts.lock().leaderless(Instant::now())
+    }
+
+    /// Whether a node's disk has too little free space, as the metadata leader says.
+    pub(crate) fn shortage(&self, broker: BrokerId) -> Option<Shortage> {
+        self.shortages.lock().get(&broker).copied()
+    }
+
+    /// Whether this node leads the metadata, as far as it knows. One whose disk does not answer can decide nothing, and others do.
+    pub(crate) fn leads(&self) -> bool {
+        *self.leader.borrow() == Some(self.raft_id) && !self.disk.hangs()
+    }
+
+    /// The node that leads the metadata, as far as this one knows.
+    pub(crate) fn metadata_leader(&self, own_id: BrokerId) -> Option<BrokerId> {
+        let leader = (*self.leader.borrow())?;
+        if leader == self.raft_id { Some(own_id) } else { self.node_of(leader) }
+    }
+
+    /// Changes to true once the node is registered and knows what the cluster knows.
+    pub(crate) fn joined(&self) -> watch::Receiver<bool> {
+        self.joined.subscribe()
+    }
+
+    pub(crate) fn has_joined(&self) {
+        self.joined.send_replace(true);
+    }
+
+    /// More has been applied.
+    pub(crate) fn has_applied(&self, index: u64) {
+        self.applied.send_if_modified(|known| {
+            let more = index > *known;
+            *known = index.max(*known);
+            more
+        });
+    }
+
+    /// The next heartbeat has something to tell, and does not wait for its time.
+    pub(crate) fn hurry_heartbeat(&self) {
+        self.applied.send_modify(|_| {});
+    }
+
+    /// Returns once this node has applied `index`, or it takes too long.
+    pub(crate) async fn until_applied(&self, index: u64, patience: Duration) {
+        let mut applied = self.applied.subscribe();
+        // Late is not wrong: the answer that waits for this is true already.
+        let _ = tokio::time::timeout(patience, applied.wait_for(|known| *known >= index)).await;
+    }
+
+    /// The node wants to stop: returns once others lead in its place, or it takes too long.
+    pub(crate) async fn leave(&self) {
+        let (tell, told) = oneshot::channel();
+        if self.events.send(control::Event::Leave { tell }).is_ok() {
+            // The control thread has ended if there is no answer.
+            let _ = told.await;
+        }
+    }
+
+    /// Sends a client's request to the metadata leader, from any thread.
+    pub(crate) async fn forward(&self, request: ForwardRequest) -> Result<ForwardResponse, Unanswered> {
+        let (tell, told) = oneshot::channel();
+        self.events.send(control::Event::Forward { request, tell }).map_err(|_| Unanswered)?;
+        told.await.map_err(|_| Unanswered)
+    }
+
+    /// A block of producer ids from the metadata leader, from any thread.
+    pub(crate) async fn allocate_producer_ids(&self) -> Result<chronik_state::metadata::ProducerIdBlock, Unanswered> {
+        let (tell, told) = oneshot::channel();
+        self.events.send(control::Event::Allocate { tell }).map_err(|_| Unanswered)?;
+        told.await.map_err(|_| Unanswered)
+    }
+}
+
+/// How long a request between nodes may take.
+fn rpc_timeout(config: &ClusterConfig) -> Duration {
+    Duration::from_millis(config.rpc_timeout_ms)
+}

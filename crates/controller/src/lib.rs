@@ -1,0 +1,7 @@
+//! Keeps the metadata, and talks to the other nodes about it.
+
+pub(crate) mod cluster;
+pub(crate) mod dns;
+pub(crate) mod metadata;
+pub(crate) mod recover;
+pub(crate) mod versions;

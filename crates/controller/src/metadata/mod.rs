@@ -1,0 +1,416 @@
+//! What topics there are: the metadata log, the machine that decides upon it, and the image that everyone reads.
+//!
+//! A change is decided by [`Controller`] on the node that leads the metadata's Raft group, appended to the metadata log as one
+//! entry, and told once that entry is committed and applied. A single node is a group of one: the same code.
+
+mod changes;
+mod load;
+mod producer_ids;
+mod publish;
+mod snapshot;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use arc_swap::ArcSwap;
+use chronik_consensus::NotTaken;
+use chronik_log::disk::DiskCalls;
+use chronik_log::{Lsn, PartitionLog};
+use chronik_metadata_raft::{Applied, Change, MetadataRaft, MetadataRaftError};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::reactor::Position;
+use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
+use chronik_state::metadata::record::Record;
+use chronik_state::metadata::succession::NotFollowed;
+use chronik_state::metadata::{CHRONIK_VERSION, Controller, Decision, Image, LevelRange};
+use thiserror::Error;
+use tokio::sync::{MutexGuard, oneshot, watch};
+use tracing::info;
+
+use crate::controller::cluster::Cluster;
+use crate::kafka::net::reactor::Reactor;
+use crate::node::Node;
+pub(crate) use chronik_metadata_raft::offset_of;
+pub(crate) use chronik_state::metadata::members::raft_id;
+
+pub use load::LoadError;
+pub(crate) use load::{TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched, log_config};
+pub(crate) use producer_ids::NoProducerId;
+
+/// The node's view of the cluster's metadata.
+pub(crate) struct Metadata {
+    image: ArcSwap<Image>,
+    log: Arc<PartitionLog>,
+    /// Copies of what the Raft member says, for those who do not wait for it.
+    term: AtomicU64,
+    applied_index: AtomicU64,
+    applied_bytes: AtomicU64,
+    /// Writes of the files beside the metadata log.
+    disk_calls: Arc<DiskCalls>,
+    /// What the metadata log calls this process; −1 until it has been registered.
+    broker_epoch: AtomicI64,
+    /// One event at a time, with all that comes of it.
+    raft: tokio::sync::Mutex<MetadataRaft>,
+    /// Nobody else belongs to the group.
+    alone: bool,
+    /// This node only copies what its leader has decided.
+    follows: bool,
+    /// Changes with the image.
+    published: watch::Sender<()>,
+    /// Whether others on this node are told of changes: on one of several nodes only once it has been registered, for until
+    /// then what it knows may be old.
+    is_published: AtomicBool,
+    /// See [`Metadata::is_current`].
+    is_current: AtomicBool,
+    snapshots: snapshot::Snapshots,
+    producer_ids: producer_ids::ProducerIds,
+    commit_timeout: Duration,
+}
+
+/// See [`Metadata::reached`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Reached {
+    /// The newest term that is known.
+    pub(crate) term: LeaderEpoch,
+    /// The offset that the next record gets.
+    pub(crate) log_end_offset: Offset,
+    /// Everything below is committed.
+    pub(crate) high_watermark: Offset,
+}
+
+/// Why a change did not happen, or is not known to have.
+#[derive(Debug, Error)]
+pub(crate) enum SubmitError {
+    #[error("this node is not the metadata leader")]
+    NotController,
+    #[error("the metadata log does not accept changes at the moment: {0}")]
+    Busy(String),
+    #[error("the metadata leader has changed; the metadata shows whether the change was made")]
+    Lost,
+    #[error("not enough nodes confirmed the change in time; it may still be made")]
+    TimedOut,
+    #[error("the disk has too little free space (see `disk_reserve`): until there is more, topics and records can be deleted but not added")]
+    Full,
+    #[error("the node is stopping")]
+    NodeStops,
+    #[error("{READ_ONLY}")]
+    ReadOnly,
+}
+
+/// What clients of a follower are told that want to change something.
+pub(crate) const READ_ONLY: &str = "this node is a read-only follower: connect to its leader to write";
+
+impl From<NotTaken> for SubmitError {
+    fn from(error: NotTaken) -> Self {
+        match error {
+            NotTaken::NotLeader => SubmitError::NotController,
+            other => SubmitError::Busy(other.to_string()),
+        }
+    }
+}
+
+impl Metadata {
+    /// All that is committed and applied. It never changes; ask again for a newer one.
+    pub(crate) fn image(&self) -> Arc<Image> {
+        self.image.load_full()
+    }
+
+    /// Like [`Metadata::image`], without a write to memory that other threads use. Do not hold it across an `await`.
+    pub(crate) fn borrow_image(&self) -> arc_swap::Guard<Arc<Image>> {
+        self.image.load()
+    }
+
+    /// Tells whether the image has all changes from before the start of this process.
+    pub(crate) fn is_current(&self) -> bool {
+        self.is_current.load(Ordering::Acquire)
+    }
+
+    pub(crate) async fn until_current(&self) {
+        // The sender lives as long as `self`.
+        let _ = self.published().wait_for(|()| self.is_current()).await;
+    }
+
+    fn set_current(&self) {
+        if !self.is_current.swap(true, Ordering::AcqRel) {
+            self.published.send_replace(());
+        }
+    }
+
+    /// Changes whenever there is another image.
+    pub(crate) fn published(&self) -> watch::Receiver<()> {
+        self.published.subscribe()
+    }
+
+    /// At a start, before anything runs: where the brokers are that this node knows of.
+    pub(crate) fn introduce_brokers(&self, cluster: &Cluster) {
+        let raft = self.raft.try_lock().expect("nothing runs yet");
+        cluster.set_quorum(raft.member.membership());
+        cluster.on_image(raft.applied(), true);
+    }
+
+    /// Nothing happens in the Raft group on this node while this is held.
+    pub(crate) async fn quiet(&self) -> MutexGuard<'_, MetadataRaft> {
+        self.raft.lock().await
+    }
+
+    /// See [`Controller::may_stop`].
+    pub(crate) async fn may_stop(&self, broker: BrokerId) -> bool {
+        self.raft.lock().await.decider().is_some_and(|controller| controller.may_stop(broker))
+    }
+
+    /// See [`Controller::may_be_let_in`].
+    pub(crate) async fn may_be_let_in(&self, broker: BrokerId, epoch: i64, applied_offset: Offset) -> bool {
+        self.raft.lock().await.decider().is_some_and(|controller| controller.may_be_let_in(broker, epoch, applied_offset))
+    }
+
+    /// How far the metadata log has come.
+    pub(crate) fn reached(&self) -> Reached {
+        Reached {
+            term: self.term.load(Ordering::Relaxed) as LeaderEpoch,
+            log_end_offset: self.log.log_end_offset(),
+            high_watermark: self.log.high_watermark(),
+        }
+    }
+
+    /// The members of the metadata's Raft group, whether each votes, and the offset that each gets next, as far as this node knows: all of
+    /// them on the leader, only itself elsewhere.
+    pub(crate) async fn members(&self) -> Vec<(u64, bool, Offset)> {
+        let raft = self.raft.lock().await;
+        let (own, voters) = (raft.member.id(), raft.member.membership().voters);
+        let mut known = raft.member.matched();
+        if known.is_empty() {
+            known.push((own, raft.standing().last_index));
+        }
+        // Entries begin at 2: one that has none gets offset 0 next.
+        known.into_iter().map(|(id, index)| (id, voters.contains(&id), (offset_of(index) + 1).max(0))).collect()
+    }
+
+    /// The last entry that is applied here.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.applied_index.load(Ordering::Acquire)
+    }
+
+    /// The number of the write beside the metadata log that the disk has not answered yet; none if there is none.
+    pub(crate) fn open_disk_call(&self) -> Option<u64> {
+        self.disk_calls.open()
+    }
+
+    /// Which incarnation of the broker this process is; −1 until it has been registered.
+    pub(crate) fn broker_epoch(&self) -> i64 {
+        self.broker_epoch.load(Ordering::Acquire)
+    }
+
+    /// Decides, makes it durable on a majority, applies and publishes it, and only then answers.
+    pub(crate) async fn submit<R>(
+        &self,
+        reactor: &Reactor,
+        decide: impl FnOnce(&Controller) -> Decision<R>,
+    ) -> Result<R, SubmitError> {
+        self.submit_at(reactor, |controller, _| decide(controller)).await
+    }
+
+    /// As [`Metadata::submit`], for a decision that has to know which offset of the metadata log it gets.
+    pub(crate) async fn submit_at<R>(
+        &self,
+        reactor: &Reactor,
+        decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
+    ) -> Result<R, SubmitError> {
+        if self.follows { Err(SubmitError::ReadOnly) } else { self.decide(reactor, decide).await }
+    }
+
+    /// As [`Metadata::submit`], for a step of the reconciler. It gets the voters unless they are about to change.
+    pub(crate) async fn submit_step<R>(
+        &self,
+        reactor: &Reactor,
+        decide: impl FnOnce(&Controller, Option<&[u64]>) -> Decision<R>,
+    ) -> Result<R, SubmitError> {
+        let raft = self.raft.lock().await;
+        let voters = raft.quorum().map(|quorum| quorum.voters);
+        let decision = decide(raft.decider().ok_or(SubmitError::NotController)?, voters.as_deref());
+        if !decision.records.is_empty() {
+            self.commit(raft, reactor, &decision.records).await?;
+        }
+        Ok(decision.reply)
+    }
+
+    /// On a follower: what it knows becomes what its leader knows. On its disk when this returns, and its partitions are in their roles.
+    pub(crate) async fn copy(&self, reactor: &Reactor, leader: &Image) -> Result<Result<(), NotFollowed>, SubmitError> {
+        let (own, directory_id) = (reactor.node.config.node_id, reactor.node.directory_id);
+        let copied = self.decide(reactor, |controller, _| controller.copy(own, directory_id, leader)).await?;
+        Ok(copied.map(|()| self.set_current()))
+    }
+
+    async fn decide<R>(
+        &self,
+        reactor: &Reactor,
+        decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
+    ) -> Result<R, SubmitError> {
+        let raft = self.raft.lock().await;
+        let offset = offset_of(raft.next_index());
+        // Perhaps leader since a moment ago: what came before is being applied.
+        let decision = decide(raft.decider().ok_or(SubmitError::NotController)?, offset);
+        self.commit(raft, reactor, &decision.records).await?;
+        Ok(decision.reply)
+    }
+
+    /// Proposes `records`, releases the lock, and waits for their commit. Not generic, so that it is compiled once.
+    async fn commit(
+        &self,
+        mut raft: MutexGuard<'_, MetadataRaft>,
+        reactor: &Reactor,
+        records: &[Record],
+    ) -> Result<(), SubmitError> {
+        // What a follower copies is decided already, and makes room as often as not.
+        if !self.follows && reactor.node.storage.is_scarce() && records.iter().any(Record::can_wait_for_space) {
+            return Err(SubmitError::Full);
+        }
+        let (tell, committed) = oneshot::channel();
+        let proposed = Instant::now();
+        // Nobody listens any more where the client has gone.
+        let tell = move |is_it| _ = tell.send(is_it);
+        if records.is_empty() {
+            // Still it may have been decided upon what is not agreed on yet.
+            raft.when_agreed(tell);
+        } else {
+            raft.propose(records, tell)?;
+            self.settle(&mut raft, reactor).await?;
+        }
+        drop(raft);
+        match tokio::time::timeout(self.commit_timeout, committed).await {
+            Ok(Ok(true)) => {
+                reactor.node.metrics.metadata_commit.observe(proposed.elapsed());
+                Ok(())
+            }
+            Ok(Ok(false)) => Err(SubmitError::Lost),
+            // The Raft member is gone only with the node.
+            Ok(Err(_)) => Err(SubmitError::NodeStops),
+            Err(_) => Err(SubmitError::TimedOut),
+        }
+    }
+
+    /// An event of the Raft group, with all that comes of it.
+    pub(crate) async fn attend<R>(
+        &self,
+        reactor: &Reactor,
+        event: impl FnOnce(&mut MetadataRaft) -> R,
+    ) -> Result<R, SubmitError> {
+        let mut raft = self.raft.lock().await;
+        let outcome = event(&mut raft);
+        self.settle(&mut raft, reactor).await?;
+        Ok(outcome)
+    }
+
+    async fn settle(&self, raft: &mut MetadataRaft, reactor: &Reactor) -> Result<(), SubmitError> {
+        let node = &reactor.node;
+        let unfinished = Unfinished { node };
+        let sync = async |lsn: Lsn| {
+            reactor.until(Position { lsn, durable: true, needs_segments: false }).await.map_err(|_| MetadataRaftError::NodeStops)
+        };
+        let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(node, applied).await).await;
+        std::mem::forget(unfinished);
+        if self.alone {
+            raft.forget_entries();
+        }
+        let has_applied = raft.applied_index() != self.applied_index();
+        self.copy_from(raft);
+        if let Some(cluster) = &node.cluster {
+            if has_applied {
+                cluster.set_quorum(raft.member.membership());
+            }
+            let decides = raft.decider().is_some();
+            cluster.observe(raft.standing(), decides, raft.applied_index());
+        }
+        match settled {
+            Ok(()) => Ok(()),
+            Err(MetadataRaftError::NodeStops) => Err(SubmitError::NodeStops),
+            Err(error) => {
+                node.shutdown.fail(&error);
+                Err(SubmitError::NodeStops)
+            }
+        }
+    }
+
+    async fn take_in(&self, node: &Node, applied: Applied) {
+        let Applied { image, change, .. } = applied;
+        let _taking = matches!(change, Change::Whole).then(|| Installing { node, began: Instant::now() });
+        if let Change::Records(records) = &change {
+            self.look_at_level(node, records);
+        }
+        if let Some(cluster) = &node.cluster {
+            let has_brokers = |record: &Record| matches!(record, Record::Broker(_) | Record::UnregisterBroker(_));
+            let is_changed = match &change {
+                Change::Records(records) => records.iter().any(has_brokers),
+                Change::Whole => true,
+            };
+            cluster.on_image(&image, is_changed);
+            if image.broker(node.config.node_id).is_some_and(|own| own.directory_id != node.directory_id) {
+                // This directory is retired, and the node stops. It must not take the roles and the epoch of its successor.
+                return;
+            }
+            if !self.is_published.load(Ordering::Acquire) {
+                return self.take_in_first(node, cluster, image);
+            }
+        }
+        match change {
+            // A copy may lead anywhere, back as well.
+            Change::Records(records) if !self.follows => self.publish(node, image, &records).await,
+            _ => self.publish_whole(node, image),
+        }
+    }
+
+    fn look_at_level(&self, node: &Node, records: &[Record]) {
+        let Some(level) = records.iter().rev().find_map(Record::finalizes) else { return };
+        info!("{CHRONIK_VERSION} is finalized at level {level}");
+        if level < LevelRange::OURS.max {
+            self.snapshots.want();
+            node.upkeep.wake();
+        }
+    }
+
+    /// Before this process has been registered the node shows nothing of what it knows, and leads nothing: an old image could
+    /// make it lead, or delete partitions that were created since.
+    fn take_in_first(&self, node: &Node, cluster: &Cluster, image: Image) {
+        let own = image.broker(node.config.node_id).filter(|broker| broker.incarnation_id == cluster.incarnation_id);
+        let Some(epoch) = own.map(|broker| broker.epoch) else { return };
+        self.broker_epoch.store(epoch, Ordering::Release);
+        self.is_published.store(true, Ordering::Release);
+        self.publish_whole(node, image);
+        self.set_current();
+        cluster.has_joined();
+    }
+
+    fn copy_from(&self, raft: &MetadataRaft) {
+        self.term.store(raft.standing().term, Ordering::Relaxed);
+        self.applied_bytes.store(raft.applied_bytes(), Ordering::Relaxed);
+        self.applied_index.store(raft.applied_index(), Ordering::Release);
+    }
+}
+
+/// A leader's snapshot is being taken in.
+struct Installing<'a> {
+    node: &'a Node,
+    began: Instant,
+}
+
+impl Drop for Installing<'_> {
+    fn drop(&mut self) {
+        let snapshots = &self.node.metrics.snapshots;
+        snapshots.installed.add(1);
+        snapshots.apply.observe(self.began.elapsed());
+    }
+}
+
+/// A round of the Raft group that has begun and not ended. Whoever gives up here, by a panic or otherwise, leaves a node that
+/// knows something else than its log says: it must not go on.
+struct Unfinished<'a> {
+    node: &'a Node,
+}
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        self.node.shutdown.fail(&"a metadata change was written to the log but could not be applied; the next start applies it");
+    }
+}

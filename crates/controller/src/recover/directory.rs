@@ -1,0 +1,128 @@
+//! Reads and rewrites one surviving data directory.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use chronik_consensus::{Payload, SavedSnapshot};
+use chronik_log::disk::RealDisk;
+use chronik_log::vote::{self, Vote};
+use chronik_log::{Identity, PartitionLog, Storage, StorageError, StorageOptions, mark};
+use chronik_metadata_raft::{Journal, Saved, check_whole, decision, offset_of};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::LogId;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::members::Refusal;
+use chronik_state::metadata::members::recover::{LogEnd, Survivor};
+
+use super::RecoverError;
+use crate::controller::metadata::{directory_id, log_config};
+
+/// A data directory, locked until this is dropped.
+pub(super) struct Directory {
+    path: PathBuf,
+    identity: Identity,
+    storage: Arc<Storage>,
+    journal: Journal,
+    pub(super) snapshot: SavedSnapshot,
+    pub(super) survivor: Survivor,
+    /// The index of the snapshot of an interrupted recovery.
+    pub(super) mark: Option<u64>,
+}
+
+impl Directory {
+    pub(super) fn open(path: &Path) -> Result<Self, RecoverError> {
+        let identity = Identity::read_any(&RealDisk, path).map_err(failed(path))?;
+        let identity = identity.ok_or_else(|| RecoverError::NotFound(path.to_owned()))?;
+        // Closing writes all records to their segments, so that an operator can copy an unassigned log.
+        let options = StorageOptions { must_exist: true, logs_at_stop_max: usize::MAX, ..StorageOptions::new(path) };
+        let (storage, _) = match Storage::open(Arc::new(RealDisk), options, now_ms()) {
+            Err(StorageError::Locked { .. }) => {
+                let why = "a node or another command runs in it, or it is given twice";
+                let fix = "stop all nodes of the cluster, and give each directory once";
+                return Err(Refusal::new(format!("{} is in use", path.display()), why, fix).into());
+            }
+            opened => opened.map_err(failed(path))?,
+        };
+        let saved = chronik_metadata_raft::saved(&RealDisk, path).map_err(failed(path))?;
+        let Some(Saved { snapshot, .. }) = saved.filter(|_| !identity.founded_alone) else {
+            let what = format!("{} holds no metadata of a cluster", path.display());
+            let why = "it belongs to a single node, has never joined, or has lost its directory `metadata`";
+            return Err(Refusal::new(what, why, "leave it out; a single node starts without a recovery").into());
+        };
+        let journal = Journal::new(storage.create(LogId::METADATA, log_config()).map_err(failed(path))?);
+        let (image, last_entry) = replay(&snapshot, &journal, path)?;
+        let logs = storage.log_ids().into_iter().filter(|id| *id != LogId::METADATA).filter_map(|id| storage.log(id));
+        let survivor = Survivor {
+            id: identity.node_id,
+            directory_id: directory_id(&identity.directory_id),
+            cluster_id: identity.cluster_id.clone(),
+            image,
+            last_entry,
+            voters: snapshot.membership.voters.clone(),
+            logs: logs.map(|log| (log.id(), end_of(&log))).collect(),
+        };
+        let mark = mark::RECOVERS.peek(&RealDisk, path).map_err(failed(path))?.map(|index| index as u64);
+        Ok(Directory { path: path.to_owned(), identity, storage, journal, snapshot, survivor, mark })
+    }
+
+    /// Makes the logs durable on which the decision rests, and keeps the node from starting.
+    pub(super) fn begin(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
+        self.storage.sync_written().map_err(failed(&self.path))?;
+        mark::RECOVERS.leave(&RealDisk, &self.path, snapshot.index as i64).map_err(failed(&self.path))
+    }
+
+    pub(super) fn write_snapshot(&self, snapshot: &SavedSnapshot) -> Result<(), RecoverError> {
+        chronik_metadata_raft::snapshot::write(&RealDisk, &self.path, snapshot, false).map_err(failed(&self.path))
+    }
+
+    /// Makes all other files fit the snapshot. `metadata/committed` stays: a snapshot overrides a lower index.
+    pub(super) fn join(&self, snapshot: &SavedSnapshot, image: &Image) -> Result<(), RecoverError> {
+        let (path, id) = (&self.path, self.survivor.id);
+        // A leader below min.insync.replicas does not advance its high watermark by itself.
+        let led = image.partitions().filter(|(_, partition)| partition.eligible_leaders.contains(&id));
+        led.filter_map(|(log, _)| self.storage.log(log)).for_each(|log| log.note_high_watermark(log.log_end_offset()));
+        self.journal.begin_behind(snapshot.index).map_err(failed(path))?;
+        self.storage.close(now_ms()).map_err(failed(path))?;
+        vote::write(&RealDisk, path, Vote { term: snapshot.term, voted_for: 0 }).map_err(failed(path))?;
+        // A node that waited for the lost majority has left this mark, and would be refused as a stale directory.
+        mark::REGISTERS.take(&RealDisk, path).map_err(failed(path))?;
+        // After a crash the node would not stay the eligible leader of topics with chronik.sync=interval.
+        let epoch = image.broker(id).expect("a survivor is a member").epoch;
+        mark::CLEAN.leave(&RealDisk, path, epoch).map_err(failed(path))?;
+        let cluster_id = image.cluster_id().expect("a recovery names its cluster");
+        self.identity.join(&RealDisk, path, cluster_id).map_err(failed(path))
+    }
+
+    pub(super) fn finish(&self) -> Result<(), RecoverError> {
+        mark::RECOVERS.take(&RealDisk, &self.path).map(drop).map_err(failed(&self.path))
+    }
+}
+
+/// Applies all entries after the snapshot. Returns the image, with the term and the index of the last entry.
+fn replay(snapshot: &SavedSnapshot, journal: &Journal, path: &Path) -> Result<(Image, (u64, u64)), RecoverError> {
+    let mut image = decision::image(&snapshot.data).map_err(failed(path))?;
+    let (mut last_entry, first) = ((snapshot.term, snapshot.index), snapshot.index + 1);
+    // The log is older than the snapshot if the node stopped while it installed that.
+    if journal.next_index() <= first || journal.term_of(first).is_some_and(|term| term < snapshot.term) {
+        return Ok((image, last_entry));
+    }
+    check_whole(journal.log(), offset_of(first).max(0)).map_err(failed(path))?;
+    for entry in journal.read(first, now_ms()).map_err(failed(path))? {
+        if let Payload::Data(data) = &entry.payload {
+            decision::decode(data).map_err(failed(path))?.iter().for_each(|record| image.apply(record));
+        }
+        last_entry = (entry.term, entry.index);
+    }
+    Ok((image, last_entry))
+}
+
+/// An epoch in which the node led without writing does not count.
+fn end_of(log: &PartitionLog) -> LogEnd {
+    let offset = log.log_end_offset();
+    LogEnd { last_epoch: log.epoch_at(offset - 1), offset }
+}
+
+fn failed<E: Display>(path: &Path) -> impl FnOnce(E) -> RecoverError {
+    move |error| RecoverError::Disk { path: path.to_owned(), reason: error.to_string() }
+}

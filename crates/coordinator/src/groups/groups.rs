@@ -1,0 +1,143 @@
+//! The group coordinator of a node: the runtime of the group machines, and the cleanup after a topic is deleted.
+
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_state::group::{FetchedOffset, Groups};
+use chronik_state::ids::{LogId, Offset, PartitionIndex};
+use chronik_state::metadata::{Image, Topic};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::{OFFSETS, Runtime, Shard};
+use crate::kafka::net::reactor::Reactor;
+use crate::node::Node;
+
+/// The pause before a failed deletion of offsets is retried.
+const FORGET_AGAIN: Duration = Duration::from_secs(1);
+
+/// A deleted topic for which groups may still have offsets.
+struct Deleted {
+    topic: String,
+    partitions: Vec<PartitionIndex>,
+    /// The shards that are not cleaned yet, each with its log end at the deletion. Later commits belong to a new topic
+    /// with the same name.
+    ends: BTreeMap<LogId, Offset>,
+}
+
+/// All groups that this node coordinates.
+#[derive(Default)]
+pub(crate) struct Coordinator {
+    runtime: Runtime<Groups>,
+    deleted: Mutex<Vec<Deleted>>,
+    more_deleted: Notify,
+}
+
+impl Deref for Coordinator {
+    type Target = Runtime<Groups>;
+
+    fn deref(&self) -> &Runtime<Groups> {
+        &self.runtime
+    }
+}
+
+impl Coordinator {
+    /// Returns the numbers of the loaded groups for metrics, without waiting for a commit.
+    pub(crate) fn census(&self, with_committed: bool) -> Vec<GroupNumbers> {
+        let shards = self.shards();
+        let numbers = |groups: &Groups| -> Vec<GroupNumbers> {
+            let numbers = groups.census().map(|group| GroupNumbers {
+                group_id: group.group_id.to_owned(),
+                members: group.members,
+                type_and_state: [group.group_type.name(), group.state.name()],
+                generation_id: group.generation_id,
+                committed: if with_committed { groups.fetch_all_offsets(group.group_id) } else { Vec::new() },
+            });
+            numbers.collect()
+        };
+        let mut all: Vec<_> =
+            shards.iter().filter_map(|shard| shard.look(numbers).ok()).flat_map(|(found, _)| found).collect();
+        all.sort_by(|one, other| one.group_id.cmp(&other.group_id));
+        all
+    }
+
+    /// Schedules the deletion of the offsets of a deleted topic.
+    pub(crate) fn on_topic_deleted(&self, node: &Node, image: &Image, topic: &Topic) {
+        node.shares.cleanup.notify_one();
+        let partitions: Vec<PartitionIndex> = topic.partitions.iter().map(|(index, _)| *index).collect();
+        if &*topic.name == OFFSETS.name {
+            partitions.into_iter().for_each(|partition| self.resign(LogId { topic: topic.id, partition }));
+        } else {
+            let of_groups = image.topic(OFFSETS.name);
+            let ids = of_groups.iter().flat_map(|topic| {
+                topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index })
+            });
+            let ends = ids.filter_map(|id| Some((id, node.partitions.partition(id)?.log.log_end_offset()))).collect();
+            self.deleted.lock().push(Deleted { topic: topic.name.to_string(), partitions, ends });
+            self.more_deleted.notify_one();
+        }
+    }
+
+    /// Deletes the offsets of deleted topics for as long as the node runs.
+    pub(crate) async fn forget_topics(&self, reactor: &Rc<Reactor>) {
+        loop {
+            let mut deleted = std::mem::take(&mut *self.deleted.lock());
+            for gone in &mut deleted {
+                self.forget_topic(reactor, gone).await;
+            }
+            deleted.retain(|gone| !gone.ends.is_empty());
+            match deleted.is_empty() {
+                true => self.more_deleted.notified().await,
+                false => {
+                    self.deleted.lock().append(&mut deleted);
+                    tokio::time::sleep(FORGET_AGAIN).await;
+                }
+            }
+        }
+    }
+
+    async fn forget_topic(&self, reactor: &Rc<Reactor>, gone: &mut Deleted) {
+        for (id, before) in std::mem::take(&mut gone.ends) {
+            // The leader of a partition cleans it.
+            let Some(shard) = self.shard(reactor, id) else { continue };
+            if shard.partition.log.log_start_offset() >= before {
+                continue;
+            }
+            let is_told = self.load(reactor, &shard).await.is_ok_and(|()| {
+                let forget = |groups: &mut Groups| groups.on_partitions_deleted(&gone.topic, &gone.partitions, before);
+                let told = shard.tell(reactor, self.now_ms(), forget);
+                // The log may not have taken it.
+                let remembers = |groups: &Groups| groups.has_committed(&gone.topic, &gone.partitions, before);
+                told.is_ok() && shard.look(remembers).is_ok_and(|(remembers, _)| !remembers)
+            });
+            if !is_told {
+                gone.ends.insert(id, before);
+            }
+        }
+    }
+
+    /// Deletes the offsets of topics that were deleted before this shard was loaded.
+    pub(super) fn forget_unknown(&self, reactor: &Rc<Reactor>, shard: &Arc<Shard<Groups>>) {
+        let Ok((committed, end_offset)) = shard.look(Groups::committed_partitions) else { return };
+        // The image is read second: a later commit may belong to a topic that was just created.
+        let image = reactor.node.metadata.image();
+        for (topic, partitions) in committed.into_iter().filter(|(topic, _)| image.topic(topic).is_none()) {
+            let partitions: Vec<_> = partitions.into_iter().collect();
+            // If the shard has resigned, the next leader cleans it.
+            let _ = shard
+                .tell(reactor, self.now_ms(), |groups| groups.on_partitions_deleted(&topic, &partitions, end_offset));
+        }
+    }
+}
+
+/// See [`Coordinator::census`].
+pub(crate) struct GroupNumbers {
+    pub(crate) group_id: String,
+    pub(crate) members: usize,
+    pub(crate) type_and_state: [&'static str; 2],
+    pub(crate) generation_id: i32,
+    pub(crate) committed: Vec<(String, Vec<FetchedOffset>)>,
+}

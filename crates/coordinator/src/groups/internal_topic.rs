@@ -1,0 +1,101 @@
+//! The topics in which coordinators store their state. Each is created when a client first looks for its coordinator.
+
+use std::rc::Rc;
+
+use chronik_runtime::ids::random_id;
+use chronik_runtime::settings::Settings;
+use chronik_state::ids::{BrokerId, LogId, TopicId};
+use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, topic_name};
+use chronik_wire::ErrorCode;
+
+use super::runtime::partition_of;
+use crate::controller::cluster::forward::create_topics;
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::net::reactor::Reactor;
+
+pub(crate) struct InternalTopic {
+    pub(crate) name: &'static str,
+    /// Names the stored state in messages.
+    pub(crate) content: &'static str,
+    /// Tells whether the level of the cluster allows the topic.
+    pub(crate) is_allowed: fn(&Image) -> bool,
+    partitions: fn(&Settings) -> i32,
+    segment_bytes: fn(&Settings) -> u64,
+}
+
+pub(crate) const OFFSETS: InternalTopic = InternalTopic {
+    name: topic_name::CONSUMER_OFFSETS,
+    content: "consumer groups",
+    is_allowed: |_| true,
+    partitions: |settings| settings.offsets_topic_partitions,
+    segment_bytes: |settings| settings.offsets_topic_segment_bytes,
+};
+
+pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
+    name: topic_name::TRANSACTION_STATE,
+    content: "transactions",
+    is_allowed: Image::allows_transactions,
+    partitions: |settings| settings.transaction_topic_partitions,
+    segment_bytes: |settings| settings.transaction_topic_segment_bytes,
+};
+
+pub(crate) const SHARE_STATE: InternalTopic = InternalTopic {
+    name: topic_name::SHARE_GROUP_STATE,
+    content: "share groups",
+    is_allowed: Image::is_level_4,
+    partitions: |settings| settings.share_topic_partitions,
+    segment_bytes: |settings| settings.share_topic_segment_bytes,
+};
+
+impl InternalTopic {
+    /// In the order of the key types of FindCoordinator.
+    pub(crate) const ALL: &[InternalTopic] = &[OFFSETS, TRANSACTIONS, SHARE_STATE];
+
+    /// Creates the topic unless it exists.
+    pub(crate) async fn ensure(&self, reactor: &Rc<Reactor>) -> Result<(), Failure> {
+        let image = reactor.node.metadata.image();
+        if !(self.is_allowed)(&image) {
+            return Err(ErrorCode::UnsupportedVersion.into());
+        }
+        if image.topic(self.name).is_some() {
+            return Ok(());
+        }
+        let command = CreateTopics { topics: vec![self.creatable(&reactor.node.settings)], validate_only: false };
+        let mut errors = create_topics(reactor, &command).await?.into_iter().filter_map(Result::err);
+        errors.find(|error| error.code != ErrorCode::TopicAlreadyExists).map_or(Ok(()), Err)
+    }
+
+    /// Returns the partition that stores `key`, if the topic exists.
+    pub(crate) fn log_of(&self, image: &Image, key: &str) -> Option<LogId> {
+        let topic = image.topic(self.name)?;
+        Some(LogId { topic: topic.id, partition: partition_of(key, topic.partitions.len() as i32) })
+    }
+
+    /// Returns the coordinator of `key`, if its partition has a leader.
+    pub(crate) fn leader_of(&self, image: &Image, key: &str) -> Option<BrokerId> {
+        let index = self.log_of(image, key)?.partition;
+        Some(image.topic(self.name)?.partitions.get(&index)?.leader).filter(|leader| *leader >= 0)
+    }
+
+    fn creatable(&self, settings: &Settings) -> CreatableTopic {
+        let config = |name: &str, value: &str| (name.to_owned(), Some(value.to_owned()));
+        let mut configs = vec![
+            config("cleanup.policy", "compact"),
+            config("compression.type", "producer"),
+            config("segment.bytes", &(self.segment_bytes)(settings).to_string()),
+        ];
+        if self.name == topic_name::TRANSACTION_STATE {
+            // A coordinator that lacks a commit would abort the transaction in the partitions without a marker.
+            configs.push(config("unclean.leader.election.enable", "false"));
+        }
+        CreatableTopic {
+            name: self.name.to_owned(),
+            topic_id: TopicId(random_id()),
+            partitions: (self.partitions)(settings),
+            // The default of the cluster.
+            replication_factor: -1,
+            assignments: Vec::new(),
+            configs,
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! A share fetch: waits until the member can lock records in the partitions of its session.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_runtime::turn::Turns;
+use chronik_state::ids::LogId;
+use chronik_wire::ErrorCode;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use super::find_led;
+use super::group::{LedShare, RETRY_PAUSE};
+use super::read::Reader;
+pub(crate) use super::read::{Budget, Delivery};
+use super::session::Session;
+use crate::kafka::dispatch::Gone;
+use crate::kafka::dispatch::errors::Failure;
+use crate::replica::partition::Waiter;
+
+/// How long a fetch waits for the coordinators before it serves the share partitions that are loaded.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The partitions that have records or an error.
+pub(crate) type Deliveries = BTreeMap<LogId, Result<Delivery, Failure>>;
+
+/// One fetch. The index of a partition in `ids` is its number for the waiter.
+pub(crate) struct Fetch<'a> {
+    session: &'a Session,
+    ids: &'a [LogId],
+    budget: Budget,
+    waiter: Arc<Waiter>,
+    /// The share partitions that wake `waiter`, each with the bytes that were last available in it.
+    watched: BTreeMap<usize, (Arc<LedShare>, usize)>,
+    deliveries: Deliveries,
+    /// A fetch that had to load partitions returns records of only one, as it usually does in Kafka. The first member of
+    /// a starting group then leaves work for the others.
+    has_loaded: bool,
+    turns: Turns,
+}
+
+impl<'a> Fetch<'a> {
+    pub(crate) fn new(session: &'a Session, ids: &'a [LogId], budget: Budget) -> Self {
+        let waiter = Arc::new(Waiter::of_partitions(ids.len()));
+        Fetch {
+            session,
+            ids,
+            budget,
+            waiter,
+            watched: BTreeMap::new(),
+            deliveries: Deliveries::new(),
+            has_loaded: false,
+            turns: Turns::default(),
+        }
+    }
+
+    /// Returns when records are locked, a leader has changed, or `deadline` has passed. Before the deadline, records are
+    /// locked only if `bytes_min` are available. A share partition that cannot be loaded yet counts as empty.
+    pub(crate) async fn run(mut self, bytes_min: usize, deadline: Instant, gone: &Gone) -> Deliveries {
+        let mut stopping = self.session.reactor.node.shutdown.stopping();
+        let mut abandoned = pin!(async {
+            tokio::select! {
+                () = gone.wait() => {}
+                _ = stopping.wait_for(|stopping| *stopping) => {}
+            }
+        });
+        let mut changed: Vec<usize> = (0..self.ids.len()).collect();
+        loop {
+            let unloaded = tokio::select! {
+                biased;
+                () = &mut abandoned => break,
+                unloaded = self.prepare(&changed) => unloaded,
+            };
+            let is_due = Instant::now() >= deadline || self.has_urgent_error() || !self.session.is_open();
+            if bytes_min <= 1 {
+                self.acquire(changed).await;
+            } else if is_due || self.available_bytes(&changed, bytes_min).await >= bytes_min {
+                self.acquire(self.watched.keys().copied().collect()).await;
+            }
+            if is_due || !self.budget.is_unused {
+                break;
+            }
+            let wake = if unloaded.is_empty() { deadline } else { deadline.min(Instant::now() + RETRY_PAUSE) };
+            tokio::select! {
+                () = &mut abandoned => break,
+                () = sleep_until(wake) => {}
+                () = self.waiter.notified() => {}
+            }
+            changed = [unloaded, self.waiter.take_changed()].concat();
+            changed.sort_unstable();
+            changed.dedup();
+        }
+        std::mem::take(&mut self.deliveries)
+    }
+
+    /// Loads and watches the partitions. Returns those that are not loaded afterwards.
+    async fn prepare(&mut self, numbers: &[usize]) -> Vec<usize> {
+        let unloaded = self.watch_all(numbers).await;
+        if !unloaded.is_empty() {
+            self.has_loaded = true;
+            let Session { group, reactor, .. } = self.session;
+            let ids: Vec<LogId> = unloaded.iter().map(|number| self.ids[*number]).collect();
+            if timeout(LOAD_TIMEOUT, group.load(reactor, &ids)).await.ok().flatten().is_none() {
+                tracing::debug!(group = group.id, "share partitions cannot be loaded: a coordinator is unavailable");
+            }
+        }
+        self.watch_all(&unloaded).await
+    }
+
+    async fn watch_all(&mut self, numbers: &[usize]) -> Vec<usize> {
+        let mut unloaded = Vec::new();
+        for &number in numbers {
+            let id = self.ids[number];
+            self.unwatch(number);
+            if let Err(failure) = find_led(&self.session.reactor.node, id) {
+                self.deliveries.insert(id, Err(failure));
+            } else if let Some(led) = self.session.group.ready(id) {
+                led.partition.wait(&self.waiter, number);
+                led.waiters.add(&self.waiter, number);
+                self.watched.insert(number, (led, 0));
+            } else {
+                unloaded.push(number);
+            }
+            self.turns.step().await;
+        }
+        unloaded
+    }
+
+    fn unwatch(&mut self, number: usize) {
+        if let Some((led, _)) = self.watched.remove(&number) {
+            led.partition.stop_waiting(&self.waiter, number);
+            led.waiters.remove(&self.waiter, number);
+        }
+    }
+
+    fn has_urgent_error(&self) -> bool {
+        let mut failures = self.deliveries.values().filter_map(|result| result.as_ref().err());
+        self.deliveries.len() == self.ids.len()
+            || failures.any(|failure| failure.code == ErrorCode::NotLeaderOrFollower)
+    }
+
+    async fn available_bytes(&mut self, changed: &[usize], bytes_min: usize) -> usize {
+        for number in changed {
+            if let Some((led, bytes)) = self.watched.get_mut(number) {
+                *bytes = Reader { session: self.session, led }.available_bytes(bytes_min);
+            }
+            self.turns.step().await;
+        }
+        self.watched.values().map(|(_, bytes)| bytes).sum()
+    }
+
+    async fn acquire(&mut self, numbers: Vec<usize>) {
+        for (led, _) in numbers.iter().filter_map(|number| self.watched.get(number)) {
+            if self.budget.records == 0 || self.budget.bytes == 0 || (self.has_loaded && !self.budget.is_unused) {
+                break;
+            }
+            match (Reader { session: self.session, led }).acquire(&mut self.budget, &mut self.turns).await {
+                Ok(delivery) if delivery.acquired.is_empty() => {}
+                Ok(delivery) => {
+                    led.partition.traffic().bytes_out.add(delivery.records.len() as u64);
+                    self.session.reactor.metrics().given(delivery.records.len() as u64);
+                    self.deliveries.insert(led.partition.id, Ok(delivery));
+                }
+                Err(error) => _ = self.deliveries.insert(led.partition.id, Err(error.into())),
+            }
+            self.turns.step().await;
+        }
+    }
+}
+
+impl Drop for Fetch<'_> {
+    fn drop(&mut self) {
+        while let Some((&number, _)) = self.watched.last_key_value() {
+            self.unwatch(number);
+        }
+    }
+}

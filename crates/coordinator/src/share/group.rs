@@ -1,0 +1,183 @@
+//! The share partitions of one group on this node: their changes, the writes to the share coordinator, and the task that
+//! lets locks expire.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use chronik_runtime::clock::steady_ms;
+use chronik_runtime::turn::Turns;
+use chronik_state::ids::LogId;
+use chronik_state::share::store::{Command, Entry, Epochs};
+use chronik_state::share::{Counts, SharePartition};
+use parking_lot::Mutex;
+
+use super::coordinator::{self, Query};
+use crate::kafka::net::reactor::Reactor;
+use crate::node::Node;
+use crate::replica::partition::{Partition, Waiters};
+
+/// How long a write is retried. Longer than a failover of the coordinator, shorter than the request timeout of clients.
+const STORE_TIMEOUT: Duration = Duration::from_secs(15);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The longest pause between two rounds of maintenance. No lock is shorter.
+const MAINTENANCE_INTERVAL_MS: i64 = 1_000;
+
+/// A share group that has sessions on this node, or changes that are not stored yet.
+pub(super) struct LocalGroup {
+    pub(super) id: String,
+    pub(super) partitions: Mutex<BTreeMap<LogId, Arc<LedShare>>>,
+    /// Held while share partitions are loaded.
+    pub(super) loading: tokio::sync::Mutex<()>,
+}
+
+/// A share partition for one leadership of this node.
+pub(super) struct LedShare {
+    pub(super) partition: Arc<Partition>,
+    pub(super) epochs: Epochs,
+    pub(super) machine: Mutex<SharePartition>,
+    /// The fetches that wait for a release, or for room for more records in flight.
+    pub(super) waiters: Waiters,
+    /// Set when a session adds the partition: an operator may have reset the group while it had no members.
+    pub(super) needs_check: AtomicBool,
+    stored_version: AtomicU64,
+    is_fenced: AtomicBool,
+}
+
+impl LocalGroup {
+    pub(super) fn new(id: &str) -> Arc<Self> {
+        Arc::new(LocalGroup { id: id.into(), partitions: Mutex::default(), loading: Default::default() })
+    }
+
+    /// Returns the share partition if it is loaded and valid.
+    pub(super) fn led(&self, id: LogId) -> Option<Arc<LedShare>> {
+        let led = self.partitions.lock().get(&id).cloned();
+        led.filter(|led| led.is_valid())
+    }
+
+    pub(super) fn all(&self) -> Vec<Arc<LedShare>> {
+        self.partitions.lock().values().cloned().collect()
+    }
+
+    /// Writes the changes of `shares` to the share coordinator. [`LedShare::has_stored`] tells the outcome.
+    pub(super) async fn store(&self, reactor: &Rc<Reactor>, shares: &[Arc<LedShare>]) {
+        let attempts = async {
+            while !self.try_store(reactor, shares).await && !reactor.node.shutdown.is_stopping() {
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        };
+        if tokio::time::timeout(STORE_TIMEOUT, attempts).await.is_err() {
+            tracing::warn!(
+                group = self.id,
+                "acknowledgements cannot be stored: check the leaders, replicas and disk space of __share_group_state"
+            );
+        }
+    }
+
+    /// Returns false if the coordinator did not answer.
+    async fn try_store(&self, reactor: &Rc<Reactor>, shares: &[Arc<LedShare>]) -> bool {
+        let (mut commands, mut written) = (Vec::new(), Vec::new());
+        for led in shares.iter().filter(|led| led.is_dirty()) {
+            let machine = led.machine.lock();
+            commands.push((led.partition.id, Command::Write { epochs: led.epochs, progress: machine.progress() }));
+            written.push((led, machine.version()));
+        }
+        if commands.is_empty() {
+            return true;
+        }
+        let Ok(entries) = coordinator::ask(reactor, &self.id, &Query::Run(commands)).await else { return false };
+        for (led, version) in written {
+            if led.confirm(entries.get(&led.partition.id)) {
+                led.stored_version.fetch_max(version, Ordering::AcqRel);
+            }
+        }
+        true
+    }
+
+    /// Lets locks expire and stores the changes that no request waits for. Ends with the group's last session.
+    pub(super) async fn maintain(self: Arc<Self>, reactor: Rc<Reactor>) {
+        let node = &reactor.node;
+        while !node.shutdown.is_stopping() && !self.retire(node) {
+            self.partitions.lock().retain(|_, led| led.is_valid());
+            let (shares, settings, mut turns) = (self.all(), node.share_group_settings(&self.id), Turns::default());
+            let mut wake_ms = steady_ms() + MAINTENANCE_INTERVAL_MS;
+            for led in &shares {
+                let deadline_ms = led.change(node, |machine| {
+                    machine.expire_locks(&settings, steady_ms());
+                    machine.next_deadline_ms()
+                });
+                wake_ms = wake_ms.min(deadline_ms.unwrap_or(wake_ms));
+                turns.step().await;
+            }
+            self.store(&reactor, &shares).await;
+            drop(shares);
+            let pause = Duration::from_millis((wake_ms - steady_ms()).max(0).unsigned_abs());
+            tokio::time::sleep(pause.max(RETRY_PAUSE)).await;
+        }
+    }
+
+    /// Removes the group from the node if it has no sessions, no requests in progress and nothing to store.
+    fn retire(self: &Arc<Self>, node: &Node) -> bool {
+        let mut registry = node.shares.registry.lock();
+        // Two references belong to the registry and to this task. Requests get theirs under the lock of the registry.
+        let is_unused = registry.sessions.count_of(&self.id) == 0 && Arc::strong_count(self) == 2;
+        is_unused && !self.all().iter().any(|led| led.is_dirty()) && registry.groups.remove(&self.id).is_some()
+    }
+}
+
+impl LedShare {
+    pub(super) fn new(partition: Arc<Partition>, entry: &Entry) -> Arc<Self> {
+        Arc::new(LedShare {
+            partition,
+            epochs: entry.epochs,
+            machine: Mutex::new(SharePartition::restore(&entry.progress)),
+            waiters: Waiters::default(),
+            needs_check: AtomicBool::new(false),
+            stored_version: AtomicU64::new(0),
+            is_fenced: AtomicBool::new(false),
+        })
+    }
+
+    /// Runs an event on the machine, counts its records, and wakes the waiting fetches if a delivery has ended.
+    pub(super) fn change<T>(&self, node: &Node, event: impl FnOnce(&mut SharePartition) -> T) -> T {
+        let mut machine = self.machine.lock();
+        let version = machine.version();
+        machine.skip_to(self.partition.start_offset());
+        let result = event(&mut machine);
+        let (has_changed, counts) = (machine.version() != version, machine.take_counts());
+        drop(machine);
+        if has_changed {
+            self.waiters.wake_all();
+        }
+        if counts != Counts::default() {
+            *node.shares.counts.lock() += counts;
+        }
+        result
+    }
+
+    /// Compares the epochs with the coordinator's entry. If they differ, the share partition has to be loaded again.
+    pub(super) fn confirm(&self, stored: Option<&Entry>) -> bool {
+        let is_same = stored.is_some_and(|stored| stored.epochs == self.epochs);
+        if !is_same {
+            self.is_fenced.store(true, Ordering::Release);
+            self.waiters.wake_all();
+        }
+        is_same
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        !self.is_fenced.load(Ordering::Acquire) && self.partition.leads_since(self.epochs.leader)
+    }
+
+    /// True if the changes up to this version of the machine are committed.
+    pub(super) fn has_stored(&self, version: u64) -> bool {
+        self.stored_version.load(Ordering::Acquire) >= version
+    }
+
+    fn is_dirty(&self) -> bool {
+        let version = self.machine.lock().version();
+        !self.has_stored(version) && self.is_valid()
+    }
+}

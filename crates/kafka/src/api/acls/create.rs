@@ -1,0 +1,57 @@
+//! CreateAcls (key 30). Versions 1 to 3. An invalid ACL fails alone; the others are created together.
+
+use chronik_state::access::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use chronik_wire::messages::create_acls_request::AclCreation;
+use chronik_wire::messages::create_acls_response::AclCreationResult;
+use chronik_wire::messages::{CreateAclsRequest, CreateAclsResponse};
+use chronik_wire::{ErrorCode, StrBytes, message};
+
+use super::{check_enabled, known};
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request};
+
+serves!(CreateAcls, Cluster(Alter));
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: CreateAclsRequest = request.decode_large().await?;
+    let results = create(&request, &body.creations).await;
+    let results = results.unwrap_or_else(|failure| vec![result(Some(failure)); body.creations.len()]);
+    request.reply_large(message!(CreateAclsResponse { results }), body.creations.len()).await
+}
+
+fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let body: CreateAclsRequest = request.decode()?;
+    let results = vec![result(Some(ErrorCode::ClusterAuthorizationFailed.into())); body.creations.len()];
+    request.reply(&message!(CreateAclsResponse { results }))
+}
+
+async fn create(request: &Request<'_>, creations: &[AclCreation]) -> Result<Vec<AclCreationResult>, Failure> {
+    check_enabled(request)?;
+    let parsed: Vec<_> = creations.iter().map(parse).collect();
+    let valid: Vec<&Acl> = parsed.iter().flatten().collect();
+    request.node().metadata.submit(request.reactor, |controller| controller.create_acls(&valid)).await??;
+    for acl in valid {
+        tracing::info!(acl = acl.to_string(), by = request.access().principal(), "ACL created");
+    }
+    Ok(parsed.into_iter().map(|parsed| result(parsed.err())).collect())
+}
+
+fn parse(sent: &AclCreation) -> Result<Acl, Failure> {
+    let acl = Acl {
+        principal: sent.principal.to_string(),
+        resource_type: known("resource type", sent.resource_type, ResourceType::from_code)?,
+        pattern_type: known("pattern type", sent.resource_pattern_type, PatternType::from_code)?,
+        name: sent.resource_name.to_string(),
+        host: sent.host.to_string(),
+        operation: known("operation", sent.operation, Operation::from_code)?,
+        permission: known("permission type", sent.permission_type, Permission::from_code)?,
+    };
+    acl.validate()?;
+    Ok(acl)
+}
+
+fn result(failure: Option<Failure>) -> AclCreationResult {
+    let Failure { code, message } = failure.unwrap_or(ErrorCode::None.into());
+    message!(AclCreationResult { error_code: code.code(), error_message: message.map(StrBytes::from) })
+}

@@ -1,0 +1,116 @@
+//! What the config APIs share: the layers in which configs stand, and whom a request means by a resource.
+
+use chronik_state::metadata::configs::{
+    ConfigDescription, ConfigMap, describe_topic, validate_client_match, without_effect,
+};
+use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
+use chronik_state::metadata::{Image, MetadataError, topic_name};
+use chronik_wire::{ErrorCode, StrBytes};
+use tracing::warn;
+
+use super::matching::on_pattern_thread;
+use crate::controller::metadata::SubmitError;
+use crate::coordinator::pattern::Pattern;
+use crate::kafka::dispatch::Request;
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::errors::Failure;
+use crate::node::Node;
+
+/// Kafka's numbers of resources that carry configs (`ConfigResource.Type`).
+pub(crate) mod resource {
+    pub(crate) const TOPIC: i8 = 2;
+    pub(crate) const BROKER: i8 = 4;
+    pub(crate) const BROKER_LOGGER: i8 = 8;
+    pub(crate) const CLIENT_METRICS: i8 = 16;
+    pub(crate) const GROUP: i8 = 32;
+    /// All of them, in Kafka's order.
+    pub(crate) const KINDS: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
+}
+
+/// All configs of a topic that itself has `configs`.
+pub(crate) fn topic_configs(node: &Node, image: &Image, configs: &ConfigMap) -> Vec<ConfigDescription> {
+    let name = node.config.node_id.to_string();
+    describe_topic(configs, node.live.load().layers(image, &name))
+}
+
+/// Returns the resource whose ACLs protect these configs.
+pub(crate) fn acl_resource(kind: i8, name: &str) -> Resource<'_> {
+    match kind {
+        resource::TOPIC => Resource::Topic(name),
+        resource::GROUP => Resource::Group(name),
+        _ => Resource::Cluster,
+    }
+}
+
+/// The resource whose configs a request wants to change. `configs` are the names and values in the request.
+pub(crate) async fn alterable<'a>(
+    request: &Request<'_>,
+    kind: i8,
+    name: &str,
+    mut configs: impl Iterator<Item = (&'a StrBytes, &'a Option<StrBytes>)>,
+) -> Result<ConfigResource, Failure> {
+    request.check(Operation::AlterConfigs, acl_resource(kind, name))?;
+    let kind = match kind {
+        resource::TOPIC => check_topic_name(name).map(|()| ConfigResourceKind::Topic),
+        resource::BROKER => check_broker_name(request.node(), name).map(|()| ConfigResourceKind::Broker),
+        resource::CLIENT_METRICS => {
+            let conditions = configs.find(|(name, _)| name.as_str() == "match").and_then(|(_, value)| value.clone());
+            check_patterns(conditions.unwrap_or_default()).await.map(|()| ConfigResourceKind::ClientMetrics)
+        }
+        resource::GROUP => Ok(ConfigResourceKind::Group),
+        other => Err(invalid_request(format!("Unknown resource type {other}"))),
+    };
+    Ok(ConfigResource { kind: kind?, name: name.to_owned() })
+}
+
+/// Says in the log which of the configs that were just set on `resource` change nothing.
+pub(crate) fn tell_without_effect<'a>(kind: i8, resource: &str, names: impl Iterator<Item = &'a str>) {
+    for name in names {
+        if let Some(documentation) = without_effect(kind == resource::TOPIC, name) {
+            warn!(resource, config = name, "a configuration key without effect was set: {documentation}");
+        }
+    }
+}
+
+/// What was refused before anything was decided, and what the decision says of the others, in the order of the request.
+pub(crate) fn merge(
+    refused: Vec<Option<Failure>>,
+    altered: Result<Vec<Result<(), MetadataError>>, SubmitError>,
+) -> Vec<Result<(), Failure>> {
+    let (mut results, undecided) = match altered {
+        Ok(results) => (results.into_iter(), None),
+        Err(error) => (Vec::new().into_iter(), Some(Failure::from(error))),
+    };
+    let mut decided = || match &undecided {
+        Some(failure) => Err(failure.clone()),
+        None => results.next().expect("one result for each that was not refused").map_err(Failure::from),
+    };
+    refused.into_iter().map(|refused| refused.map_or_else(&mut decided, Err)).collect()
+}
+
+async fn check_patterns(conditions: StrBytes) -> Result<(), Failure> {
+    let check = move |_| validate_client_match(&conditions, |pattern| Pattern::compile(pattern).is_ok());
+    Ok(on_pattern_thread(check).await?)
+}
+
+fn check_topic_name(name: &str) -> Result<(), Failure> {
+    match name {
+        "" => Err(invalid_request("Default topic resources are not allowed.".to_owned())),
+        _ => Ok(topic_name::validate(name)?),
+    }
+}
+
+/// Empty for all brokers, else the number of one. Clients ask the one they mean, which passes it on to whoever leads the metadata.
+fn check_broker_name(node: &Node, name: &str) -> Result<(), Failure> {
+    let own = node.config.node_id;
+    match name.parse::<i32>() {
+        _ if name.is_empty() => Ok(()),
+        Ok(id) if id == own || node.metadata.image().broker(id).is_some() => Ok(()),
+        Ok(_) => Err(invalid_request(format!("Unexpected broker id, expected {own}, but received {name}"))),
+        Err(_) => Err(invalid_request(format!("Node id must be an integer, but it is: {name}"))),
+    }
+}
+
+fn invalid_request(text: String) -> Failure {
+    Failure { code: ErrorCode::InvalidRequest, message: Some(text) }
+}

@@ -1,0 +1,161 @@
+//! CreateTopics (key 19). Versions 2 to 7.
+//!
+//! Each topic for itself: what is wrong with one does not touch the others. A name that stands twice in a request is refused
+//! once, for all its places. The answer comes when the topics are on disk and can be used; `validate_only` gives the same
+//! answer without creating anything. From version 5 on it tells what was created, with the configs that hold (KIP-525),
+//! and from version 7 on the topic's id (KIP-516).
+//!
+//! Errors: INVALID_TOPIC_EXCEPTION, TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR,
+//! INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, INVALID_REQUEST, POLICY_VIOLATION (more than 10,000 partitions a request).
+
+use std::collections::BTreeSet;
+
+use chronik_runtime::ids::random_id;
+use chronik_runtime::turn::{DECIDED_TOGETHER, Turns};
+use chronik_state::ids::TopicId;
+use chronik_state::metadata::{
+    CreatableTopic, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation, topic_name,
+};
+use chronik_wire::messages::create_topics_request::CreatableTopic as Asked;
+use chronik_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
+use chronik_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
+use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
+
+use super::configs::topic_configs;
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::quota::mutations::Mutations;
+
+serves!(CreateTopics, InHandler);
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let mut body: CreateTopicsRequest = request.decode_large().await?;
+    let denied: Vec<_> =
+        body.topics.extract_if(.., |topic| request.access().check_create_topic(&topic.name).is_err()).collect();
+    let command = CreateTopics { topics: body.topics.iter().map(wanted).collect(), validate_only: body.validate_only };
+    let mut mutations = Mutations::of(&request);
+    let mut turns = Turns::default();
+    let results = create(&request, &command, &mut mutations, &mut turns).await;
+    let (mut answered, mut topics) = (BTreeSet::new(), Vec::new());
+    let denied = denied.iter().map(|topic| (topic, Err(ErrorCode::TopicAuthorizationFailed.into())));
+    for (topic, result) in body.topics.iter().zip(results).chain(denied) {
+        if answered.insert(topic.name.clone()) {
+            topics.push(match result {
+                Ok(created) => success(&request, &topic.name, created),
+                Err(failure) => refused(&topic.name, hide_collision(&request, &topic.name, failure)),
+            });
+        }
+        turns.step().await;
+    }
+    // Each has all of its configs with it.
+    let configs = topics.iter().flat_map(|topic| &topic.configs).map(Vec::len).sum();
+    request
+        .reply_large(message!(CreateTopicsResponse { topics, throttle_time_ms: mutations.throttle_time_ms() }), configs)
+        .await
+}
+
+/// One result for each topic. An error of the metadata ends the request: the rest fails for the same reason.
+async fn create(
+    request: &Request<'_>,
+    command: &CreateTopics,
+    mutations: &mut Mutations<'_>,
+    turns: &mut Turns,
+) -> Vec<Result<CreatedTopic, Failure>> {
+    let mut results = Vec::with_capacity(command.topics.len());
+    let mut creation = TopicCreation::of(command);
+    while results.len() < command.topics.len() {
+        let rest = &command.topics[results.len()..];
+        let part = &rest[..decided_together(rest)];
+        let metadata = &request.node().metadata;
+        match metadata
+            .submit(request.reactor, |controller| mutations.limit(controller, creation.decide(controller, part)))
+            .await
+        {
+            Ok(created) => results.extend(created.into_iter().map(|result| result.map_err(Failure::from))),
+            Err(error) => results.resize(command.topics.len(), Err(Failure::from(error))),
+        }
+        turns.end().await;
+    }
+    results
+}
+
+/// How many of the topics one decision takes: at least one, however large it is.
+fn decided_together(topics: &[CreatableTopic]) -> usize {
+    let mut partitions = 0;
+    let fits = |topic: &&CreatableTopic| {
+        partitions += topic.assignments.len().max(topic.partitions.max(1) as usize);
+        partitions <= DECIDED_TOGETHER
+    };
+    topics.iter().take_while(fits).count().max(1)
+}
+
+fn wanted(topic: &Asked) -> CreatableTopic {
+    let assignments = topic.assignments.iter().map(|assignment| PartitionAssignment {
+        partition: assignment.partition_index,
+        replicas: assignment.broker_ids.clone(),
+    });
+    let configs = topic
+        .configs
+        .iter()
+        .map(|config| (config.name.as_str().to_owned(), config.value.as_ref().map(|value| value.as_str().to_owned())));
+    CreatableTopic {
+        name: topic.name.as_str().to_owned(),
+        topic_id: TopicId(random_id()),
+        partitions: topic.num_partitions,
+        replication_factor: topic.replication_factor,
+        assignments: assignments.collect(),
+        configs: configs.collect(),
+    }
+}
+
+fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> CreatableTopicResult {
+    let mut result =
+        message!(CreatableTopicResult { name: name.clone(), error_message: None, configs: Some(Vec::new()) });
+    if !request.access().allows(Operation::DescribeConfigs, Resource::Topic(name)) {
+        result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
+    } else if request.version() >= 5 {
+        result.num_partitions = created.partitions;
+        result.replication_factor = created.replication_factor;
+        let configs = topic_configs(request.node(), &request.node().metadata.image(), &created.configs);
+        result.configs = Some(
+            configs
+                .into_iter()
+                .map(|config| {
+                    message!(CreatableTopicConfigs {
+                        name: config.name.into(),
+                        value: config.value.map(StrBytes::from),
+                        read_only: config.read_only,
+                        config_source: config.source.code(),
+                        is_sensitive: config.sensitive,
+                    })
+                })
+                .collect(),
+        );
+    }
+    if request.version() >= 7 {
+        result.topic_id = Uuid::from_bytes(created.topic_id.0);
+    }
+    result
+}
+
+/// Removes the name of a colliding topic from the message if the client may not describe that topic.
+pub(super) fn hide_collision(request: &Request<'_>, name: &str, mut failure: Failure) -> Failure {
+    let collision = failure.message.as_deref().and_then(|message| message.split_once(topic_name::COLLIDES_WITH));
+    if failure.code == ErrorCode::InvalidTopicException
+        && collision.is_some_and(|(_, other)| !request.access().sees_topic(other))
+    {
+        failure.message = Some(format!("The topic name '{name:.255}' is not available. Choose another name."));
+    }
+    failure
+}
+
+fn refused(name: &StrBytes, failure: Failure) -> CreatableTopicResult {
+    message!(CreatableTopicResult {
+        name: name.clone(),
+        error_code: failure.code.code(),
+        error_message: failure.message.map(StrBytes::from),
+        configs: Some(Vec::new()),
+    })
+}

@@ -1,0 +1,133 @@
+//! DeleteRecords (key 21): raises the start of a partition's log. Versions 0 to 2.
+//!
+//! −1 means everything that readers may see. The answer gives the start as it is then (`low_watermark`), and comes when that is on
+//! the disks of all live replicas, which must be at least `min.insync.replicas`. Below level 6 followers are not waited for. An offset
+//! below the start changes nothing.
+//!
+//! Errors: REQUEST_TIMED_OUT (the records are gone on the leader, but a failover may bring them back), UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE (beyond the high
+//! watermark, or negative), POLICY_VIOLATION (the topic is compacted only), INVALID_TOPIC_EXCEPTION (the node's own topics).
+//!
+//! KIP-107.
+
+use std::time::Duration;
+
+use chronik_log::Lsn;
+use chronik_runtime::reactor::Position;
+use chronik_runtime::turn::Turns;
+use chronik_state::metadata::{Image, topic_name};
+use chronik_state::partition::leader::Proof;
+use chronik_state::tier::{Action, Change, Outcome};
+use chronik_wire::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+use chronik_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use chronik_wire::{ErrorCode, message};
+use tokio::time::{Instant, timeout_at};
+
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::net::reactor::Reactor;
+use crate::replica::partition::find::led_here;
+use crate::replica::partition::probe::{NotLeader, Probing};
+
+serves!(DeleteRecords, InHandler);
+
+/// Everything up to the high watermark.
+const HIGH_WATERMARK: i64 = -1;
+/// Stands where there is an error.
+const NO_LOW_WATERMARK: i64 = -1;
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: DeleteRecordsRequest = request.decode()?;
+    let deadline = Instant::now() + Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0));
+    let image = request.node().metadata.image();
+    let mut turns = Turns::default();
+    // All deletions begin before the first is waited for, so that they share syncs and round trips.
+    let mut begun = Vec::with_capacity(body.topics.len());
+    for topic in &body.topics {
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        let allowed = request.check(Operation::Delete, Resource::Topic(&topic.name));
+        for asked in &topic.partitions {
+            let deletion = match allowed {
+                Ok(()) => delete(request.reactor, &image, &topic.name, asked.partition_index, asked.offset).await,
+                Err(denied) => Err(denied),
+            };
+            partitions.push((asked.partition_index, deletion));
+            turns.step().await;
+        }
+        begun.push((topic.name.clone(), partitions));
+    }
+    let mut topics = Vec::with_capacity(begun.len());
+    for (name, deletions) in begun {
+        let mut partitions = Vec::with_capacity(deletions.len());
+        for (index, deletion) in deletions {
+            partitions.push(result(index, async { deletion?.finish(request.reactor, deadline).await }.await));
+            turns.step().await;
+        }
+        topics.push(message!(DeleteRecordsTopicResult { name, partitions }));
+    }
+    request.reply(&message!(DeleteRecordsResponse { topics }))
+}
+
+/// A raised log start that is not durable yet.
+struct Deletion {
+    low_watermark: i64,
+    lsn: Lsn,
+    followers: Option<Probing>,
+}
+
+impl Deletion {
+    /// Returns the low watermark when the deletion survives a failover.
+    async fn finish(self, reactor: &Reactor, deadline: Instant) -> Result<i64, ErrorCode> {
+        let position = Position { lsn: self.lsn, durable: true, needs_segments: true };
+        reactor.until(position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        let Some(followers) = self.followers else { return Ok(self.low_watermark) };
+        let mut stopping = reactor.node.shutdown.stopping();
+        tokio::select! {
+            biased;
+            proven = timeout_at(deadline, followers.proven()) => match proven {
+                Ok(Ok(())) => Ok(self.low_watermark),
+                Ok(Err(NotLeader)) => Err(ErrorCode::NotLeaderOrFollower),
+                Err(_) => Err(ErrorCode::RequestTimedOut),
+            },
+            _ = stopping.wait_for(|stopping| *stopping) => Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+}
+
+async fn delete(reactor: &Reactor, image: &Image, topic: &str, index: i32, offset: i64) -> Result<Deletion, ErrorCode> {
+    let partition = led_here(&reactor.node, image, topic, index)?;
+    let leader_epoch = partition.leads_in().ok_or(ErrorCode::NotLeaderOrFollower)?;
+    if topic_name::is_internal(topic) {
+        return Err(ErrorCode::InvalidTopicException);
+    }
+    if !partition.settings().delete && !partition.settings().is_restoring {
+        return Err(ErrorCode::PolicyViolation);
+    }
+    let high_watermark = partition.high_watermark();
+    let offset = if offset == HIGH_WATERMARK { high_watermark } else { offset };
+    if !(0..=high_watermark).contains(&offset) {
+        return Err(ErrorCode::OffsetOutOfRange);
+    }
+    if partition.settings().tier.is_some() && offset > partition.start_offset() {
+        let change = Change { log: partition.id, leader_epoch, action: Action::DeleteBefore(offset) };
+        match crate::replica::tier::commit(reactor, &change).await {
+            Outcome::Committed if partition.leads_since(leader_epoch) => {}
+            Outcome::Committed | Outcome::Refused => return Err(ErrorCode::NotLeaderOrFollower),
+            Outcome::NotSent | Outcome::Unanswered => return Err(ErrorCode::RequestTimedOut),
+        }
+    }
+    let lsn = partition.log.advance_log_start(offset).map_err(|error| errors::append(&error))?;
+    partition.on_log_start();
+    let low_watermark = partition.start_offset();
+    // The metadata holds the start of a tiered partition.
+    let waits = image.is_level_6() && partition.is_replicated() && partition.settings().tier.is_none();
+    Ok(Deletion { low_watermark, lsn, followers: waits.then(|| partition.probe(Proof::LogStart, leader_epoch)) })
+}
+
+fn result(partition_index: i32, deleted: Result<i64, ErrorCode>) -> DeleteRecordsPartitionResult {
+    let (low_watermark, error) = match deleted {
+        Ok(low_watermark) => (low_watermark, ErrorCode::None),
+        Err(error) => (NO_LOW_WATERMARK, error),
+    };
+    message!(DeleteRecordsPartitionResult { partition_index, low_watermark, error_code: error.code() })
+}

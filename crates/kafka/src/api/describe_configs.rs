@@ -1,0 +1,224 @@
+//! DescribeConfigs (key 32): configs of topics, brokers, groups and client metrics by Kafka's names. Versions 1 to 4.
+//!
+//! A topic is described with all configs a topic can have; this broker, by its number, with all it knows; all brokers (the
+//! empty name) with what was set for all of them while they run. Only the names asked for, if any; a name that does not
+//! exist is left out. `chronik.disk.reserve.bytes` of a broker, which `cluster status` needs, is told only if it is named.
+//! Synonyms (KIP-226) say where else a value could have come from; types and documentation from
+//! version 3 on (KIP-569).
+//!
+//! Errors, each for its resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION, INVALID_REQUEST (another broker's
+//! number, loggers, a group or subscription without a name). A kind that does not exist makes the
+//! whole request INVALID_REQUEST.
+
+use chronik_runtime::turn::Turns;
+use chronik_state::metadata::configs::{
+    BrokerLayers, ConfigDescription, ConfigMap, ConfigSource, ConfigSynonym, ConfigType, describe_broker,
+    describe_client_metrics, describe_group, describe_listeners,
+};
+use chronik_state::metadata::{Image, topic_name};
+use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
+use chronik_wire::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
+};
+use chronik_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use chronik_wire::{ErrorCode, StrBytes, message};
+use rustc_hash::FxHashSet;
+
+use super::configs::{acl_resource, resource, topic_configs};
+use crate::kafka::dispatch::authorize::Operation;
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::node::Node;
+
+serves!(DescribeConfigs, InHandler);
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: DescribeConfigsRequest = request.decode()?;
+    let image = request.node().metadata.image();
+    if let Err(failure) = check_kinds(&body.resources) {
+        let results = body.resources.iter().map(|resource| refused(resource, failure.clone())).collect();
+        return request.reply(&message!(DescribeConfigsResponse { results }));
+    }
+    // Each is answered once, however often it is named: the answer is a thousand times as long.
+    let mut seen = FxHashSet::default();
+    let (mut results, mut turns) = (Vec::new(), Turns::default());
+    for resource in &body.resources {
+        if seen.insert((resource.resource_type, resource.resource_name.as_str())) {
+            let protected = acl_resource(resource.resource_type, &resource.resource_name);
+            let allowed = request.check(Operation::DescribeConfigs, protected).map_err(Failure::from);
+            results.push(match allowed.and_then(|()| configs(request.node(), &image, resource)) {
+                Ok(mut configs) => {
+                    configs.extend(disk_reserve(request.node(), resource));
+                    configs.extend(super::describe_open_ports::configs(request.node(), resource));
+                    configs.extend(super::describe_tier_failure::config(request.node(), resource));
+                    let mut result = described(&body, request.version(), resource, configs);
+                    result.configs.extend(configs_of_listeners(&body, request.version(), &image, resource));
+                    result
+                }
+                Err(failure) => refused(resource, failure),
+            });
+            turns.step().await;
+        }
+    }
+    request.reply(&message!(DescribeConfigsResponse { results }))
+}
+
+/// With a kind that does not exist nothing of the request can be believed.
+fn check_kinds(resources: &[DescribeConfigsResource]) -> Result<(), Failure> {
+    match resources.iter().find(|resource| !resource::KINDS.contains(&resource.resource_type)) {
+        Some(asked) => refuse(format!(
+            "Unexpected resource type {} for resource {}",
+            asked.resource_type, asked.resource_name
+        )),
+        None => Ok(()),
+    }
+}
+
+fn configs(node: &Node, image: &Image, asked: &DescribeConfigsResource) -> Result<Vec<ConfigDescription>, Failure> {
+    match asked.resource_type {
+        resource::TOPIC => configs_of_topic(node, image, &asked.resource_name),
+        resource::BROKER if asked.resource_name.is_empty() => Ok(configs_of_all_brokers(image)),
+        resource::BROKER => configs_of_broker(node, image, &asked.resource_name),
+        resource::BROKER_LOGGER => refuse("Log levels cannot be read as broker configuration".to_owned()),
+        resource::CLIENT_METRICS if asked.resource_name.is_empty() => {
+            refuse("Client metrics subscription name must not be empty".to_owned())
+        }
+        resource::CLIENT_METRICS => Ok(describe_client_metrics(image.client_metrics_configs(&asked.resource_name))),
+        resource::GROUP if asked.resource_name.is_empty() => refuse("Group name must not be empty".to_owned()),
+        resource::GROUP => Ok(node.with_group_configs(&asked.resource_name, describe_group)),
+        other => unreachable!("kind {other} was refused"),
+    }
+}
+
+fn configs_of_topic(node: &Node, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
+    topic_name::validate(name)?;
+    let topic = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    Ok(topic_configs(node, image, &topic.configs))
+}
+
+fn configs_of_broker(node: &Node, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
+    let own = node.config.node_id;
+    match name.parse::<i32>() {
+        Ok(id) if id == own => Ok(describe_broker(node.live.load().layers(image, &own.to_string()))),
+        Ok(_) => refuse(format!("Unexpected broker id, expected {own} or empty string, but received {name}")),
+        Err(_) => refuse(format!("Broker id must be an integer, but it is: {name}")),
+    }
+}
+
+/// Describes the configs of a broker, or of all brokers, whose names begin with `listener.name.`.
+fn configs_of_listeners(
+    body: &DescribeConfigsRequest,
+    version: i16,
+    image: &Image,
+    asked: &DescribeConfigsResource,
+) -> Vec<DescribeConfigsResourceResult> {
+    if asked.resource_type != resource::BROKER {
+        return Vec::new();
+    }
+    let none = ConfigMap::new();
+    let broker = if asked.resource_name.is_empty() { &none } else { image.broker_configs(&asked.resource_name) };
+    let names = asked.configuration_keys.as_deref().filter(|names| !names.is_empty());
+    let mut configs = describe_listeners(BrokerLayers { broker, cluster: image.broker_configs(""), node: &none });
+    configs.retain(|(name, _)| names.is_none_or(|names| names.iter().any(|asked| asked.as_str() == name)));
+    let describe = |(name, config): (String, ConfigDescription)| {
+        let mut result = described_config(body, version, config);
+        result.name = name.into();
+        // The default has the name without the prefix.
+        let dynamic = result.synonyms.iter_mut().filter(|synonym| synonym.source != ConfigSource::Default.code());
+        dynamic.for_each(|synonym| synonym.name = result.name.clone());
+        result
+    };
+    configs.into_iter().map(describe).collect()
+}
+
+const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
+
+/// The `disk_reserve` of the node's file, described only where a client asks for it by name: it is no config of Kafka's, and cannot be set as one.
+fn disk_reserve(node: &Node, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
+    let names = asked.configuration_keys.as_deref()?;
+    let is_asked = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty() && names.iter().any(|name| **name == *DISK_RESERVE);
+    is_asked.then(|| ConfigDescription {
+        name: DISK_RESERVE,
+        value: Some(node.config.disk_reserve_bytes.to_string()),
+        source: ConfigSource::StaticBroker,
+        synonyms: Vec::new(),
+        config_type: ConfigType::Long,
+        documentation: "Minimum free space on the disk of the data directory. With less, the node rejects produce requests.",
+        read_only: true,
+        sensitive: false,
+    })
+}
+
+/// Only what was set for all of them: where nothing was, there is nothing.
+fn configs_of_all_brokers(image: &Image) -> Vec<ConfigDescription> {
+    static NONE: ConfigMap = ConfigMap::new();
+    let layers = BrokerLayers { broker: &NONE, cluster: image.broker_configs(""), node: &NONE };
+    let mut configs = describe_broker(layers);
+    configs.retain(|config| config.source == ConfigSource::DynamicDefaultBroker);
+    for config in &mut configs {
+        config.synonyms.retain(|synonym| synonym.source == ConfigSource::DynamicDefaultBroker);
+    }
+    configs
+}
+
+fn refuse<T>(text: String) -> Result<T, Failure> {
+    Err(Failure { code: ErrorCode::InvalidRequest, message: Some(text) })
+}
+
+fn described(
+    body: &DescribeConfigsRequest,
+    version: i16,
+    asked: &DescribeConfigsResource,
+    configs: Vec<ConfigDescription>,
+) -> DescribeConfigsResult {
+    // No names at all means all of them, like null.
+    let names = asked.configuration_keys.as_deref().filter(|names| !names.is_empty());
+    let wanted = |config: &ConfigDescription| names.is_none_or(|names| names.iter().any(|name| **name == *config.name));
+    message!(DescribeConfigsResult {
+        // Kafka sends no text here, not null.
+        error_message: Some(StrBytes::default()),
+        resource_type: asked.resource_type,
+        resource_name: asked.resource_name.clone(),
+        configs: configs.into_iter().filter(wanted).map(|config| described_config(body, version, config)).collect(),
+    })
+}
+
+fn described_config(
+    body: &DescribeConfigsRequest,
+    version: i16,
+    config: ConfigDescription,
+) -> DescribeConfigsResourceResult {
+    let mut result = message!(DescribeConfigsResourceResult {
+        name: config.name.into(),
+        value: config.value.filter(|_| !config.sensitive).map(StrBytes::from),
+        read_only: config.read_only,
+        config_source: config.source.code(),
+        is_sensitive: config.sensitive,
+    });
+    if body.include_synonyms {
+        result.synonyms = config.synonyms.into_iter().map(synonym).collect();
+    }
+    if version >= 3 {
+        result.config_type = config.config_type.code();
+        result.documentation = body.include_documentation.then(|| config.documentation.into());
+    }
+    result
+}
+
+fn synonym(synonym: ConfigSynonym) -> DescribeConfigsSynonym {
+    message!(DescribeConfigsSynonym {
+        name: synonym.name.into(),
+        value: Some(synonym.value.into()),
+        source: synonym.source.code(),
+    })
+}
+
+fn refused(asked: &DescribeConfigsResource, failure: Failure) -> DescribeConfigsResult {
+    message!(DescribeConfigsResult {
+        error_code: failure.code.code(),
+        error_message: Some(failure.message.unwrap_or_default().into()),
+        resource_type: asked.resource_type,
+        resource_name: asked.resource_name.clone(),
+    })
+}

@@ -1,0 +1,276 @@
+//! Fetch (key 1): gives record batches. Versions 4 to 18.
+//!
+//! Answers at once when there are `min_bytes`, an error, or more to read than a limit of the request lets through; else when that is
+//! so or `max_wait_ms` is over. Waiting costs nothing until a partition changes. Batches leave whole, and those without records stay behind (ADR 0043): the young from memory, the older by
+//! `sendfile`. The first partition that has something gives at least one batch, however small the limits (KIP-74).
+//!
+//! KIP-74 (sizes), KIP-98 (read_committed ends at the last stable offset and lists the aborted transactions),
+//! KIP-227 (sessions, v7), KIP-320 and KIP-595 (epochs, v9 and v12), KIP-392 (reading the replica in one's own rack, v11), KIP-516
+//! (topic ids, v13), KIP-951 (current leader, v16). Replicas do not fetch here: leaders push (docs/replication.md).
+
+pub(crate) mod sessions;
+mod waiting;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use chronik_log::Piece as LogPiece;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::turn::Turns;
+use chronik_state::ids::{BrokerId, Offset};
+use chronik_state::metadata::Image;
+use chronik_wire::fetch::{FetchPartition, FetchResponse, Piece};
+use chronik_wire::messages::FetchRequest;
+use chronik_wire::{ErrorCode, StrBytes};
+use tokio::time::Instant;
+
+use crate::kafka::api::leaders::Leaders;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::net::output::Run;
+use crate::kafka::quota::requests::fetch_bytes_max;
+use crate::node::Node;
+use crate::replica::partition::Partition;
+use crate::replica::partition::read::{Given, NotGiven, Wanted};
+use sessions::{Exchange, Target};
+
+serves!(Fetch, InHandler);
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: FetchRequest = request.decode_large().await?;
+    let mut turns = Turns::default();
+    let exchange = match Exchange::begin(&request, &body, &mut turns).await {
+        Ok(exchange) => exchange,
+        Err(error) => {
+            request.connection.note_failure();
+            return encode(&request, FetchResponse { error, ..FetchResponse::default() }, Vec::new());
+        }
+    };
+    let targets = exchange.targets();
+    let allowed_bytes = fetch_bytes_max(&request);
+    let mut reading = Reading {
+        node: request.node(),
+        is_throttled: allowed_bytes == 0,
+        bytes_max: (body.max_bytes.max(0) as usize).min(allowed_bytes),
+        bytes_min: body.min_bytes.max(0) as usize,
+        committed_only: body.isolation_level == 1,
+        targets: &targets,
+        elsewhere: Elsewhere::of(request.node(), request.version(), &body.rack_id),
+    };
+    let mut wait_ms = u64::try_from(body.max_wait_ms).unwrap_or(0);
+    // Not to be kept while waiting: it may be much larger than the request.
+    drop(body);
+    let mut round = reading.read(&mut turns).await;
+    if round.bytes == 0 && round.partitions.iter().flatten().any(|given| given.is_loading) {
+        let tiered_wait_ms = request.node().dynamic.load().tiered_fetch_wait_ms;
+        (wait_ms, reading.bytes_min) = (wait_ms.max(tiered_wait_ms), reading.bytes_min.max(1));
+    }
+    if !round.is_enough(&reading) && wait_ms > 0 && !reading.is_throttled {
+        // Who has not been sent elsewhere by now is to stay.
+        reading.elsewhere = None;
+        let deadline = Instant::now() + Duration::from_millis(wait_ms);
+        reading.wait(&request, deadline, round, &mut turns).await;
+        round = reading.read(&mut turns).await;
+        exchange.withhold_revoked(&mut round);
+    }
+    count(&request, &targets, &round);
+    let committed_only = reading.committed_only;
+    let (mut response, records) = exchange.finish(round.partitions, committed_only, &mut turns).await;
+    if request.version() >= LEADERS_VERSION {
+        name_leaders(&request, &mut response);
+    }
+    encode(&request, response, records)
+}
+
+fn count(request: &Request<'_>, targets: &[Target], round: &Round) {
+    request.reactor.metrics().given(round.bytes as u64);
+    for (target, result) in targets.iter().zip(&round.partitions) {
+        match (&target.partition, result) {
+            (Ok(partition), Ok(given)) if given.bytes > 0 => {
+                partition.traffic().bytes_out.add(given.bytes as u64);
+                if is_tiered(partition, target.wanted.offset) {
+                    request.node().dynamic.charge_tiered(given.bytes);
+                }
+            }
+            (Ok(_), Ok(_)) => {}
+            _ => request.connection.note_failure(),
+        }
+    }
+}
+
+fn is_tiered(partition: &Partition, offset: Offset) -> bool {
+    offset < partition.log.log_start_offset()
+}
+
+/// The version from which a refusal says who leads instead.
+const LEADERS_VERSION: i16 = 16;
+
+fn name_leaders(request: &Request<'_>, response: &mut FetchResponse) {
+    let refused = |partition: &FetchPartition| matches!(partition.error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
+    if !response.partitions.iter().any(refused) {
+        return;
+    }
+    let image = request.node().metadata.image();
+    let mut leaders = Leaders::of(request.node(), &image);
+    let mut partitions = response.partitions.iter_mut();
+    for (topic, count) in &response.topics {
+        for partition in partitions.by_ref().take(*count).filter(|partition| refused(partition)) {
+            partition.current_leader = leaders.name(topic, partition.index);
+        }
+    }
+    response.node_endpoints = leaders.endpoints(request.connection);
+}
+
+/// For a reader who says where it stands, which is not where this node does: who of a partition's replicas is nearer.
+struct Elsewhere {
+    rack: StrBytes,
+    image: Arc<Image>,
+}
+
+impl Elsewhere {
+    fn of(node: &Node, version: i16, rack: &StrBytes) -> Option<Self> {
+        if version < sessions::FOLLOWERS_VERSION || rack.is_empty() || !node.replication.followers_are_read {
+            return None;
+        }
+        let image = node.metadata.image();
+        let own = image.broker(node.config.node_id)?.rack.clone();
+        (own.as_deref() != Some(&**rack)).then(|| Elsewhere { rack: rack.clone(), image })
+    }
+
+    /// The follower in the reader's rack that has most, if this node leads and one of them has what is wanted. As Kafka's
+    /// `RackAwareReplicaSelector`, but only of those who are in sync.
+    fn nearer(&self, partition: &Partition, offset: Offset) -> Option<BrokerId> {
+        let stands_there = |id: BrokerId| {
+            let broker = self.image.broker(id);
+            broker.is_some_and(|broker| broker.may_lead() && broker.rack.as_deref() == Some(&*self.rack))
+        };
+        let holders = partition.holders_of(offset).into_iter().filter(|(id, _)| stands_there(*id));
+        let nearer = holders.max_by_key(|(_, end_offset)| *end_offset).map(|(id, _)| id);
+        nearer.filter(|id| partition.sends_away(*id, offset))
+    }
+}
+
+/// What is to be read, and when it is enough.
+struct Reading<'a> {
+    node: &'a Node,
+    /// The quota allows no records, not even one batch.
+    is_throttled: bool,
+    bytes_max: usize,
+    bytes_min: usize,
+    committed_only: bool,
+    targets: &'a [Target],
+    elsewhere: Option<Elsewhere>,
+}
+
+/// One pass over all partitions.
+struct Round {
+    /// In the order of the targets.
+    partitions: Vec<Result<Given, ErrorCode>>,
+    bytes: usize,
+    /// Something must be told at once, or nothing that comes could be added.
+    urgent: bool,
+}
+
+impl Round {
+    fn is_enough(&self, reading: &Reading<'_>) -> bool {
+        self.urgent || self.bytes >= reading.bytes_min || reading.targets.is_empty()
+    }
+}
+
+impl Reading<'_> {
+    async fn read(&self, turns: &mut Turns) -> Round {
+        let now_ms = now_ms();
+        let mut round = Round { partitions: Vec::with_capacity(self.targets.len()), bytes: 0, urgent: false };
+        for target in self.targets {
+            let must_advance = round.bytes == 0 && !self.is_throttled;
+            let result = self.read_one(target, self.bytes_max.saturating_sub(round.bytes), must_advance, now_ms);
+            match &result {
+                Ok(given) => {
+                    round.bytes += given.bytes;
+                    round.urgent |= given.is_limited || given.diverging.is_some() || given.preferred.is_some();
+                }
+                Err(_) => round.urgent = true,
+            }
+            round.partitions.push(result);
+            turns.step().await;
+        }
+        round
+    }
+
+    /// Above `remote.log.manager.fetch.max.bytes.per.second` a fetch gets no tiered records, and waits as at the end of the log.
+    fn exceeds_tiered_rate(&self, partition: &Partition, offset: Offset) -> bool {
+        is_tiered(partition, offset) && self.node.dynamic.charge_tiered(0)
+    }
+
+    fn read_one(&self, target: &Target, bytes_left: usize, must_advance: bool, now_ms: i64) -> Result<Given, ErrorCode> {
+        let partition = target.partition.as_ref().map_err(|error| *error)?;
+        let preferred = self.elsewhere.as_ref().and_then(|elsewhere| elsewhere.nearer(partition, target.wanted.offset));
+        // Who is sent elsewhere gets nothing here.
+        let is_withheld = preferred.is_some() || self.exceeds_tiered_rate(partition, target.wanted.offset);
+        let bytes_max = if is_withheld { 0 } else { target.wanted.bytes_max.min(bytes_left) };
+        let wanted = Wanted { bytes_max, ..target.wanted };
+        let given = partition.read(wanted, must_advance && !is_withheld, now_ms);
+        given.map(|given| Given { preferred, is_limited: given.is_limited && !is_withheld, ..given }).map_err(|error| {
+            if let NotGiven::Log(error @ (chronik_log::ReadError::Corrupt { .. } | chronik_log::ReadError::Io { .. })) = &error {
+                tracing::error!(partition = %partition.id, offset = wanted.offset, "records cannot be read for a fetch request: {error}");
+            }
+            if !target.exists(self.node) {
+                // Deleted while the request waited. As Kafka, also where the request names topics by id.
+                return ErrorCode::UnknownTopicOrPartition;
+            }
+            let is_damage = matches!(error, NotGiven::Log(chronik_log::ReadError::Corrupt { .. }));
+            // Another replica may have them, and lead soon: clients ask again, where CORRUPT_MESSAGE would be given to their users.
+            let is_mended = is_damage && partition.is_replicated() && partition.log.is_damaged();
+            if is_mended { ErrorCode::KafkaStorageError } else { errors::not_given(&error) }
+        })
+    }
+}
+
+/// Nobody else is preferred.
+const NO_REPLICA: BrokerId = -1;
+
+/// What the response says of one partition.
+fn partition_response(index: i32, result: &Result<Given, ErrorCode>, committed_only: bool) -> FetchPartition {
+    let given = match result {
+        Ok(given) => given,
+        Err(error) => {
+            // Of what does not exist the list is empty; where a read failed there is none.
+            let unknown = matches!(error, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId);
+            let aborted_transactions = unknown.then(Vec::new);
+            return FetchPartition { aborted_transactions, ..FetchPartition::failed(index, *error) };
+        }
+    };
+    let aborted = given.aborted.iter().map(|aborted| (aborted.producer_id, aborted.first_offset));
+    FetchPartition {
+        high_watermark: given.high_watermark,
+        last_stable_offset: given.last_stable_offset,
+        log_start_offset: given.log_start_offset,
+        diverging_epoch: given.diverging,
+        preferred_read_replica: given.preferred.unwrap_or(NO_REPLICA),
+        aborted_transactions: committed_only.then(|| aborted.collect()),
+        records_bytes: Some(given.bytes),
+        ..FetchPartition::failed(index, ErrorCode::None)
+    }
+}
+
+/// The response in pieces, with the records of each of its partitions in between.
+fn encode(request: &Request<'_>, response: FetchResponse, records: Vec<Vec<LogPiece>>) -> Result<Reply, BadRequest> {
+    let mut buffer = BytesMut::new();
+    let pieces = response.encode(&mut buffer, request.header())?;
+    let buffer = buffer.freeze();
+    let mut records: Vec<_> = records.into_iter().map(Some).collect();
+    let mut runs = Vec::new();
+    for piece in pieces {
+        match piece {
+            Piece::Buffer(range) => runs.push(Run::Bytes(buffer.slice(range))),
+            Piece::Records { partition, .. } => {
+                let pieces = records[partition].take().expect("the records of a partition are placed once");
+                runs.extend(pieces.into_iter().map(Run::from));
+            }
+        }
+    }
+    Ok(Reply::Runs(runs))
+}

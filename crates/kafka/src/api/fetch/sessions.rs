@@ -1,0 +1,306 @@
+//! From a fetch request to the partitions it means, and from what they gave to the response (KIP-227).
+//!
+//! The rules of sessions are a machine, [`chronik_state::fetch_session`]; here names become partitions, anew for each
+//! request: a topic may have come or gone while the session lasted.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use chronik_log::Piece;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::ids::random_id;
+use chronik_runtime::turn::Turns;
+use chronik_state::fetch_session::{
+    self as state, FetchContext, FetchOutcome, FetchPosition, FetchSessionError, FetchSessionRequest, FetchTopic,
+    SessionPartitions, Slot,
+};
+use chronik_state::ids::{LogId, TopicId};
+use chronik_state::metadata::{Image, Topic};
+use chronik_wire::ErrorCode;
+use chronik_wire::fetch::{FetchResponse, TopicKey};
+use chronik_wire::messages::FetchRequest;
+use parking_lot::Mutex;
+
+use super::{Round, partition_response};
+use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
+use crate::kafka::dispatch::{Request, errors};
+use crate::node::Node;
+use crate::replica::partition::Partition;
+use crate::replica::partition::read::{Given, Wanted};
+
+/// The version from which a request names topics by id.
+const TOPIC_IDS_VERSION: i16 = 13;
+/// The version that brought sessions.
+const SESSIONS_VERSION: i16 = 7;
+/// The version from which followers may be read (KIP-392).
+pub(super) const FOLLOWERS_VERSION: i16 = 11;
+/// What a request without sessions amounts to: one full fetch.
+const WITHOUT_SESSION: i32 = -1;
+
+/// The sessions of all clients.
+pub(crate) struct FetchSessions {
+    sessions: Mutex<state::FetchSessions>,
+    /// Where the next session id is looked for.
+    seed: AtomicU32,
+    /// Turns a principal into the owner of a session.
+    owners: RandomState,
+}
+
+/// An odd number near 2³² divided by the golden ratio: its multiples visit every value before one comes again.
+const SEED_STEP: u32 = 0x9e37_79b9;
+
+impl FetchSessions {
+    /// At most `slots` at a time.
+    pub(crate) fn new(slots: usize) -> Self {
+        let seed = u32::from_be_bytes(*random_id().first_chunk().expect("an id has 16 bytes"));
+        let sessions = Mutex::new(state::FetchSessions::new(slots));
+        FetchSessions { sessions, seed: AtomicU32::new(seed), owners: RandomState::new() }
+    }
+}
+
+/// The replica id of a node that repairs its log. Kafka does not use it, and versions before 0.8 take it for a consumer.
+pub(crate) const REPAIRING_REPLICA: i32 = -10_010;
+
+/// One partition that is to be read.
+pub(crate) struct Target {
+    pub(crate) partition: Result<Arc<Partition>, ErrorCode>,
+    pub(crate) wanted: Wanted,
+    slot: Slot,
+    topic: FetchTopic,
+    index: i32,
+}
+
+impl Target {
+    /// True if the metadata knows the topic now.
+    pub(crate) fn exists(&self, node: &Node) -> bool {
+        topic(&node.metadata.image(), &self.topic).is_ok()
+    }
+}
+
+/// A request on its way to its response.
+pub(crate) struct Exchange<'a> {
+    node: &'a Node,
+    access: Access<'a>,
+    /// The request has a replica id. It needs ClusterAction instead of Read, and is served like that of a consumer.
+    is_of_replica: bool,
+    /// None once the session was brought back.
+    context: Option<FetchContext>,
+    targets: Arc<[Target]>,
+}
+
+impl<'a> Exchange<'a> {
+    pub(crate) async fn begin(
+        request: &'a Request<'_>,
+        body: &FetchRequest,
+        turns: &mut Turns,
+    ) -> Result<Exchange<'a>, ErrorCode> {
+        let (node, access) = (request.node(), request.access());
+        let is_of_replica = body.replica_id >= 0 || body.replica_state.replica_id >= 0;
+        let is_repair = body.replica_id == REPAIRING_REPLICA;
+        let owner = access.principal().map_or(0, |principal| node.fetch_sessions.owners.hash_one(principal));
+        let asked = session_request(request.version(), owner, body, turns).await;
+        let begun = node.fetch_sessions.sessions.lock().begin(asked, now_ms());
+        let context = begun.map_err(|error: FetchSessionError| errors::fetch_session(&error))?;
+        let image = node.metadata.image();
+        // From here on a request that is given up takes its session with it.
+        let mut exchange = Exchange { node, access, is_of_replica, context: None, targets: Arc::default() };
+        let context = exchange.context.insert(context);
+        let as_stored = body.replica_id == DEBUGGING_CONSUMER_ID || request.client_id() == REPAIR_CLIENT_ID;
+        let mut targets = Vec::with_capacity(context.len());
+        let mut topics = ReadableTopics { access, is_of_replica, image: &image, last: None };
+        for (slot, key, position) in context.partitions() {
+            targets.push(Target {
+                partition: topics.find(&key.topic).and_then(|topic| find(node, topic, key.partition)),
+                wanted: Wanted { is_repair, ..wanted(position, request.version(), node.config.follows(), body.isolation_level == 1, as_stored) },
+                slot,
+                topic: key.topic.clone(),
+                index: key.partition,
+            });
+            turns.step().await;
+        }
+        exchange.targets = targets.into();
+        Ok(exchange)
+    }
+
+    /// All that is to be read, in order.
+    pub(crate) fn targets(&self) -> Arc<[Target]> {
+        Arc::clone(&self.targets)
+    }
+
+    /// Drops the records of topics that the client may no longer read. A request can wait for a long time.
+    pub(super) fn withhold_revoked(&self, round: &mut Round) {
+        if self.access.principal().is_none() {
+            return;
+        }
+        let (Exchange { access, is_of_replica, .. }, image) = (self, self.node.metadata.borrow_image());
+        let mut topics = ReadableTopics { access: *access, is_of_replica: *is_of_replica, image: &image, last: None };
+        for (target, result) in self.targets.iter().zip(&mut round.partitions) {
+            let bytes = result.as_ref().map_or(0, |given| given.bytes);
+            if bytes > 0
+                && let Err(error) = topics.find(&target.topic)
+            {
+                round.bytes -= bytes;
+                *result = Err(error);
+            }
+        }
+    }
+
+    /// The response, and the records of each of its partitions.
+    pub(crate) async fn finish(
+        mut self,
+        results: Vec<Result<Given, ErrorCode>>,
+        committed_only: bool,
+        turns: &mut Turns,
+    ) -> (FetchResponse, Vec<Vec<Piece>>) {
+        let mut response = FetchResponse::default();
+        let mut records = Vec::new();
+        let mut last_topic = None;
+        for (target, result) in self.targets.iter().zip(results) {
+            turns.step().await;
+            if !self.context.as_mut().expect("taken below").include(target.slot, &outcome(&result)) {
+                continue;
+            }
+            if last_topic != Some(&target.topic) {
+                response.topics.push((key(&target.topic), 0));
+                last_topic = Some(&target.topic);
+            }
+            if let Some((_, count)) = response.topics.last_mut() {
+                *count += 1;
+            }
+            response.partitions.push(partition_response(target.index, &result, committed_only));
+            records.push(result.map_or_else(|_| Vec::new(), |given| given.pieces));
+        }
+        let context = self.context.take().expect("a request is finished once");
+        let seed = self.node.fetch_sessions.seed.fetch_add(SEED_STEP, Ordering::Relaxed);
+        response.session_id = self.node.fetch_sessions.sessions.lock().complete(context, now_ms(), seed);
+        (response, records)
+    }
+}
+
+/// A request that is given up takes its session with it: the client cannot know what it was told.
+impl Drop for Exchange<'_> {
+    fn drop(&mut self) {
+        if let Some(context) = self.context.take() {
+            self.node.fetch_sessions.sessions.lock().abandon(context);
+        }
+    }
+}
+
+/// The session part of a request. All its partitions are sorted here: the sessions are locked for an instant only.
+async fn session_request(version: i16, owner: u64, body: &FetchRequest, turns: &mut Turns) -> FetchSessionRequest {
+    let uses_topic_ids = version >= TOPIC_IDS_VERSION;
+    let topic = |name: &str, id: &[u8; 16]| match uses_topic_ids {
+        true => FetchTopic::Id(TopicId(*id)),
+        false => FetchTopic::Name(name.into()),
+    };
+    let mut request = FetchSessionRequest {
+        owner,
+        session_id: body.session_id,
+        epoch: if version >= SESSIONS_VERSION { body.session_epoch } else { WITHOUT_SESSION },
+        uses_topic_ids,
+        partitions: SessionPartitions::default(),
+        forgotten: Vec::new(),
+    };
+    for asked in &body.topics {
+        let topic = topic(&asked.topic, asked.topic_id.as_bytes());
+        for partition in &asked.partitions {
+            let key = state::FetchPartition { topic: topic.clone(), partition: partition.partition };
+            let position = FetchPosition {
+                fetch_offset: partition.fetch_offset,
+                max_bytes: partition.partition_max_bytes,
+                current_leader_epoch: partition.current_leader_epoch,
+                last_fetched_epoch: partition.last_fetched_epoch,
+                log_start_offset: partition.log_start_offset,
+            };
+            request.partitions.put(key, position);
+            turns.step().await;
+        }
+    }
+    for forgotten in &body.forgotten_topics_data {
+        let topic = topic(&forgotten.topic, forgotten.topic_id.as_bytes());
+        let keys = forgotten.partitions.iter().map(|index| state::FetchPartition { topic: topic.clone(), partition: *index });
+        request.forgotten.extend(keys);
+    }
+    request
+}
+
+fn topic<'a>(image: &'a Image, topic: &FetchTopic) -> Result<&'a Arc<Topic>, ErrorCode> {
+    match topic {
+        FetchTopic::Id(id) => image.topic_by_id(*id).ok_or(ErrorCode::UnknownTopicId),
+        FetchTopic::Name(name) => image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition),
+    }
+}
+
+/// Finds the topics of a request and checks their ACLs, once for consecutive partitions of a topic.
+struct ReadableTopics<'a> {
+    access: Access<'a>,
+    is_of_replica: bool,
+    image: &'a Image,
+    last: Option<(&'a FetchTopic, Result<&'a Arc<Topic>, ErrorCode>)>,
+}
+
+impl<'a> ReadableTopics<'a> {
+    fn find(&mut self, named: &'a FetchTopic) -> Result<&'a Arc<Topic>, ErrorCode> {
+        let found = match (self.last, named) {
+            (Some((last, found)), _) if last == named => found,
+            _ if self.is_of_replica => match self.access.check(Operation::ClusterAction, Resource::Cluster) {
+                Ok(()) => topic(self.image, named),
+                Err(_) => Err(ErrorCode::TopicAuthorizationFailed),
+            },
+            (_, FetchTopic::Id(id)) => self.access.topic_by_id(Operation::Read, self.image, *id),
+            (_, FetchTopic::Name(name)) => self.access.topic(Operation::Read, self.image, name),
+        };
+        self.last = Some((named, found));
+        found
+    }
+}
+
+fn find(node: &Node, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+    let id = LogId { topic: topic.id, partition: index };
+    node.partitions.partition(id).ok_or(match topic.partitions.contains_key(&index) {
+        true => ErrorCode::NotLeaderOrFollower,
+        false => ErrorCode::UnknownTopicOrPartition,
+    })
+}
+
+/// Kafka's replica id of a tool that inspects a log. `backup create` recognizes its last batch by the checksum.
+const DEBUGGING_CONSUMER_ID: i32 = -2;
+/// The client id of a node that repairs its log, which needs the empty batches. Earlier versions are known by nothing else.
+pub(crate) const REPAIR_CLIENT_ID: &str = "chronik-repair";
+
+/// `reads_copies`: of a node that its clients take for the leader.
+fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool, as_stored: bool) -> Wanted {
+    Wanted {
+        offset: position.fetch_offset,
+        bytes_max: position.max_bytes.max(0) as usize,
+        current_leader_epoch: position.current_leader_epoch,
+        last_fetched_epoch: position.last_fetched_epoch,
+        of_any_replica: version >= FOLLOWERS_VERSION || reads_copies,
+        as_stored,
+        read_committed,
+        is_repair: false,
+    }
+}
+
+fn outcome(result: &Result<Given, ErrorCode>) -> FetchOutcome {
+    match result {
+        Ok(given) => FetchOutcome {
+            high_watermark: given.high_watermark,
+            log_start_offset: given.log_start_offset,
+            has_records: given.bytes > 0,
+            error: false,
+            redirected: given.diverging.is_some() || given.preferred.is_some(),
+        },
+        Err(_) => {
+            FetchOutcome { high_watermark: -1, log_start_offset: -1, has_records: false, error: true, redirected: false }
+        }
+    }
+}
+
+fn key(topic: &FetchTopic) -> TopicKey {
+    match topic {
+        FetchTopic::Id(id) => TopicKey::Id(id.0),
+        FetchTopic::Name(name) => TopicKey::Name((&**name).into()),
+    }
+}

@@ -1,0 +1,160 @@
+//! Fetches that wait, on a node without sockets: what ends the waiting, and how much is looked at for it.
+
+use std::pin::pin;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use chronik_log::records::BatchBuilder;
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::{LogId, TopicId};
+use chronik_state::metadata::TopicKey;
+use chronik_wire::messages::{FetchRequest, FetchResponse, fetch_request};
+use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
+
+use crate::kafka::dispatch::{self, Reply};
+use crate::kafka::net::output::Run;
+use crate::kafka::net::reactor::Reactor;
+use crate::testing::{READS, connection, create_topic, on_node};
+
+/// Far longer than an answer takes, and than any of these requests is ready to wait.
+const FOR_EVER: Duration = Duration::from_secs(20);
+const TOPIC: &str = "t";
+const BY_NAME: i16 = 12;
+const BY_ID: i16 = 13;
+const RECORD_BYTES: usize = 1000;
+/// A batch of one record is a little larger.
+const BATCH_BYTES_MIN: usize = RECORD_BYTES + 61;
+
+/// Appends so many batches of one record, each in a commit of its own.
+async fn append(reactor: &Rc<Reactor>, topic: TopicId, partition: i32, batches: usize) {
+    let partition = reactor.node.partitions.partition(LogId { topic, partition }).unwrap();
+    for _ in 0..batches {
+        let mut builder = BatchBuilder::new();
+        builder.record(now_ms(), None, Some(&[7; RECORD_BYTES]), &[]);
+        let taken =
+            partition.append_own(builder.build().as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap();
+        reactor.show_at(taken.position, &partition, taken.end_offset);
+        assert!(reactor.until(taken.position).await.is_ok());
+        // A reader that waits has its turn.
+        tokio::task::yield_now().await;
+    }
+}
+
+/// All partitions of a topic from their start, for a client that is ready to wait for an hour.
+fn fetch(version: i16, topic: TopicId, partitions: i32, bytes_min: usize) -> FetchRequest {
+    let partitions = (0..partitions).map(|partition| {
+        message!(fetch_request::FetchPartition { partition, fetch_offset: 0, partition_max_bytes: 1 << 20 })
+    });
+    let mut topic = match version {
+        BY_NAME => message!(fetch_request::FetchTopic { topic: TOPIC.into() }),
+        _ => message!(fetch_request::FetchTopic { topic_id: Uuid::from_bytes(topic.0) }),
+    };
+    topic.partitions = partitions.collect();
+    let (max_wait_ms, min_bytes) = (3_600_000, bytes_min as i32);
+    message!(FetchRequest { max_wait_ms, min_bytes, max_bytes: 50 << 20, session_epoch: -1, topics: vec![topic] })
+}
+
+async fn answer(reactor: &Rc<Reactor>, request: &FetchRequest, version: i16) -> FetchResponse {
+    let mut frame = BytesMut::new();
+    encode_request(&mut frame, 1, None, request, version).unwrap();
+    let reply = dispatch::serve_here(reactor, &mut connection(), frame.freeze().slice(4..)).await.unwrap();
+    let Reply::Runs(runs) = reply else { panic!("a fetch answers in pieces") };
+    let mut bytes = BytesMut::new();
+    for run in runs {
+        match run {
+            Run::Bytes(some) | Run::Cached(some) => bytes.extend_from_slice(&some),
+            Run::Memory(some) => bytes.extend_from_slice(&some),
+            Run::File(range) => {
+                let mut some = vec![0; range.length];
+                range.read_into(&mut some).unwrap();
+                bytes.extend_from_slice(&some);
+            }
+        }
+    }
+    decode_response(Bytes::from(bytes).slice(4..), version).unwrap().1
+}
+
+fn bytes_of(response: &FetchResponse) -> usize {
+    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    partitions.map(|partition| partition.records.as_ref().map_or(0, |records| records.len())).sum()
+}
+
+#[test]
+fn a_fetch_that_stopped_at_a_limit_does_not_wait_for_more() {
+    let data_dir = tempfile::tempdir().unwrap();
+    on_node(&data_dir, async |reactor| {
+        let topic = create_topic(reactor, TOPIC, 2).await;
+        append(reactor, topic, 0, 20).await;
+        let limits: [(&str, fn(&mut FetchRequest)); 3] = [
+            ("partition_max_bytes", |request| request.topics[0].partitions[0].partition_max_bytes = 5000),
+            ("max_bytes", |request| request.max_bytes = 5000),
+            ("a partition_max_bytes below the first batch", |request| {
+                request.topics[0].partitions[0].partition_max_bytes = 1
+            }),
+        ];
+        for (what, limit) in limits {
+            let mut request = fetch(BY_NAME, topic, 2, 100_000);
+            limit(&mut request);
+            let answered = tokio::time::timeout(FOR_EVER, answer(reactor, &request, BY_NAME)).await;
+            let bytes = bytes_of(&answered.unwrap_or_else(|_| panic!("stopped by {what}, it waits")));
+            assert!((RECORD_BYTES..=5000).contains(&bytes), "{what}: {bytes} bytes");
+        }
+    });
+}
+
+#[test]
+fn a_fetch_at_the_end_waits_and_looks_only_at_what_has_changed() {
+    const PARTITIONS: i32 = 1500;
+    const APPENDS: usize = 50;
+    let data_dir = tempfile::tempdir().unwrap();
+    on_node(&data_dir, async |reactor| {
+        let topic = create_topic(reactor, TOPIC, PARTITIONS).await;
+        append(reactor, topic, 3, 1).await;
+        READS.set(0);
+        // One more than there are after the first appends.
+        let bytes_min = (2 + APPENDS) * BATCH_BYTES_MIN;
+        let request = fetch(BY_NAME, topic, PARTITIONS, bytes_min);
+        let mut answered = pin!(answer(reactor, &request, BY_NAME));
+        // Until it waits, and no longer has anything to do: each turn has a few steps at least.
+        let (began, mut turns) = (std::time::Instant::now(), 0);
+        while turns < PARTITIONS && began.elapsed() < FOR_EVER {
+            // Turns count from the first read on: before it, another thread decodes the request.
+            turns += i32::from(READS.get() > 0);
+            let polled = std::future::poll_fn(|context| Poll::Ready(answered.as_mut().poll(context).is_ready())).await;
+            assert!(!polled, "it does not wait");
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(READS.get(), PARTITIONS as usize);
+        let appends = async {
+            append(reactor, topic, 700, APPENDS).await;
+            assert!(READS.get() <= PARTITIONS as usize + APPENDS, "{} partitions are looked at", READS.get());
+            append(reactor, topic, 3, 2).await;
+        };
+        let (response, ()) = tokio::time::timeout(FOR_EVER, async { tokio::join!(answered, appends) }).await.unwrap();
+        assert!(bytes_of(&response) >= bytes_min);
+        assert!(READS.get() <= 2 * PARTITIONS as usize + APPENDS + 2, "{} partitions are looked at", READS.get());
+    });
+}
+
+#[test]
+fn a_fetch_that_waits_is_answered_when_its_topic_is_deleted() {
+    let data_dir = tempfile::tempdir().unwrap();
+    on_node(&data_dir, async |reactor| {
+        for version in [BY_NAME, BY_ID] {
+            let topic = create_topic(reactor, TOPIC, 1).await;
+            let mut request = fetch(version, topic, 1, 1);
+            request.topics[0].partitions[0].current_leader_epoch = 0;
+            let delete = async {
+                tokio::task::yield_now().await;
+                let keys = [TopicKey::Name(TOPIC.to_owned())];
+                reactor.node.metadata.submit(reactor, |controller| controller.delete_topics(&keys)).await.unwrap();
+            };
+            let both = async { tokio::join!(answer(reactor, &request, version), delete) };
+            let (response, ()) = tokio::time::timeout(FOR_EVER, both).await.expect("it waits for what cannot come");
+            let error = response.responses[0].partitions[0].error_code;
+            assert_eq!(error, ErrorCode::UnknownTopicOrPartition.code(), "v{version}");
+        }
+    });
+}

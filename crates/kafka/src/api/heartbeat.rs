@@ -1,0 +1,43 @@
+//! Heartbeat (key 12): a member lives, and hears whether it must join again. Versions 0 to 4.
+//!
+//! While the group is being read from its log the answer is simply no error, as Kafka has it: the member is not to blame.
+//!
+//! KIP-345 (static members, v3).
+
+use chronik_state::group::{self, Reply as GroupReply};
+use chronik_wire::messages::{HeartbeatRequest, HeartbeatResponse};
+use chronik_wire::{ErrorCode, message};
+
+use crate::coordinator::groups::consumer::mixed_context;
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+
+serves!(Heartbeat, InHandler);
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: HeartbeatRequest = request.decode()?;
+    if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
+        return request.reply(&message!(HeartbeatResponse { error_code: error.code() }));
+    }
+    let heartbeat = group::HeartbeatRequest {
+        group_id: body.group_id.to_string(),
+        generation_id: body.generation_id,
+        member_id: body.member_id.to_string(),
+        group_instance_id: body.group_instance_id.as_ref().map(ToString::to_string),
+    };
+    let coordinator = &request.node().coordinator;
+    let asked = coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
+        match mixed_context(request.node(), groups, &body.group_id) {
+            Some(context) => groups.on_mixed_heartbeat(ticket, &heartbeat, &context, now),
+            None => groups.on_heartbeat(ticket, &heartbeat, now),
+        }
+    });
+    let error = match asked.await {
+        Ok(GroupReply::Heartbeat(Ok(()))) | Err(ErrorCode::CoordinatorLoadInProgress) => ErrorCode::None,
+        Ok(GroupReply::Heartbeat(Err(error))) => errors::group(error),
+        Ok(_) => ErrorCode::UnknownServerError,
+        Err(error) => error,
+    };
+    request.reply(&message!(HeartbeatResponse { error_code: error.code() }))
+}

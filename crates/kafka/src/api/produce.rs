@@ -1,0 +1,416 @@
+//! Produce (key 0): takes record batches. Versions 3 to 13; advertised from 0 because librdkafka turns compression off otherwise
+//! (KAFKA-18659), and 0 to 2 are refused as Kafka does.
+//!
+//! A batch is checked before it is stored (`partition/examine.rs`). Where that takes long, because much has to be decompressed or
+//! compressed anew, the request is begun, looked into on another thread (`net/examiner.rs`), and gone on with.
+//!
+//! The request is a view over the socket's buffer; the one copy is into the log's memory. The answer is encoded at once and
+//! leaves when the log is durable up to the furthest batch. With acks=all and more replicas than one it waits for the high
+//! watermark instead: see `committing.rs`. acks=0 has no answer: an error closes the connection, which is all such a client can
+//! notice.
+//!
+//! KIP-98 (idempotence), KIP-467 (record errors, messages), KIP-516 (topic ids, v13), KIP-951 (current leader, v10),
+//! KIP-890 (transactions: `produce/verify.rs`).
+
+mod verify;
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use chronik_log::Admission;
+use chronik_log::batch::BatchView;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::reactor::Position;
+use chronik_runtime::turn::Turns;
+use chronik_state::ids::{LogId, TopicId};
+use chronik_state::metadata::{self, Image, topic_name};
+use chronik_wire::produce::{PartitionResponse, ProduceRequest, RecordError, Topic, TopicRef};
+use chronik_wire::{DecodeError, ErrorCode, Request, RequestHeader};
+use tokio::time::Instant;
+
+use super::committing::{self, Committing, Open, Waits};
+use crate::controller::metadata::SubmitError;
+use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
+use crate::kafka::dispatch::{BadRequest, Connection, errors};
+use crate::kafka::net::connection::Closed;
+use crate::kafka::net::reactor::Reactor;
+use crate::replica::partition::appender::Appends;
+use crate::kafka::quota::requests::charge_produce;
+use crate::node::Node;
+use crate::replica::partition::Waiter;
+use crate::replica::partition::append::{Refused, Taken};
+use crate::replica::partition::examine::{self, Effort, Origin, SHORT_BYTES, Sound};
+use verify::Verified;
+
+/// What became of a produce request.
+pub(crate) enum Produced {
+    /// The answer is encoded; it may leave once the log has come to this position, or at once.
+    Answered { position: Option<Position> },
+    /// It is not known yet what the answer is: the records have to come to other nodes.
+    Committing(Box<Committing>),
+    /// acks=0: there is none.
+    NoAnswer,
+    /// Nothing was taken, or nothing more: the log's memory is full for the moment.
+    NoRoom(Option<Box<Begun>>),
+    /// Some of its batches have to be looked into on another thread ([`examine_rest`]); then it is to be served again.
+    TakesLong(Box<Begun>),
+}
+
+/// A request that was served in part: its first partitions have their answer.
+pub(crate) struct Begun {
+    /// When it was taken up.
+    pub(crate) since: Instant,
+    /// Results of the checks of the partitions that follow.
+    pub(crate) examined: VecDeque<Result<Sound, Refused>>,
+    verified: Option<Box<Verified>>,
+    position: Option<Position>,
+    open: Vec<Open>,
+    partitions: Vec<PartitionResponse>,
+}
+
+impl Begun {
+    /// How many partitions have their answer.
+    pub(crate) fn answered(&self) -> usize {
+        self.partitions.len()
+    }
+}
+
+/// Where one search through a request stops for the time being, so that batches that were compressed anew take no more memory.
+const REBUILT_BYTES_MAX: usize = 16 << 20;
+
+/// Looks into the batches of a request from the one behind the first `answered` on, for as long as `is_wanted`, and returns what it
+/// found of one or more of them.
+pub(crate) fn examine_rest(
+    node: &Node,
+    frame: &[u8],
+    answered: usize,
+    is_wanted: impl Fn() -> bool,
+) -> VecDeque<Result<Sound, Refused>> {
+    let mut examined = VecDeque::new();
+    let Ok((header, body)) = Request::split(frame) else { return examined };
+    let Ok(request) = ProduceRequest::parse(body, header.api_version) else { return examined };
+    let image = node.metadata.image();
+    let origin = Origin { version: header.api_version, all_replicas: false, now_ms: now_ms(), effort: Effort::Any };
+    let batches = request.topics().flat_map(|topic| {
+        let id = topic_id(&image, &topic);
+        topic.partitions().map(move |partition| (id, partition))
+    });
+    let mut rebuilt_bytes = 0;
+    for (topic, sent) in batches.skip(answered) {
+        let partition = topic.ok().and_then(|topic| node.partitions.partition(LogId { topic, partition: sent.index }));
+        // A batch for a partition that is not here is refused before anything else is checked.
+        let sound = partition.zip(sent.records).ok_or(Refused::NotLeader).and_then(|(partition, records)| {
+            if let Some(restored) = crate::replica::partition::restore::examine(records, &partition.settings()) {
+                return restored;
+            }
+            let sound = examine::examine(records, origin, &partition.settings())?;
+            Ok(sound.expect("there is time for anything").1)
+        });
+        rebuilt_bytes += sound.as_ref().map_or(0, Sound::bytes);
+        examined.push_back(sound);
+        if rebuilt_bytes > REBUILT_BYTES_MAX || !is_wanted() {
+            break;
+        }
+    }
+    examined
+}
+
+/// Serves one produce request out of `frame`; the answer goes behind what is in `answers`. `waiter` is the connection's, made when
+/// it is first needed: it is woken when something becomes of records that are to be committed. `begun` is what became of the same
+/// frame before.
+pub(crate) async fn serve(
+    reactor: &Rc<Reactor>,
+    connection: &mut Connection,
+    frame: &[u8],
+    answers: &mut BytesMut,
+    waiter: &mut Option<Arc<Waiter>>,
+    begun: Option<Box<Begun>>,
+) -> Result<Produced, Closed> {
+    let (header, body) = Request::split(frame).map_err(BadRequest::from)?;
+    if !header.is_supported() {
+        return Err(BadRequest::from(chronik_wire::FrameError::UnsupportedVersion {
+            api_key: header.api_key,
+            api_version: header.api_version,
+        })
+        .into());
+    }
+    let request = ProduceRequest::parse(body, header.api_version).map_err(|error: DecodeError| BadRequest::from(error))?;
+    if !reactor.node.storage.has_room(frame.len()) {
+        return Ok(Produced::NoRoom(begun));
+    }
+    // The verification and the appends must see the same partitions.
+    let image = reactor.node.metadata.image();
+    let access = Access::of(&reactor.node, connection);
+    let refusal = refusal(access, &request, &image);
+    let verified = match request.transactional_id() {
+        Some(id) if begun.is_none() && refusal.is_none() => {
+            Some(Box::pin(Verified::ask(reactor, access, &image, &request, id, header.api_version)).await)
+        }
+        _ => None,
+    };
+    let short_bytes = Cell::new(SHORT_BYTES);
+    let origin = Origin {
+        version: header.api_version,
+        all_replicas: request.acks() == -1,
+        now_ms: now_ms(),
+        effort: Effort::Short(&short_bytes),
+    };
+    let mut work = Work {
+        reactor,
+        image,
+        verified,
+        origin,
+        examined: VecDeque::new(),
+        position: None,
+        open: Vec::new(),
+        partitions: Vec::new(),
+        appends: reactor.appends(),
+        turns: Turns::default(),
+    };
+    let mut since = None;
+    match begun {
+        None => work.partitions.reserve_exact(request.partition_count()),
+        Some(begun) => {
+            let begun = *begun;
+            since = Some(begun.since);
+            (work.examined, work.verified) = (begun.examined, begun.verified);
+            (work.position, work.open, work.partitions) = (begun.position, begun.open, begun.partitions);
+        }
+    }
+    if !work.take_all(access, &request, refusal).await {
+        let Work { examined, verified, position, open, partitions, .. } = work;
+        let since = since.unwrap_or_else(Instant::now);
+        return Ok(Produced::TakesLong(Box::new(Begun { since, examined, verified, position, open, partitions })));
+    }
+    tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
+    let throttle_time_ms = charge_produce(&reactor.node, connection, &header, frame.len());
+    work.answer(connection, &request, &header, throttle_time_ms, answers, waiter)
+}
+
+/// Why a partition took nothing, and which records were at fault (KIP-467).
+struct NotTaken {
+    failure: errors::Failure,
+    record_errors: Vec<RecordError>,
+}
+
+impl From<ErrorCode> for NotTaken {
+    fn from(code: ErrorCode) -> Self {
+        NotTaken { failure: code.into(), record_errors: Vec::new() }
+    }
+}
+
+impl From<errors::Failure> for NotTaken {
+    fn from(failure: errors::Failure) -> Self {
+        NotTaken { failure, record_errors: Vec::new() }
+    }
+}
+
+impl From<Refused> for NotTaken {
+    fn from(refused: Refused) -> Self {
+        let mut record_errors = Vec::new();
+        if let Refused::Records { faults, timestamps } = &refused {
+            record_errors.extend(faults.named.iter().map(|fault| {
+                let message = examine::explain(*fault, timestamps);
+                RecordError { batch_index: fault.index, message: Some(message.into_boxed_str()) }
+            }));
+        }
+        NotTaken { failure: refused.into(), record_errors }
+    }
+}
+
+/// The error for all partitions of a request, if there is one.
+fn refusal(access: Access<'_>, request: &ProduceRequest<'_>, image: &Image) -> Option<ErrorCode> {
+    if let Some(id) = request.transactional_id().filter(|_| access.principal().is_some() && is_transactional(request))
+        && let Err(error) = access.check(Operation::Write, Resource::TransactionalId(id))
+    {
+        return Some(error);
+    }
+    if !matches!(request.acks(), -1..=1) {
+        return Some(ErrorCode::InvalidRequiredAcks);
+    }
+    (request.transactional_id().is_some() && !image.allows_transactions()).then_some(ErrorCode::InvalidTxnState)
+}
+
+fn is_transactional(request: &ProduceRequest<'_>) -> bool {
+    let mut batches = request.topics().flat_map(|topic| topic.partitions()).filter_map(|sent| sent.records);
+    batches.any(|records| BatchView::parse(records).is_ok_and(|batch| batch.is_transactional()))
+}
+
+/// Returns the id of the topic if this client may write to it.
+fn writable_topic(access: Access<'_>, image: &Image, topic: &Topic<'_>) -> Result<TopicId, ErrorCode> {
+    unless_internal(match topic.key() {
+        TopicRef::Name(name) => access.topic(Operation::Write, image, name)?,
+        TopicRef::Id(id) => access.topic_by_id(Operation::Write, image, TopicId(id))?,
+    })
+}
+
+/// The topic that is meant, if clients may write to it.
+fn topic_id(image: &Image, topic: &Topic<'_>) -> Result<TopicId, ErrorCode> {
+    let found = match topic.key() {
+        TopicRef::Name(name) => image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?,
+        TopicRef::Id(id) => image.topic_by_id(TopicId(id)).ok_or(ErrorCode::UnknownTopicId)?,
+    };
+    unless_internal(found)
+}
+
+fn unless_internal(found: &metadata::Topic) -> Result<TopicId, ErrorCode> {
+    // Kafka lets in every client that calls itself `__admin_client`; what it wrote could keep groups from being read again.
+    match topic_name::is_internal(&found.name) {
+        true => Err(ErrorCode::InvalidTopicException),
+        false => Ok(found.id),
+    }
+}
+
+/// How many of the topic's partitions are among the first `answered` of the request; these are taken off.
+fn skipped(topic: &Topic<'_>, answered: &mut usize) -> usize {
+    if *answered == 0 {
+        return 0;
+    }
+    let skipped = topic.partitions().count().min(*answered);
+    *answered -= skipped;
+    skipped
+}
+
+/// One request under way.
+struct Work<'a> {
+    reactor: &'a Rc<Reactor>,
+    image: Arc<Image>,
+    /// Present if the request has a transactional id.
+    verified: Option<Box<Verified>>,
+    origin: Origin<'a>,
+    /// Results of another thread's checks of the next partitions.
+    examined: VecDeque<Result<Sound, Refused>>,
+    /// The furthest that any batch of the request waits for.
+    position: Option<Position>,
+    /// What waits for other nodes.
+    open: Vec<Open>,
+    partitions: Vec<PartitionResponse>,
+    appends: Appends<'a>,
+    turns: Turns,
+}
+
+impl Work<'_> {
+    /// Takes the batches of all partitions that have no answer yet; false if it stopped at one that takes long.
+    async fn take_all(&mut self, access: Access<'_>, request: &ProduceRequest<'_>, refusal: Option<ErrorCode>) -> bool {
+        let mut answered = self.partitions.len();
+        for topic in request.topics() {
+            match refusal.map_or_else(|| writable_topic(access, &self.image, &topic), Err) {
+                Ok(id) => {
+                    if !self.take_topic(&topic, id, &mut answered).await {
+                        return false;
+                    }
+                }
+                Err(error) => {
+                    for partition in topic.partitions().skip(skipped(&topic, &mut answered)) {
+                        self.examined.pop_front();
+                        self.partitions.push(PartitionResponse::failed(partition.index, error));
+                    }
+                }
+            }
+        }
+        true
+    }
+
+    /// As [`Work::take_all`], for one topic.
+    async fn take_topic(&mut self, topic: &Topic<'_>, id: TopicId, answered: &mut usize) -> bool {
+        for partition in topic.partitions().skip(skipped(topic, answered)) {
+            let mut response = PartitionResponse::new(partition.index);
+            match self.take(LogId { topic: id, partition: partition.index }, partition.records) {
+                Ok(None) => return false,
+                Ok(Some((taken, log_start_offset))) => {
+                    response.base_offset = taken.base_offset;
+                    response.log_append_time_ms = taken.log_append_time_ms;
+                    response.log_start_offset = log_start_offset;
+                }
+                Err(NotTaken { failure, record_errors }) => {
+                    response.error = failure.code;
+                    response.error_message = failure.message.map(String::into_boxed_str);
+                    response.record_errors = record_errors;
+                }
+            }
+            self.partitions.push(response);
+            self.turns.step().await;
+        }
+        true
+    }
+
+    /// Takes what was sent for one partition. None if that takes long, and nothing happened.
+    fn take(&mut self, id: LogId, records: Option<&[u8]>) -> Result<Option<(Taken, i64)>, NotTaken> {
+        let examined = self.examined.pop_front();
+        if self.reactor.node.config.follows() {
+            return Err(errors::Failure::from(SubmitError::ReadOnly).into());
+        }
+        let partition = self.reactor.node.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
+        let records = records.ok_or_else(|| Refused::Invalid("a produce request must have records".to_owned()))?;
+        let admission = self.verified.as_ref().map(|verified| verified.guard(id).map(Admission::Guarded)).transpose()?;
+        let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
+        if !taken.duplicate {
+            let (bytes, count) = (records.len() as u64, (taken.end_offset - taken.base_offset).unsigned_abs());
+            self.reactor.metrics().taken(bytes, count);
+            let traffic = partition.traffic();
+            traffic.bytes_in.add(bytes);
+            traffic.records_in.add(count);
+            self.appends.show_at(taken.position, &partition, taken.end_offset);
+        }
+        let log_start_offset = partition.start_offset();
+        if self.origin.all_replicas && partition.is_replicated() {
+            let Taken { end_offset, leader_epoch, .. } = taken;
+            self.open.push(Open { index: self.partitions.len(), partition, end_offset, leader_epoch });
+        } else {
+            self.wait_for(taken.position);
+        }
+        Ok(Some((taken, log_start_offset)))
+    }
+
+    /// Another node may hold it.
+    fn not_held(&self, id: LogId) -> ErrorCode {
+        match self.image.partition(id.topic, id.partition) {
+            Some(_) => ErrorCode::NotLeaderOrFollower,
+            None => ErrorCode::UnknownTopicOrPartition,
+        }
+    }
+
+    /// Remembers the furthest position. What must be on disk is further than anything only written.
+    fn wait_for(&mut self, position: Position) {
+        self.position = Some(self.position.map_or(position, |before| before.and(position)));
+    }
+
+    fn answer(
+        self,
+        connection: &Connection,
+        request: &ProduceRequest<'_>,
+        header: &RequestHeader,
+        throttle_time_ms: i32,
+        answers: &mut BytesMut,
+        waiter: &mut Option<Arc<Waiter>>,
+    ) -> Result<Produced, Closed> {
+        if request.acks() == 0 {
+            let failed = self.partitions.iter().find(|partition| partition.error != ErrorCode::None);
+            return match failed {
+                Some(partition) => Err(Closed::ProduceWithoutAcks(partition.error.name().to_owned())),
+                None => Ok(Produced::NoAnswer),
+            };
+        }
+        let mut response = request.response();
+        response.partitions = self.partitions;
+        response.throttle_time_ms = throttle_time_ms;
+        if !self.open.is_empty() {
+            let patience = Duration::from_millis(request.timeout_ms().max(0).unsigned_abs().into());
+            // Who has gone is noticed when the answer is due.
+            let patience = patience.min(self.reactor.node.settings.connection_idle_max);
+            let waits = Waits {
+                open: self.open,
+                position: self.position,
+                deadline: Instant::now() + patience,
+                waiter: Arc::clone(waiter.get_or_insert_default()),
+            };
+            return Ok(Produced::Committing(Committing::begin(response, header.clone(), waits)));
+        }
+        committing::encode(response, header, &self.reactor.node, connection, answers).map_err(BadRequest::from)?;
+        Ok(Produced::Answered { position: self.position })
+    }
+}

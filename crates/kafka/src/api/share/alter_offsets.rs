@@ -1,0 +1,77 @@
+//! AlterShareGroupOffsets (key 91): sets start offsets of a share group that has no members. Version 0.
+//!
+//! The delivery counts of the partitions are discarded. A missing group is created. After the start offset −1,
+//! `share.auto.offset.reset` applies again.
+
+use std::collections::BTreeMap;
+
+use chronik_state::group::Reply as GroupReply;
+use chronik_state::ids::{LogId, Offset, TopicId};
+use chronik_state::metadata::Image;
+use chronik_state::share::Progress;
+use chronik_state::share::store::Command;
+use chronik_wire::messages::alter_share_group_offsets_response::{
+    AlterShareGroupOffsetsResponsePartition as Partition, AlterShareGroupOffsetsResponseTopic as Topic,
+};
+use chronik_wire::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
+use chronik_wire::{ErrorCode, Uuid, message};
+
+use super::{check_enabled, error_fields, failure, log_id};
+use crate::coordinator::share::coordinator::{self, Query};
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request};
+
+serves!(AlterShareGroupOffsets, InHandler);
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: AlterShareGroupOffsetsRequest = request.decode_large().await?;
+    let topics = alter(&request, &body).await;
+    let (error_code, error_message) = error_fields(&request, topics.as_ref().err());
+    let response =
+        message!(AlterShareGroupOffsetsResponse { error_code, error_message, responses: topics.unwrap_or_default() });
+    request.reply_large(response, body.topics.iter().map(|topic| topic.partitions.len()).sum()).await
+}
+
+async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, Failure> {
+    check_enabled(request)?;
+    request.check(Operation::Read, Resource::Group(&body.group_id))?;
+    let (node, group_id) = (request.node(), body.group_id.as_str());
+    let asked = node
+        .coordinator
+        .ask(request.reactor, group_id, |groups, ticket, _| groups.on_alter_share_offsets(ticket, group_id));
+    let GroupReply::AlterShareOffsets(allowed) = asked.await? else { return Err(ErrorCode::UnknownServerError.into()) };
+    allowed?;
+
+    let (image, mut commands, mut topics) = (node.metadata.image(), BTreeMap::new(), Vec::new());
+    for topic in &body.topics {
+        let found = request.access().topic(Operation::Read, &image, &topic.topic_name).map_err(Failure::from);
+        let topic_id = Uuid::from_bytes(found.as_ref().map_or(TopicId::ZERO, |found| found.id).0);
+        let partitions = topic.partitions.iter().map(|asked| {
+            let id = log_id(topic_id, asked.partition_index);
+            let checked = found.clone().and_then(|_| command(&image, id, asked.start_offset));
+            let planned = checked.map(|command| commands.insert(id, command));
+            let (error_code, error_message) = error_fields(request, planned.as_ref().err());
+            message!(Partition { partition_index: id.partition, error_code, error_message })
+        });
+        topics.push(message!(Topic {
+            topic_name: topic.topic_name.clone(),
+            topic_id,
+            partitions: partitions.collect()
+        }));
+    }
+    let resets = commands.values().filter(|command| **command != Command::Delete).count();
+    let entries = coordinator::ask(request.reactor, group_id, &Query::Run(Vec::from_iter(commands))).await?;
+    // The share coordinator stores nothing for a topic that it does not know yet.
+    if entries.len() < resets { Err(ErrorCode::CoordinatorNotAvailable.into()) } else { Ok(topics) }
+}
+
+fn command(image: &Image, id: LogId, start_offset: Offset) -> Result<Command, Failure> {
+    image.partition(id.topic, id.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+    match Progress::new(start_offset, Vec::new()) {
+        Some(progress) => Ok(Command::Reset(progress)),
+        None if start_offset == -1 => Ok(Command::Delete),
+        None => Err(failure(ErrorCode::InvalidRequest, "The start offset must be at least -1 and less than 2^62.")),
+    }
+}

@@ -1,0 +1,90 @@
+//! DescribeShareGroupOffsets (key 90): the start offsets of share groups. Versions 0 and 1.
+//!
+//! An unknown group, topic or partition has the start offset −1 and no error. So has a partition in which the group has
+//! never had a record to process.
+//!
+//! KIP-1226 (lag, v1): −1 while the leader of the partition is unavailable.
+
+use std::collections::BTreeSet;
+
+use chronik_runtime::turn::Turns;
+use chronik_state::ids::{LogId, TopicId};
+use chronik_wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as AskedGroup;
+use chronik_wire::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup as Group, DescribeShareGroupOffsetsResponsePartition as Partition,
+    DescribeShareGroupOffsetsResponseTopic as Topic,
+};
+use chronik_wire::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
+use chronik_wire::{Uuid, message};
+
+use super::{by_topic, check_enabled, error_fields, log_id};
+use crate::coordinator::share::coordinator::{self, Entries, Query};
+use crate::coordinator::share::offsets;
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request};
+
+serves!(DescribeShareGroupOffsets, InHandler);
+
+const UNKNOWN: i64 = -1;
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: DescribeShareGroupOffsetsRequest = request.decode_large().await?;
+    let (mut groups, mut seen, mut turns) = (Vec::new(), BTreeSet::new(), Turns::default());
+    for asked in body.groups.iter().filter(|asked| seen.insert(asked.group_id.as_str())) {
+        let topics = describe(&request, asked).await;
+        let (error_code, error_message) = error_fields(&request, topics.as_ref().err());
+        groups.push(message!(Group {
+            group_id: asked.group_id.clone(),
+            topics: topics.unwrap_or_default(),
+            error_code,
+            error_message
+        }));
+        turns.step().await;
+    }
+    let partitions: usize = groups.iter().flat_map(|group| &group.topics).map(|topic| topic.partitions.len()).sum();
+    request.reply_large(message!(DescribeShareGroupOffsetsResponse { groups }), seen.len() + partitions).await
+}
+
+async fn describe(request: &Request<'_>, asked: &AskedGroup) -> Result<Vec<Topic>, Failure> {
+    check_enabled(request)?;
+    request.check(Operation::Describe, Resource::Group(&asked.group_id))?;
+    let (node, group_id) = (request.node(), asked.group_id.as_str());
+    let exists =
+        node.coordinator.look(request.reactor, group_id, |groups| groups.share_group(group_id).is_ok()).await?;
+    let entries =
+        if exists { coordinator::ask(request.reactor, group_id, &Query::List).await? } else { Entries::new() };
+    let lags = offsets::lags(node, &entries).await;
+    let partition = |id: LogId| {
+        let lag = lags.get(&id).copied();
+        let entry = entries.get(&id).filter(|entry| !entry.is_initial || lag != Some(0));
+        message!(Partition {
+            partition_index: id.partition,
+            start_offset: entry.map_or(UNKNOWN, |entry| entry.progress.start_offset()),
+            leader_epoch: entry.map_or(0, |entry| entry.epochs.leader),
+            lag: entry.and(lag).filter(|_| request.version() >= 1).unwrap_or(UNKNOWN),
+        })
+    };
+    let image = node.metadata.image();
+    let Some(topics) = &asked.topics else {
+        let topics = by_topic(entries.keys().map(|id| (*id, partition(*id)))).filter_map(|(topic_id, partitions)| {
+            let topic = image.topic_by_id(TopicId(topic_id.to_bytes()))?;
+            Some(message!(Topic { topic_name: (*topic.name).into(), topic_id, partitions }))
+        });
+        return Ok(topics.filter(|topic| request.access().sees_topic(&topic.topic_name)).collect());
+    };
+    let topics = topics.iter().map(|topic| {
+        if let Err(error) = request.check(Operation::Describe, Resource::Topic(&topic.topic_name)) {
+            let denied = |&partition_index| {
+                message!(Partition { partition_index, start_offset: UNKNOWN, error_code: error.code() })
+            };
+            let partitions = topic.partitions.iter().map(denied).collect();
+            return message!(Topic { topic_name: topic.topic_name.clone(), partitions });
+        }
+        let topic_id = Uuid::from_bytes(image.topic(&topic.topic_name).map_or(TopicId::ZERO, |found| found.id).0);
+        let partitions = topic.partitions.iter().map(|index| partition(log_id(topic_id, *index))).collect();
+        message!(Topic { topic_name: topic.topic_name.clone(), topic_id, partitions })
+    });
+    Ok(topics.collect())
+}

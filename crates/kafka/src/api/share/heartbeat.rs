@@ -1,0 +1,68 @@
+//! ShareGroupHeartbeat (key 76): a member joins, stays in or leaves a share group, and gets its assignment. Version 1.
+
+use chronik_state::group::share::{ShareHeartbeat, ShareHeartbeatReply};
+use chronik_state::group::{Reply as GroupReply, topics};
+use chronik_wire::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
+use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use chronik_wire::{ErrorCode, Uuid, message};
+
+use super::{check_enabled, error_fields};
+use crate::coordinator::groups::SHARE_STATE;
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request};
+
+serves!(ShareGroupHeartbeat, InHandler);
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: ShareGroupHeartbeatRequest = request.decode_large().await?;
+    request.reply(&match serve(&request, &body).await {
+        Ok(reply) => message!(ShareGroupHeartbeatResponse {
+            member_id: Some(body.member_id),
+            member_epoch: reply.member_epoch,
+            heartbeat_interval_ms: reply.heartbeat_interval_ms,
+            assignment: reply.assignment.map(assignment),
+        }),
+        Err(failure) => {
+            let (error_code, error_message) = error_fields(&request, Some(&failure));
+            message!(ShareGroupHeartbeatResponse { error_code, error_message })
+        }
+    })
+}
+
+async fn serve(request: &Request<'_>, body: &ShareGroupHeartbeatRequest) -> Result<ShareHeartbeatReply, Failure> {
+    check_enabled(request)?;
+    request.check(Operation::Read, Resource::Group(&body.group_id))?;
+    request.access().check_describe_topics(body.subscribed_topic_names.iter().flatten().map(|name| name.as_str()))?;
+    // Before the first assignment, so that the first fetch finds a share coordinator.
+    SHARE_STATE.ensure(request.reactor).await.map_err(|cause| Failure {
+        code: ErrorCode::CoordinatorNotAvailable,
+        message: Some(format!("The topic {} could not be created: {cause}", SHARE_STATE.name)),
+    })?;
+    let heartbeat = ShareHeartbeat {
+        group_id: body.group_id.to_string(),
+        member_id: body.member_id.to_string(),
+        member_epoch: body.member_epoch,
+        rack_id: body.rack_id.as_ref().map(ToString::to_string),
+        client_id: request.client_id().into(),
+        client_host: format!("/{}", request.connection.peer.ip().to_canonical()),
+        topics: body.subscribed_topic_names.as_ref().map(|names| names.iter().map(ToString::to_string).collect()),
+    };
+    let node = request.node();
+    let settings = node.share_group_settings(&body.group_id);
+    let asked = node.coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
+        groups.on_share_heartbeat(ticket, &heartbeat, &node.metadata.image(), &settings, now)
+    });
+    match asked.await? {
+        GroupReply::ShareHeartbeat(reply) => Ok(reply?),
+        _ => Err(ErrorCode::UnknownServerError.into()),
+    }
+}
+
+fn assignment(assigned: topics::Assignment) -> Assignment {
+    let topics = assigned.into_iter().map(|(id, partitions)| {
+        message!(TopicPartitions { topic_id: Uuid::from_bytes(id.0), partitions: Vec::from_iter(partitions) })
+    });
+    message!(Assignment { topic_partitions: topics.collect() })
+}

@@ -1,0 +1,103 @@
+//! The APIs of share groups (KIP-932), and the conversions that they have in common.
+
+pub(crate) mod acknowledge;
+pub(crate) mod alter_offsets;
+pub(crate) mod delete_offsets;
+pub(crate) mod describe;
+pub(crate) mod describe_offsets;
+pub(crate) mod fetch;
+pub(crate) mod heartbeat;
+
+use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
+use chronik_state::metadata::SHARE_VERSION;
+use chronik_state::share::{AcknowledgeType, Acknowledgement};
+use chronik_wire::produce::TopicKey;
+use chronik_wire::{ErrorCode, StrBytes, Uuid};
+
+use super::leaders::Leaders;
+use crate::coordinator::share::session::{Acknowledgements, Outcomes};
+use crate::kafka::dispatch::Request;
+use crate::kafka::dispatch::authorize::Operation;
+use crate::kafka::dispatch::errors::Failure;
+
+/// The length of a UUID as text.
+const MEMBER_ID_BYTES_MAX: usize = 36;
+
+fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
+    match request.node().metadata.image().feature_level(SHARE_VERSION) {
+        0 => Err(failure(
+            ErrorCode::UnsupportedVersion,
+            "Share groups are disabled. Set the feature share.version to 1.",
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn failure(code: ErrorCode, message: &str) -> Failure {
+    Failure { code, message: Some(message.into()) }
+}
+
+/// Returns the error code and the error message for a response, and counts a failure in the metrics of the request.
+fn error_fields(request: &Request<'_>, failure: Option<&Failure>) -> (i16, Option<StrBytes>) {
+    let Some(failure) = failure else { return (ErrorCode::None.code(), None) };
+    request.connection.note_failure();
+    (failure.code.code(), failure.message.as_deref().map(StrBytes::from))
+}
+
+/// Checks the group id and the member id of a request in a share session.
+fn session_key<'a>(group_id: Option<&'a str>, member_id: Option<&'a str>) -> Result<(&'a str, &'a str), Failure> {
+    let key = group_id.zip(member_id.filter(|id| (1..=MEMBER_ID_BYTES_MAX).contains(&id.len())));
+    key.ok_or_else(|| {
+        failure(ErrorCode::InvalidRequest, "The request needs a group id, and a member id of 1 to 36 bytes.")
+    })
+}
+
+/// Fails unless the client may read the topic of a partition. With ACLs an unknown topic fails too, because it could become
+/// known while the request waits.
+fn check_read(request: &Request<'_>, id: LogId) -> Result<(), Failure> {
+    if request.access().principal().is_some() {
+        request.access().topic_by_id(Operation::Read, &request.node().metadata.borrow_image(), id.topic)?;
+    }
+    Ok(())
+}
+
+/// Removes the acknowledgements for topics that the client may not read, and returns their errors.
+fn take_denied(request: &Request<'_>, acknowledgements: &mut Acknowledgements) -> Outcomes {
+    let mut denied = Outcomes::new();
+    acknowledgements
+        .retain(|id, _| check_read(request, *id).map_err(|failure| denied.insert(*id, Err(failure))).is_ok());
+    denied
+}
+
+fn log_id(topic_id: Uuid, partition: i32) -> LogId {
+    LogId { topic: TopicId(topic_id.to_bytes()), partition }
+}
+
+/// A batch with an invalid type gets no types, so that the share partition refuses it as malformed.
+fn acknowledgement(first_offset: Offset, last_offset: Offset, codes: &[i8], may_renew: bool) -> Acknowledgement {
+    let parse =
+        |code: &i8| AcknowledgeType::from_code(*code).filter(|parsed| may_renew || *parsed != AcknowledgeType::Renew);
+    Acknowledgement {
+        first_offset,
+        last_offset,
+        types: codes.iter().map(parse).collect::<Option<_>>().unwrap_or_default(),
+    }
+}
+
+/// Returns the leader to which a refused client should turn (KIP-951), or −1 twice.
+fn current_leader(leaders: &mut Leaders<'_>, id: LogId, error_codes: &[i16]) -> (BrokerId, LeaderEpoch) {
+    let has_moved = error_codes.contains(&ErrorCode::NotLeaderOrFollower.code());
+    has_moved.then(|| leaders.name(&TopicKey::Id(id.topic.0), id.partition)).flatten().unwrap_or((-1, -1))
+}
+
+/// Groups consecutive partitions of the same topic.
+fn by_topic<T>(partitions: impl Iterator<Item = (LogId, T)>) -> std::vec::IntoIter<(Uuid, Vec<T>)> {
+    let mut topics: Vec<(Uuid, Vec<T>)> = Vec::new();
+    for (id, partition) in partitions {
+        match topics.last_mut() {
+            Some((topic_id, partitions)) if topic_id.to_bytes() == id.topic.0 => partitions.push(partition),
+            _ => topics.push((Uuid::from_bytes(id.topic.0), vec![partition])),
+        }
+    }
+    topics.into_iter()
+}

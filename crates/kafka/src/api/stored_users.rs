@@ -1,0 +1,81 @@
+//! Exports and imports SCRAM credentials for backups ([`chronik_wire::stored_users`]).
+//!
+//! A stored key allows guessing the password offline. So only a super user gets it, whatever the ACLs allow, and also without ACLs.
+
+use chronik_runtime::ids::random_id;
+use chronik_state::access::users::{Credential, Key, MECHANISMS, UserChange};
+use chronik_wire::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+use chronik_wire::messages::{AlterUserScramCredentialsResponse, DescribeUserScramCredentialsResponse};
+use chronik_wire::stored_users::{StoredCredential, StoredUsers};
+use chronik_wire::{ErrorCode, message};
+
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::{BadRequest, Caller, Reply, Request, authorize};
+
+pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
+    let image = request.node().metadata.image();
+    let of_mechanism = |mechanism: i8| {
+        image.users().of_mechanism(mechanism).map(move |(user, credential)| {
+            let Credential { salt, iterations, stored_key: Key(stored_key), server_key: Key(server_key) } =
+                credential.clone();
+            StoredCredential {
+                user: user.to_owned(),
+                mechanism: mechanism.into(),
+                iterations,
+                salt,
+                stored_key,
+                server_key,
+            }
+        })
+    };
+    let mut credentials = MECHANISMS.into_iter().flat_map(of_mechanism).peekable();
+    // A cluster without security has neither users nor super users, and can be backed up too.
+    if credentials.peek().is_some()
+        && let Err(Failure { code, message }) = check_super_user(request, "export")
+    {
+        request.audit("ExportCredentials", ("Cluster", ""), code, "");
+        let error_message = message.map(Into::into);
+        return request
+            .reply(&message!(DescribeUserScramCredentialsResponse { error_code: code.code(), error_message }));
+    }
+    let mut credentials: Vec<_> = credentials.collect();
+    if !credentials.is_empty() {
+        request.audit("ExportCredentials", ("Cluster", ""), ErrorCode::None, "");
+    }
+    credentials.sort_by(|a, b| a.user.cmp(&b.user));
+    request.reply(&message!(DescribeUserScramCredentialsResponse {
+        unknown_tagged_fields: StoredUsers { credentials }.to_fields()
+    }))
+}
+
+pub(super) async fn import(request: &Request<'_>, users: StoredUsers) -> Result<Reply, BadRequest> {
+    let Failure { code, message } = create(request, users).await.err().unwrap_or(ErrorCode::None.into());
+    let result =
+        message!(AlterUserScramCredentialsResult { error_code: code.code(), error_message: message.map(Into::into) });
+    request.reply(&message!(AlterUserScramCredentialsResponse { results: vec![result] }))
+}
+
+async fn create(request: &Request<'_>, users: StoredUsers) -> Result<(), Failure> {
+    check_super_user(request, "import")?;
+    let change = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key }| UserChange {
+        name: user,
+        mechanism: i8::try_from(mechanism).unwrap_or_default(),
+        credential: Some(Credential { salt, iterations, stored_key: Key(stored_key), server_key: Key(server_key) }),
+    };
+    let (changes, key): (Vec<_>, _) = (users.credentials.into_iter().map(change).collect(), Key(random_id().to_vec()));
+    Ok(request.node().metadata.submit(request.reactor, |controller| controller.restore_users(&changes, &key)).await??)
+}
+
+fn check_super_user(request: &Request<'_>, action: &str) -> Result<(), Failure> {
+    match &request.connection.caller {
+        Caller::Client(principal) if authorize::is_super_user(request.node(), principal) => {
+            tracing::info!(principal = principal.as_str(), peer = %request.connection.peer, "{action} of the stored SCRAM credentials");
+            Ok(())
+        }
+        _ => {
+            request.connection.note_failure();
+            let message = Some(format!("Only a super user can {action} stored credentials."));
+            Err(Failure { code: ErrorCode::ClusterAuthorizationFailed, message })
+        }
+    }
+}

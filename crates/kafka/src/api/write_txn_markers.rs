@@ -1,0 +1,132 @@
+//! WriteTxnMarkers (key 27): ends transactions in the partitions that this node leads. Versions 1 and 2.
+//!
+//! Sent by transaction coordinators, and by `kafka-transactions.sh abort`. All markers are appended first, so that they share a sync.
+//! The response leaves when each of them is committed or has failed. KIP-98, KIP-664, KIP-1228 (transaction version, v2).
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::task;
+use chronik_runtime::turn::Turns;
+use chronik_state::metadata::{Image, topic_name};
+use chronik_state::partition::producers::Marker;
+use chronik_wire::messages::write_txn_markers_request::WritableTxnMarker;
+use chronik_wire::messages::write_txn_markers_response::{
+    WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+};
+use chronik_wire::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use chronik_wire::{ErrorCode, message};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::kafka::dispatch::authorize::{Operation, Resource};
+use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::table::serves;
+use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::net::reactor::Reactor;
+use crate::replica::partition::append::Taken;
+use crate::replica::partition::find::led_here;
+use crate::replica::partition::{Partition, Waiting};
+
+serves!(WriteTxnMarkers, InHandler);
+
+/// Kafka's `request.timeout.ms`.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// A request has at most so many markers under way, which bounds its memory.
+const PENDING_MAX: usize = 1024;
+
+/// A marker on its way to being committed.
+enum Pending {
+    Appended(Arc<Partition>, Taken),
+    /// The group coordinator writes it, because it also ends the transaction's offsets.
+    Offsets(JoinHandle<Result<(), ErrorCode>>),
+}
+
+async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    let body: WriteTxnMarkersRequest = request.decode_large().await?;
+    let count = body.markers.iter().flat_map(|marker| &marker.topics).map(|topic| topic.partition_indexes.len()).sum();
+    let codes =
+        match request.access().check_unless_on_cluster(Operation::ClusterAction, Operation::Alter, Resource::Cluster) {
+            Ok(()) => write_all(request.reactor, &body.markers).await,
+            Err(error) => vec![error; count],
+        };
+    let mut codes = codes.into_iter();
+    let markers = body.markers.iter().map(|marker| {
+        let topics = marker.topics.iter().map(|topic| {
+            let partitions = topic.partition_indexes.iter().zip(&mut codes).map(|(index, code)| {
+                message!(WritableTxnMarkerPartitionResult { partition_index: *index, error_code: code.code() })
+            });
+            message!(WritableTxnMarkerTopicResult { name: topic.name.clone(), partitions: partitions.collect() })
+        });
+        message!(WritableTxnMarkerResult { producer_id: marker.producer_id, topics: topics.collect() })
+    });
+    request.reply_large(message!(WriteTxnMarkersResponse { markers: markers.collect() }), count).await
+}
+
+/// One code for each partition, in the order of the request.
+async fn write_all(reactor: &Rc<Reactor>, markers: &[WritableTxnMarker]) -> Vec<ErrorCode> {
+    let (image, deadline) = (reactor.node.metadata.image(), Instant::now() + TIMEOUT);
+    let topics = markers.iter().flat_map(|sent| sent.topics.iter().map(move |topic| (marker(sent), topic)));
+    let mut targets = topics
+        .flat_map(|(marker, topic)| topic.partition_indexes.iter().map(move |index| (marker, &topic.name, *index)));
+    let (mut codes, mut turns) = (Vec::new(), Turns::default());
+    loop {
+        let is_late = Instant::now() >= deadline;
+        let begun = targets.by_ref().take(PENDING_MAX).map(|(marker, topic, index)| match is_late {
+            true => Err(ErrorCode::RequestTimedOut),
+            false => begin(reactor, &image, marker, topic, index),
+        });
+        let begun: Vec<_> = begun.collect();
+        if begun.is_empty() {
+            return codes;
+        }
+        for pending in begun {
+            let result = match pending {
+                Ok(Pending::Appended(partition, taken)) => committed(reactor, &partition, taken, deadline).await,
+                Ok(Pending::Offsets(task)) => task.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
+                Err(code) => Err(code),
+            };
+            codes.push(result.err().unwrap_or(ErrorCode::None));
+            turns.step().await;
+        }
+    }
+}
+
+fn marker(sent: &WritableTxnMarker) -> Marker {
+    Marker {
+        producer_id: sent.producer_id,
+        producer_epoch: sent.producer_epoch,
+        coordinator_epoch: sent.coordinator_epoch,
+        commit: sent.transaction_result,
+        transaction_version: sent.transaction_version,
+    }
+}
+
+fn begin(reactor: &Rc<Reactor>, image: &Image, marker: Marker, topic: &str, index: i32) -> Result<Pending, ErrorCode> {
+    let partition = led_here(&reactor.node, image, topic, index)?;
+    if topic == topic_name::CONSUMER_OFFSETS {
+        let reactor = Rc::clone(reactor);
+        let write = async move { reactor.node.coordinator.write_marker(&reactor, partition.id, marker).await };
+        return Ok(Pending::Offsets(task::spawn_local(write)));
+    }
+    let taken = partition.append_marker(marker, now_ms(), None).map_err(|refused| Failure::from(refused).code)?;
+    reactor.show_at(taken.position, &partition, taken.end_offset);
+    Ok(Pending::Appended(partition, taken))
+}
+
+async fn committed(reactor: &Reactor, partition: &Partition, taken: Taken, deadline: Instant) -> Result<(), ErrorCode> {
+    let waiting = Waiting::begin(partition);
+    let mut stopping = reactor.node.shutdown.stopping();
+    loop {
+        if let Some(result) = partition.committed(taken.end_offset, taken.leader_epoch) {
+            return result.map_err(|error| Failure::from(error).code);
+        }
+        tokio::select! {
+            () = waiting.changed() => {}
+            () = tokio::time::sleep_until(deadline) => return Err(ErrorCode::RequestTimedOut),
+            _ = stopping.wait_for(|stopping| *stopping) => return Err(ErrorCode::NotLeaderOrFollower),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! What concerns groups is passed on by a follower of a node that leads everything: members and offsets are the leader's, wherever records are
+//! read. Clients do not notice: one that was sent to the leader for its group would go on to read there.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use chronik_wire::ApiKey;
+use tokio::time::timeout;
+
+use super::Connection;
+use super::origin::Origin;
+use crate::controller::cluster::client_port;
+use crate::kafka::api::brokers;
+use crate::node::Node;
+use crate::replica::replication::requests::LeaderLink;
+
+/// Members may wait for a rebalance for as long as they like; but a leader that is gone without a word must not hold them for ever.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(600);
+
+/// Is it the coordinator's to answer?
+pub(crate) fn is_for_coordinator(api: ApiKey) -> bool {
+    matches!(
+        api,
+        ApiKey::DeleteGroups
+            | ApiKey::ConsumerGroupDescribe
+            | ApiKey::ConsumerGroupHeartbeat
+            | ApiKey::DescribeGroups
+            | ApiKey::FindCoordinator
+            | ApiKey::Heartbeat
+            | ApiKey::JoinGroup
+            | ApiKey::LeaveGroup
+            | ApiKey::ListGroups
+            | ApiKey::OffsetCommit
+            | ApiKey::OffsetDelete
+            | ApiKey::OffsetFetch
+            | ApiKey::ShareGroupDescribe
+            | ApiKey::ShareGroupHeartbeat
+            | ApiKey::AlterShareGroupOffsets
+            | ApiKey::DeleteShareGroupOffsets
+            | ApiKey::DescribeShareGroupOffsets
+            | ApiKey::StreamsGroupDescribe
+            | ApiKey::StreamsGroupHeartbeat
+            | ApiKey::SyncGroup
+    )
+}
+
+/// The leader's answer to a request; nothing if it is away, or the client is gone.
+pub(super) async fn ask_leader(node: &Node, connection: &Connection, frame: &Bytes) -> Option<Bytes> {
+    let (gone, mut stopping) = (connection.gone(), node.shutdown.stopping());
+    tokio::select! {
+        answer = timeout(ANSWERED_WITHIN, ask(node, Origin::of(node, connection), frame)) => answer.ok()?,
+        // This cancels the request on the leader, too.
+        () = gone.wait() => None,
+        // A rebalance may take minutes.
+        _ = stopping.wait_for(|stopping| *stopping) => None,
+    }
+}
+
+async fn ask(node: &Node, origin: Origin, frame: &Bytes) -> Option<Bytes> {
+    if let Some(link) = LeaderLink::of(node) {
+        return link.ask(frame.clone(), origin).await;
+    }
+    // On its client port the leader would not learn the principal.
+    if !client_port::is_usable(node) || origin.needs_acls(node) {
+        return None;
+    }
+    let (host, port) = brokers::leader_of_all(node)?;
+    let answer = client_port::ask(&host, port, frame, node.settings.request_bytes_max).await;
+    answer
+        .map_err(|error| tracing::debug!(%host, port, "the leader did not answer a forwarded group request: {error}"))
+        .ok()
+}

@@ -1,0 +1,25 @@
+//! Looks into large compressed batches on threads apart from the reactors, which serve others meanwhile.
+//!
+//! A megabyte is decompressed where it was read: a hand-off costs about as much. What is larger, or is to be compressed anew, comes
+//! here, one request of a connection at a time, so that its answers keep their order.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::buffer::Loan;
+use crate::kafka::api::produce;
+use crate::node::Node;
+use crate::replica::partition::append::Refused;
+use crate::replica::partition::examine::Sound;
+
+/// Looks into the batches of the lent request, from the one behind the first `answered` on. Given up, it ends after the next batch.
+pub(crate) async fn examine(node: Arc<Node>, loan: Loan, answered: usize) -> (Loan, VecDeque<Result<Sound, Refused>>) {
+    let wanted = Arc::new(());
+    let is_wanted = Arc::downgrade(&wanted);
+    let work_node = Arc::clone(&node);
+    let work = move || {
+        let examined = produce::examine_rest(&work_node, loan.frame(), answered, || is_wanted.strong_count() > 0);
+        (loan, examined)
+    };
+    node.examiner.run(work).await
+}

@@ -1,0 +1,148 @@
+//! Enforces quotas and connection limits (docs/operate/quotas.md). The rules are in [`chronik_state::access::quota`].
+//!
+//! Without client quotas, a request only reads a flag. A client without a quota of its own takes no lock.
+
+pub(crate) mod connections;
+pub(crate) mod mutations;
+pub(crate) mod requests;
+mod throttle;
+
+use std::hash::RandomState;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+
+use arc_swap::ArcSwap;
+use chronik_runtime::clock::steady_ms;
+use chronik_state::access::quota::{Addresses, Bucket, Quota, QuotaKind, QuotaSettings, Quotas, Usage};
+use chronik_state::metadata::Image;
+use chronik_state::metadata::configs::{BrokerLayers, ConfigMap};
+use chronik_state::metadata::record::{ConfigResourceKind, Record};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tracing::info;
+
+use crate::kafka::dispatch::{Caller, Connection};
+use crate::metrics::quotas::QuotaMetrics;
+use crate::node::Node;
+pub(crate) use throttle::Throttle;
+
+/// The log names one throttled client in this time.
+const LOG_INTERVAL_MS: i64 = 10_000;
+
+/// The quotas of a node, and their usage.
+#[derive(Default)]
+pub(crate) struct QuotaManager {
+    limits_clients: AtomicBool,
+    rules: ArcSwap<Rules>,
+    /// Grows with each change of the quotas.
+    generation: watch::Sender<u64>,
+    usage: Mutex<Usage<RandomState>>,
+    addresses: Mutex<Addresses<RandomState>>,
+    accepted: Mutex<Bucket>,
+    next_log_ms: AtomicI64,
+    pub(crate) metrics: QuotaMetrics,
+}
+
+#[derive(Default)]
+struct Rules {
+    quotas: Quotas,
+    settings: QuotaSettings,
+}
+
+impl QuotaManager {
+    /// Starts with the node's own configs, which apply until it has its metadata.
+    pub(crate) fn new(configs: &ConfigMap) -> Self {
+        let rules = Rules { settings: QuotaSettings::resolve(BrokerLayers::of_node(configs)), ..Rules::default() };
+        QuotaManager { rules: ArcSwap::from_pointee(rules), ..QuotaManager::default() }
+    }
+
+    pub(crate) fn bucket_count(&self) -> usize {
+        self.usage.lock().bucket_count()
+    }
+
+    fn limits_clients(&self) -> bool {
+        self.limits_clients.load(Ordering::Relaxed)
+    }
+}
+
+/// Calls [`on_image`] if the records can have changed a limit.
+pub(crate) fn on_records(node: &Node, image: &Image, records: &[Record]) {
+    let is_relevant = |record: &Record| match record {
+        Record::Config(config) => config.resource.kind == ConfigResourceKind::Broker,
+        record => matches!(record, Record::Quota(_)),
+    };
+    if records.iter().any(is_relevant) {
+        on_image(node, image);
+    }
+}
+
+/// Takes over the limits of `image`. Changed quotas unmute all connections, so that a raised quota applies at once.
+pub(crate) fn on_image(node: &Node, image: &Image) {
+    let (manager, quotas) = (&node.quotas, image.quotas());
+    let settings = QuotaSettings::resolve(node.live.load().layers(image, &node.config.node_id.to_string()));
+    let before = manager.rules.swap(Arc::new(Rules { quotas: quotas.clone(), settings }));
+    manager.limits_clients.store(quotas.limits_clients(), Ordering::Relaxed);
+    if !quotas.limits_clients() {
+        *manager.usage.lock() = Usage::default();
+    }
+    if before.quotas != *quotas {
+        manager.generation.send_modify(|generation| *generation += 1);
+    }
+}
+
+/// The sender of a request, to which quotas may apply.
+struct Client<'a> {
+    manager: &'a QuotaManager,
+    user: &'a str,
+    client_id: &'a str,
+    /// Read before the quotas, so that no change of them is missed.
+    generation: u64,
+}
+
+impl<'a> Client<'a> {
+    /// Returns none if there are no client quotas, and for the node's own requests.
+    #[inline]
+    fn of(node: &'a Node, connection: &'a Connection, client_id: Option<&'a str>) -> Option<Self> {
+        match &connection.caller {
+            Caller::Client(principal) if node.quotas.limits_clients() => Some(Client {
+                manager: &node.quotas,
+                user: principal.name(),
+                client_id: client_id.unwrap_or_default(),
+                generation: *node.quotas.generation.borrow(),
+            }),
+            _ => None,
+        }
+    }
+
+    /// Counts `amount`, and returns the throttle time in milliseconds.
+    fn charge(&self, kind: QuotaKind, amount: f64) -> u32 {
+        let throttle_ms =
+            self.with_usage(kind, |usage, quota, settings| usage.charge(quota, amount, settings, steady_ms()));
+        self.report(kind, throttle_ms.unwrap_or(0))
+    }
+
+    /// Calls `measure` if the client has a quota of this kind.
+    fn with_usage<T>(
+        &self,
+        kind: QuotaKind,
+        measure: impl FnOnce(&mut Usage<RandomState>, &Quota<'_>, &QuotaSettings) -> T,
+    ) -> Option<T> {
+        let rules = self.manager.rules.load();
+        let quota = rules.quotas.of_client(kind, self.user, self.client_id)?;
+        Some(measure(&mut self.manager.usage.lock(), &quota, &rules.settings))
+    }
+
+    /// Adds a throttle time to the metrics and the log, and returns it.
+    fn report(&self, kind: QuotaKind, throttle_ms: u32) -> u32 {
+        if throttle_ms == 0 {
+            return 0;
+        }
+        self.manager.metrics.throttled(kind, throttle_ms);
+        if steady_ms() >= self.manager.next_log_ms.load(Ordering::Relaxed) {
+            self.manager.next_log_ms.store(steady_ms() + LOG_INTERVAL_MS, Ordering::Relaxed);
+            let client_id = format!("{:.200}", self.client_id);
+            info!(user = ?self.user, ?client_id, quota = kind.name(), throttle_ms, "client throttled");
+        }
+        throttle_ms
+    }
+}

@@ -1,0 +1,909 @@
+//! The one table of metrics: what is emitted, the reference page, and what dashboards and alerts may speak of. A metric that is not
+//! here does not exist.
+
+pub use chronik_runtime::config::Detail;
+
+/// A metric.
+#[derive(Debug)]
+pub struct Metric {
+    /// Its name, as scrapers see it.
+    pub name: &'static str,
+    /// How it counts.
+    pub kind: Kind,
+    /// The names of its labels; a summary has `quantile` besides, a histogram `le`.
+    pub labels: &'static [&'static str],
+    /// What it is counted in; empty for things.
+    pub unit: &'static str,
+    /// Below this level it is not emitted.
+    pub detail: Detail,
+    /// Whether it stays as it is.
+    pub stability: Stability,
+    /// Told only where the names of other exporters are asked for.
+    pub of_exporters: bool,
+    /// What it says.
+    pub help: &'static str,
+}
+
+/// How a metric counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// It only grows, until the process ends.
+    Counter,
+    /// It goes up and down.
+    Gauge,
+    /// Counts in buckets.
+    Histogram,
+    /// Quantiles since the process began.
+    Summary,
+}
+
+/// Whether a metric stays as it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stability {
+    /// Name, labels and meaning stay within a major version.
+    Stable,
+    /// May change with a minor version, with a word in the changelog.
+    Evolving,
+}
+
+impl Kind {
+    /// As the text format names it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Kind::Counter => "counter",
+            Kind::Gauge => "gauge",
+            Kind::Histogram => "histogram",
+            Kind::Summary => "summary",
+        }
+    }
+}
+
+impl Stability {
+    /// In the reference page's words.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Stability::Stable => "stable",
+            Stability::Evolving => "evolving",
+        }
+    }
+}
+
+const SECONDS: &str = "seconds";
+const MS: &str = "milliseconds";
+const BYTES: &str = "bytes";
+const RECORDS: &str = "records";
+
+pub(crate) const HEALTH_STATUS: Metric = Metric {
+    help: "Health of the cluster as this node sees it: 0 healthy, 1 degraded, 2 unavailable.",
+    ..gauge("chronik_cluster_health_status")
+};
+pub(crate) const NODES: Metric = Metric {
+    labels: &["state"],
+    help: "Number of nodes of the cluster by state, as this node sees them.",
+    ..gauge("chronik_cluster_nodes")
+};
+pub(crate) const TOPICS: Metric = Metric { help: "Number of topics in the cluster.", ..gauge("chronik_cluster_topics") };
+pub(crate) const PARTITIONS: Metric = Metric { help: "Number of partitions in the cluster.", ..gauge("chronik_cluster_partitions") };
+pub(crate) const OFFLINE_PARTITIONS: Metric = Metric {
+    help: "Number of partitions in the cluster without a leader.",
+    ..gauge("chronik_cluster_offline_partitions")
+};
+pub(crate) const UNDER_REPLICATED: Metric = Metric {
+    help: "Number of partitions in the cluster with fewer in-sync replicas than assigned replicas.",
+    ..gauge("chronik_cluster_under_replicated_partitions")
+};
+pub(crate) const UNDER_MIN_ISR: Metric = Metric {
+    help: "Number of partitions in the cluster with fewer in-sync replicas than min.insync.replicas.",
+    ..gauge("chronik_cluster_under_min_isr_partitions")
+};
+pub(crate) const NODES_BY_STAGE: Metric = Metric {
+    labels: &["stage"],
+    help: "Number of nodes by membership stage: `member`, `joining`, `replacing`, `leaving`, `away` or `returning`.",
+    ..gauge("chronik_cluster_members")
+};
+pub(crate) const RAFT_NODES: Metric = Metric {
+    labels: &["role"],
+    help: "Number of nodes by role in the Raft group of the metadata: `voter`, `learner`, `observer`, or `none` for a \
+           node without a data directory. All are 0 without `[[peers]]`.",
+    ..gauge("chronik_raft_nodes")
+};
+pub(crate) const MOVING_PARTITIONS: Metric = Metric {
+    help: "Number of partitions in the cluster to which a move is adding a replica.",
+    ..gauge("chronik_cluster_moving_partitions")
+};
+pub(crate) const COMPACTION_BYTES: Metric = Metric {
+    labels: &["state"],
+    unit: BYTES,
+    help: "Size of the replicas of compacted topics at the last check, by `state`: `clean`, or `dirty` for segments \
+           that compaction has not reached yet.",
+    ..gauge("chronik_compaction_log_bytes")
+};
+pub(crate) const COMPACTION_FAILING: Metric = Metric {
+    help: "Replicas whose last compaction failed. The log of the node gives the reason.",
+    ..gauge("chronik_compaction_failing_partitions")
+};
+pub(crate) const COMPACTION_PASSES: Metric = Metric {
+    help: "Completed compaction passes.",
+    ..counter("chronik_compaction_passes_total")
+};
+pub(crate) const COMPACTION_REMOVED_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Bytes that completed compaction passes have removed.",
+    ..counter("chronik_compaction_removed_bytes_total")
+};
+pub(crate) const COMPACTION_SECONDS: Metric = Metric {
+    unit: SECONDS,
+    help: "Duration of the completed compaction passes, throttling included.",
+    ..counter("chronik_compaction_seconds_total")
+};
+pub(crate) const MOVE_BYTES_REMAINING: Metric = Metric {
+    unit: BYTES,
+    help: "Estimate of the bytes that this node, as leader, has yet to send to replicas that a move is adding and to \
+           replaced nodes. Planned moves count once they have started.",
+    ..gauge("chronik_move_bytes_remaining")
+};
+
+pub(crate) const REQUEST_DURATION: Metric = Metric {
+    labels: &["api", "result"],
+    unit: SECONDS,
+    help: "Time from the receipt of a request until its response is ready, including the intended wait of fetch and \
+           join requests. Result: `ok`; `error` if a produce or fetch request failed for a partition; `closed` if \
+           the request closed its connection.",
+    ..histogram("chronik_kafka_request_duration_seconds")
+};
+pub(crate) const NODE_BYTES: Metric = Metric {
+    labels: &["direction"],
+    unit: BYTES,
+    help: "Bytes of record batches received from producers (in) and sent to consumers (out) by this node.",
+    ..counter("chronik_kafka_node_bytes_total")
+};
+pub(crate) const NODE_RECORDS: Metric = Metric {
+    unit: RECORDS,
+    help: "Records received from producers by this node.",
+    ..counter("chronik_kafka_node_records_total")
+};
+pub(crate) const TOPIC_BYTES: Metric = Metric {
+    labels: &["direction", "topic"],
+    unit: BYTES,
+    detail: Detail::Topic,
+    help: "Bytes of record batches received from producers (in) and sent to consumers (out) by this node, per topic. \
+           Topics without traffic are omitted.",
+    ..counter("chronik_kafka_bytes_total")
+};
+pub(crate) const TOPIC_RECORDS: Metric = Metric {
+    labels: &["topic"],
+    unit: RECORDS,
+    detail: Detail::Topic,
+    help: "Records received from producers by this node, per topic. Topics without traffic are omitted.",
+    ..counter("chronik_kafka_records_total")
+};
+pub(crate) const CONNECTIONS: Metric = Metric {
+    labels: &["listener"],
+    help: "Number of open connections of Kafka clients.",
+    ..gauge("chronik_kafka_connections")
+};
+pub(crate) const AUTHENTICATIONS: Metric = Metric {
+    labels: &["listener", "result"],
+    help: "Logins by SASL or client certificate. `error` also counts failed TLS handshakes, unfinished logins and \
+           expired sessions.",
+    ..counter("chronik_authentications_total")
+};
+pub(crate) const CERTIFICATE_EXPIRY: Metric = Metric {
+    labels: &["listener"],
+    unit: "seconds",
+    help: "Unix time at which the certificate of a listener with TLS expires.",
+    ..gauge("chronik_certificate_expiry_timestamp_seconds")
+};
+pub(crate) const NODE_CONNECTIONS: Metric = Metric {
+    labels: &["type"],
+    help: "Open connections to and from other nodes: `plain` or `secured`.",
+    ..gauge("chronik_node_connections")
+};
+pub(crate) const NODE_REFUSALS: Metric = Metric {
+    labels: &["direction", "error"],
+    help: "Connections between nodes that either side has refused, for the `mode`, a `certificate`, the `secret` or an unfinished `handshake`.",
+    ..counter("chronik_node_connections_refused_total")
+};
+pub(crate) const NODE_CERTIFICATE_EXPIRY: Metric = Metric {
+    unit: "seconds",
+    help: "Unix time at which the certificate for connections between nodes expires.",
+    ..gauge("chronik_node_certificate_expiry_timestamp_seconds")
+};
+pub(crate) const HTTP_FAILED_LOGINS: Metric =
+    Metric { help: "HTTP requests with wrong credentials.", ..counter("chronik_http_authentication_failures_total") };
+pub(crate) const OPEN_PORTS: Metric = Metric {
+    labels: &["state"],
+    help: "Ports that other machines can use without authentication. The state is `acknowledged` with \
+           `security.insecure`, else `unacknowledged`.",
+    ..gauge("chronik_open_ports")
+};
+pub(crate) const DANGLING_CLIENTS: Metric = Metric {
+    labels: &["listener"],
+    help: "Connections that requested metadata, stayed open for at least five seconds, and ended without any other \
+           activity from the same address. These clients probably cannot reach the advertised address \
+           (`--advertise`).",
+    ..counter("chronik_kafka_dangling_clients_total")
+};
+
+pub(crate) const GROUPS: Metric = Metric {
+    labels: &["type", "state"],
+    help: "Groups that this node coordinates, by type (classic, consumer, share, streams) and state.",
+    ..gauge("chronik_groups")
+};
+pub(crate) const STORE_REQUESTS: Metric = Metric {
+    labels: &["type"],
+    help: "Requests to the object store, including retries and pages of listings: `put`, `get`, `head`, `list`, `delete`.",
+    ..counter("chronik_store_requests_total")
+};
+pub(crate) const STORE_BYTES: Metric = Metric {
+    labels: &["type"],
+    unit: "bytes",
+    help: "Contents of objects written to the object store (`put`) and read from it (`get`).",
+    ..counter("chronik_store_bytes_total")
+};
+pub(crate) const STORE_FAILURES: Metric = Metric {
+    labels: &["type"],
+    help: "Operations on the object store that failed in spite of retries.",
+    ..counter("chronik_store_failures_total")
+};
+pub(crate) const ACLS: Metric = Metric { help: "ACLs in the metadata.", ..gauge("chronik_acl_rules") };
+pub(crate) const ACL_ENFORCED: Metric = Metric {
+    help: "1 if this node refuses the requests that ACLs do not allow; 0 if ACLs are disabled or only logged.",
+    ..gauge("chronik_acl_enforced")
+};
+pub(crate) const ACL_DENIALS: Metric = Metric {
+    labels: &["type"],
+    help: "Operations that ACLs denied, or with `acl.log_only` would have denied, by type of resource.",
+    ..counter("chronik_acl_denials_total")
+};
+pub(crate) const QUOTA_THROTTLES: Metric = Metric {
+    labels: &["type"],
+    help: "Throttled requests by the name of the quota. For `connection_creation_rate`: pauses of a listener.",
+    ..counter("chronik_quota_throttles_total")
+};
+pub(crate) const QUOTA_THROTTLE_TIME: Metric = Metric {
+    labels: &["type"],
+    unit: SECONDS,
+    help: "Sum of the throttle times, by the name of the quota.",
+    ..counter("chronik_quota_throttle_seconds_total")
+};
+pub(crate) const QUOTA_REFUSED_CONNECTIONS: Metric = Metric {
+    labels: &["type"],
+    help: "Connections refused by a limit of their address: `max.connections.per.ip` or `connection_creation_rate`.",
+    ..counter("chronik_quota_refused_connections_total")
+};
+pub(crate) const QUOTA_BUCKETS: Metric = Metric {
+    help: "Combinations of client and quota whose usage the node tracks; at most 65,536.",
+    ..gauge("chronik_quota_buckets")
+};
+pub(crate) const SHARE_RECORDS: Metric = Metric {
+    labels: &["event"],
+    help: "Records of share groups in the partitions that this node leads: delivered, accepted, released, rejected, \
+           renewed, expired (the lock ran out) or exhausted (archived at the delivery limit).",
+    ..counter("chronik_share_records_total")
+};
+pub(crate) const SHARE_SESSIONS: Metric = Metric {
+    labels: &["group"],
+    detail: Detail::Topic,
+    help: "Members of a share group that fetch from this node.",
+    ..gauge("chronik_share_sessions")
+};
+pub(crate) const SHARE_LOCKED_RECORDS: Metric = Metric {
+    labels: &["group"],
+    detail: Detail::Topic,
+    help: "Records that members of a share group have acquired from this node and not acknowledged yet.",
+    ..gauge("chronik_share_locked_records")
+};
+
+pub(crate) const GROUP_MEMBERS: Metric = Metric {
+    labels: &["group"],
+    detail: Detail::Topic,
+    help: "Members of a consumer group that this node coordinates. Includes only groups that received a request \
+           since this node became their coordinator.",
+    ..gauge("chronik_group_members")
+};
+pub(crate) const GROUP_REBALANCES: Metric = Metric {
+    labels: &["group"],
+    detail: Detail::Topic,
+    help: "Rebalances of the group since its creation: its generation or group epoch.",
+    ..counter("chronik_group_rebalances_total")
+};
+pub(crate) const GROUP_LAG: Metric = Metric {
+    labels: &["group", "topic", "partition"],
+    unit: RECORDS,
+    detail: Detail::Partition,
+    help: "Records between the committed offset of the group and the high watermark. Omitted while the leader of the partition is unavailable and the group coordinator has no in-sync replica.",
+    ..gauge("chronik_group_lag_records")
+};
+pub(crate) const GROUP_LAG_SECONDS: Metric = Metric {
+    labels: &["group", "topic", "partition"],
+    unit: SECONDS,
+    detail: Detail::Partition,
+    help: "Age of the oldest record that the group has not committed, 0 if there is none. Estimated if the record is no longer in memory.",
+    ..gauge("chronik_group_lag_seconds")
+};
+pub(crate) const GROUP_LAG_BYTES: Metric = Metric {
+    labels: &["group", "topic", "partition"],
+    unit: BYTES,
+    detail: Detail::Partition,
+    help: "Bytes of the batches that the group has not committed. Estimated if they are no longer in memory.",
+    ..gauge("chronik_group_lag_bytes")
+};
+
+pub(crate) const FSYNC_DURATION: Metric = Metric {
+    unit: SECONDS,
+    help: "Duration of a group commit of the write-ahead log: the write, and the sync if one was requested.",
+    ..histogram("chronik_wal_fsync_duration_seconds")
+};
+pub(crate) const REPLICA_LAG: Metric = Metric {
+    labels: &["topic", "partition", "follower"],
+    unit: SECONDS,
+    detail: Detail::Partition,
+    help: "Time since a follower last had all records of its leader, for partitions that this node leads.",
+    ..gauge("chronik_replica_lag_seconds")
+};
+pub(crate) const REPLICA_LAG_BYTES: Metric = Metric {
+    labels: &["topic", "partition", "follower"],
+    unit: BYTES,
+    detail: Detail::Partition,
+    help: "Bytes that a follower lacks, for partitions that this node leads. Estimated if they are no longer in memory.",
+    ..gauge("chronik_replica_lag_bytes")
+};
+pub(crate) const ISR_SHRINKS: Metric = Metric {
+    help: "Replicas removed from the in-sync sets of partitions that this node leads.",
+    ..counter("chronik_isr_shrinks_total")
+};
+pub(crate) const ISR_EXPANDS: Metric = Metric {
+    help: "Replicas added to the in-sync sets of partitions that this node leads.",
+    ..counter("chronik_isr_expands_total")
+};
+pub(crate) const LEADER_CHANGES: Metric = Metric {
+    help: "Partition leaderships that this node has taken over since it joined the cluster. The sum over all nodes is the number of leader changes.",
+    ..counter("leader_changes_total")
+};
+pub(crate) const DISCOVERY_DURATION: Metric = Metric {
+    unit: SECONDS,
+    help: "Time from the start of a partition leadership of this node until an in-sync follower replicates from it.",
+    ..histogram("chronik_follower_discovery_duration_seconds")
+};
+pub(crate) const DISCOVERY_TIME: Metric = Metric {
+    unit: SECONDS,
+    help: "Quantiles of chronik_follower_discovery_duration_seconds.",
+    ..summary("follower_discovery_time")
+};
+
+pub(crate) const LEADER_COUNT: Metric = Metric {
+    labels: &["node_id"],
+    help: "Number of partitions that this node leads.",
+    ..gauge("chronik_raft_leader_count")
+};
+pub(crate) const FOLLOWER_COUNT: Metric = Metric {
+    labels: &["node_id"],
+    help: "Number of partitions that this node follows.",
+    ..gauge("chronik_raft_follower_count")
+};
+pub(crate) const PARTITIONS_LED: Metric = Metric { help: "Number of partitions that this node leads.", ..gauge("chronik_partitions_led") };
+pub(crate) const PARTITIONS_FOLLOWED: Metric = Metric { help: "Number of partitions that this node follows.", ..gauge("chronik_partitions_followed") };
+pub(crate) const LEADER_EPOCH: Metric = Metric {
+    labels: &["topic", "partition"],
+    detail: Detail::Partition,
+    help: "Leader epoch of a partition that this node leads. It increases with each election.",
+    ..gauge("chronik_partition_leader_epoch")
+};
+pub(crate) const TOPIC_SIZE: Metric = Metric {
+    labels: &["topic"],
+    unit: BYTES,
+    detail: Detail::Topic,
+    help: "Size of the logs of a topic on this node. The sum over all nodes counts every replica.",
+    ..gauge("chronik_topic_size_bytes")
+};
+pub(crate) const SNAPSHOTS: Metric = Metric {
+    labels: &["source"],
+    help: "Metadata snapshots, by source: taken by this node (own), or received from the metadata leader (leader).",
+    ..counter("chronik_raft_snapshots_total")
+};
+pub(crate) const TIER_LAG_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Size of the sealed segments that wait for their upload, in the partitions that this node leads.",
+    ..gauge("chronik_tier_upload_lag_bytes")
+};
+pub(crate) const TIER_LAG_SECONDS: Metric = Metric {
+    unit: SECONDS,
+    help: "Time for which the oldest sealed segment has waited for its upload by this node; 0 if none waits.",
+    ..gauge("chronik_tier_upload_lag_seconds")
+};
+pub(crate) const TIER_FAILING: Metric = Metric {
+    help: "Number of tiered replicas on this node whose last upload, read or deletion failed, or that have no store. \
+           At least 1 while the objects of deleted topics cannot be deleted.",
+    ..gauge("chronik_tier_failing_partitions")
+};
+pub(crate) const TIER_OWNER_MISSING: Metric = Metric {
+    help: "1 while uploads or deletions fail because the store lacks the object `owner` of this cluster.",
+    ..gauge("chronik_tier_owner_missing")
+};
+pub(crate) const TIER_STORED_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Size of the tiered records of the partitions that this node leads.",
+    ..gauge("chronik_tier_stored_bytes")
+};
+pub(crate) const TIER_SEGMENTS: Metric = Metric {
+    help: "Number of tiered segments of the partitions that this node leads.",
+    ..gauge("chronik_tier_segments")
+};
+pub(crate) const TIER_CACHE_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Memory that is used or reserved for data read from the object store.",
+    ..gauge("chronik_tier_cache_bytes")
+};
+pub(crate) const TIER_COPIED_BYTES: Metric = Metric {
+    unit: BYTES,
+    help: "Bytes that followers on this node have copied from the object store instead of from their leaders.",
+    ..counter("chronik_tier_replica_copied_bytes_total")
+};
+pub(crate) const TIER_FAILURES: Metric = Metric {
+    labels: &["type"],
+    help: "Number of failed attempts of tiering: upload, read or delete.",
+    ..counter("chronik_tier_failures_total")
+};
+pub(crate) const OPEN_TRANSACTION_AGE: Metric = Metric {
+    unit: SECONDS,
+    help: "Age of the oldest open transaction in the partitions that this node leads; 0 if there is none.",
+    ..gauge("chronik_open_transaction_age_seconds")
+};
+pub(crate) const STABLE_OFFSET_LAG: Metric = Metric {
+    labels: &["topic", "partition"],
+    detail: Detail::Partition,
+    help: "Number of records that an open transaction holds back from read_committed consumers, in a partition that this node leads.",
+    ..gauge("chronik_last_stable_offset_lag_records")
+};
+pub(crate) const ISR_SIZE: Metric = Metric {
+    labels: &["topic", "partition"],
+    detail: Detail::Partition,
+    help: "Number of in-sync replicas of a partition that this node leads.",
+    ..gauge("chronik_raft_isr_size")
+};
+pub(crate) const ELECTION_COUNT: Metric = Metric {
+    labels: &["topic", "partition"],
+    detail: Detail::Partition,
+    help: "Leader elections since the creation of the partition, which equals its leader epoch, for partitions that this node leads.",
+    ..gauge("chronik_raft_election_count")
+};
+pub(crate) const FOLLOWER_LAG_ENTRIES: Metric = Metric {
+    labels: &["topic", "partition", "follower"],
+    unit: RECORDS,
+    detail: Detail::Partition,
+    help: "Records that a follower lacks, for partitions that this node leads.",
+    ..gauge("chronik_raft_follower_lag_entries")
+};
+pub(crate) const FOLLOWER_LAG_MS: Metric = Metric {
+    labels: &["topic", "partition", "follower"],
+    unit: MS,
+    detail: Detail::Partition,
+    help: "chronik_replica_lag_seconds in milliseconds.",
+    ..gauge("chronik_raft_follower_lag_ms")
+};
+pub(crate) const LEADER_ID: Metric = Metric {
+    help: "Node ID of the metadata leader, as far as this node knows; -1 if there is none.",
+    ..gauge("chronik_raft_leader_id")
+};
+pub(crate) const TERM: Metric =
+    Metric { help: "Latest term of the metadata Raft group that this node knows.", ..gauge("chronik_raft_term") };
+pub(crate) const APPLIED_INDEX: Metric = Metric {
+    help: "Index of the last entry of the metadata log that this node has applied.",
+    ..gauge("chronik_raft_applied_index")
+};
+pub(crate) const ELECTIONS: Metric = Metric {
+    help: "Number of times that this node has observed a new metadata leader.",
+    ..counter("chronik_raft_elections_total")
+};
+pub(crate) const ELECTION_DURATION: Metric = Metric {
+    unit: SECONDS,
+    help: "Time during which this node knew no metadata leader.",
+    ..histogram("chronik_raft_election_duration_seconds")
+};
+pub(crate) const ELECTION_LATENCY: Metric = Metric {
+    unit: MS,
+    help: "Quantiles of chronik_raft_election_duration_seconds.",
+    ..summary("chronik_raft_election_latency_ms")
+};
+pub(crate) const COMMIT_DURATION: Metric = Metric {
+    unit: SECONDS,
+    help: "Time from the proposal of a metadata change until it is applied, on the metadata leader.",
+    ..histogram("chronik_raft_commit_duration_seconds")
+};
+pub(crate) const COMMIT_LATENCY: Metric = Metric {
+    unit: MS,
+    help: "Quantiles of chronik_raft_commit_duration_seconds.",
+    ..summary("chronik_raft_commit_latency_ms")
+};
+pub(crate) const SNAPSHOT_COUNT: Metric = Metric {
+    labels: &["source"],
+    help: "Metadata snapshots, by source: taken by this node (own), or received from the metadata leader (leader).",
+    ..counter("chronik_raft_snapshot_count")
+};
+pub(crate) const SNAPSHOT_SIZE: Metric = Metric {
+    unit: BYTES,
+    help: "Size of the last metadata snapshot that this process has taken, before compression; 0 if there is none.",
+    ..gauge("chronik_raft_snapshot_size_bytes")
+};
+pub(crate) const SNAPSHOT_APPLY_DURATION: Metric = Metric {
+    unit: SECONDS,
+    help: "Time to apply a metadata snapshot received from the metadata leader.",
+    ..histogram("chronik_raft_snapshot_apply_duration_seconds")
+};
+pub(crate) const SNAPSHOT_APPLY_LATENCY: Metric = Metric {
+    unit: MS,
+    help: "Quantiles of chronik_raft_snapshot_apply_duration_seconds.",
+    ..summary("chronik_raft_snapshot_apply_latency_ms")
+};
+pub(crate) const RPC_DURATION: Metric = Metric {
+    labels: &["rpc"],
+    unit: SECONDS,
+    help: "Duration of requests from this node to other nodes that were answered.",
+    ..histogram("chronik_raft_rpc_duration_seconds")
+};
+pub(crate) const RPC_LATENCY: Metric = Metric {
+    labels: &["rpc"],
+    unit: MS,
+    help: "Quantiles of chronik_raft_rpc_duration_seconds.",
+    ..summary("chronik_raft_rpc_latency_ms")
+};
+pub(crate) const RPC_ERRORS: Metric = Metric {
+    labels: &["rpc", "error"],
+    help: "Requests from this node to other nodes that failed, by gRPC status code.",
+    ..counter("chronik_raft_rpc_errors_total")
+};
+
+pub(crate) const DISK_FREE: Metric = Metric {
+    unit: BYTES,
+    help: "Space that this process can still use on the file system of the data directory.",
+    ..gauge("chronik_disk_free_bytes")
+};
+pub(crate) const DISK_TOTAL: Metric = Metric {
+    unit: BYTES,
+    help: "Size of the file system of the data directory.",
+    ..gauge("chronik_disk_total_bytes")
+};
+pub(crate) const DISK_FULL_ETA: Metric = Metric {
+    unit: SECONDS,
+    help: "Estimated time until the node rejects produce requests because of low disk space \
+           (`storage.disk_reserve`), based on earlier scrapes within the last half hour; +Inf if free space is not \
+           shrinking.",
+    ..gauge("chronik_disk_full_eta_seconds")
+};
+pub(crate) const DAMAGED_SEGMENTS: Metric = Metric {
+    help: "Number of segments with damaged records on the disk of this node that are not yet repaired.",
+    ..gauge("chronik_damaged_segments")
+};
+
+pub(crate) const PROCESS_CPU: Metric =
+    Metric { unit: SECONDS, help: "Total user and system CPU time spent in seconds.", ..counter("process_cpu_seconds_total") };
+pub(crate) const PROCESS_RESIDENT: Metric =
+    Metric { unit: BYTES, help: "Resident memory size in bytes.", ..gauge("process_resident_memory_bytes") };
+pub(crate) const PROCESS_VIRTUAL: Metric =
+    Metric { unit: BYTES, help: "Virtual memory size in bytes.", ..gauge("process_virtual_memory_bytes") };
+pub(crate) const PROCESS_OPEN_FDS: Metric = Metric { help: "Number of open file descriptors.", ..gauge("process_open_fds") };
+pub(crate) const PROCESS_MAX_FDS: Metric = Metric { help: "Maximum number of open file descriptors.", ..gauge("process_max_fds") };
+pub(crate) const PROCESS_START: Metric = Metric {
+    unit: SECONDS,
+    help: "Start time of the process since the Unix epoch in seconds.",
+    ..gauge("process_start_time_seconds")
+};
+
+pub(crate) const BUILD_INFO: Metric =
+    Metric { labels: &["version"], help: "Always 1. The labels contain the version of the program.", ..gauge("chronik_build_info") };
+pub(crate) const RESTART_REQUIRED: Metric = Metric {
+    help: "1 if the configuration file contains changes that the node has not applied. After a reload (SIGHUP), the \
+           log lists the changes that need a restart.",
+    ..gauge("chronik_config_restart_required")
+};
+pub(crate) const UPTIME: Metric =
+    Metric { unit: SECONDS, help: "Time since the node opened its log.", ..gauge("chronik_uptime_seconds") };
+pub(crate) const SERIES: Metric =
+    Metric { help: "Number of lines in this response, without this metric and chronik_metrics_series_dropped.", ..gauge("chronik_metrics_series") };
+pub(crate) const SERIES_DROPPED: Metric = Metric {
+    help: "Number of lines about topics, groups and partitions that were omitted from this response because of metrics.max_series.",
+    ..gauge("chronik_metrics_series_dropped")
+};
+
+pub(crate) const EXPORTED_BROKERS: Metric =
+    Metric { help: "Number of available brokers. Reported by the metadata leader.", ..exported("kafka_brokers", Detail::Node, &[]) };
+pub(crate) const EXPORTED_PARTITIONS: Metric = Metric {
+    help: "Number of partitions of a topic. Reported by the node that leads its first partition.",
+    ..exported("kafka_topic_partitions", Detail::Topic, &["topic"])
+};
+pub(crate) const EXPORTED_END: Metric =
+    Metric { help: "High watermark of the partition.", ..exported_partition("kafka_topic_partition_current_offset") };
+pub(crate) const EXPORTED_START: Metric =
+    Metric { help: "Offset of the oldest record in the partition.", ..exported_partition("kafka_topic_partition_oldest_offset") };
+pub(crate) const EXPORTED_IN_SYNC: Metric =
+    Metric { help: "Number of in-sync replicas of the partition.", ..exported_partition("kafka_topic_partition_in_sync_replica") };
+pub(crate) const EXPORTED_LEADER: Metric =
+    Metric { help: "Node ID of the partition leader.", ..exported_partition("kafka_topic_partition_leader") };
+pub(crate) const EXPORTED_REPLICAS: Metric =
+    Metric { help: "Number of replicas of the partition.", ..exported_partition("kafka_topic_partition_replicas") };
+pub(crate) const EXPORTED_UNDER_REPLICATED: Metric = Metric {
+    help: "1 if at least one replica of the partition is not in sync, else 0.",
+    ..exported_partition("kafka_topic_partition_under_replicated_partition")
+};
+pub(crate) const EXPORTED_COMMITTED: Metric = Metric {
+    help: "Committed offset of the group.",
+    ..exported("kafka_consumergroup_current_offset", Detail::Partition, &["consumergroup", "topic", "partition"])
+};
+pub(crate) const EXPORTED_LAG: Metric = Metric {
+    help: "Same as chronik_group_lag_records.",
+    ..exported("kafka_consumergroup_lag", Detail::Partition, &["consumergroup", "topic", "partition"])
+};
+pub(crate) const EXPORTED_GROUP_LAG: Metric = Metric {
+    help: "Same as chronik_group_lag_records.",
+    ..exported("kafka_consumergroup_group_lag", Detail::Partition, &["group", "topic", "partition"])
+};
+pub(crate) const EXPORTED_GROUP_LAG_SECONDS: Metric = Metric {
+    help: "Same as chronik_group_lag_seconds.",
+    ..exported("kafka_consumergroup_group_lag_seconds", Detail::Partition, &["group", "topic", "partition"])
+};
+pub(crate) const EXPORTED_MAX_LAG: Metric = Metric {
+    help: "Largest lag of the group over all partitions, in records.",
+    ..exported("kafka_consumergroup_group_max_lag", Detail::Partition, &["group"])
+};
+pub(crate) const EXPORTED_MAX_LAG_SECONDS: Metric = Metric {
+    help: "Largest lag of the group over all partitions, in seconds.",
+    ..exported("kafka_consumergroup_group_max_lag_seconds", Detail::Partition, &["group"])
+};
+
+/// Every metric, in the order in which they are emitted.
+pub static METRICS: &[&Metric] = &[
+    &HEALTH_STATUS,
+    &NODES,
+    &TOPICS,
+    &PARTITIONS,
+    &OFFLINE_PARTITIONS,
+    &UNDER_REPLICATED,
+    &UNDER_MIN_ISR,
+    &NODES_BY_STAGE,
+    &RAFT_NODES,
+    &MOVING_PARTITIONS,
+    &MOVE_BYTES_REMAINING,
+    &COMPACTION_BYTES,
+    &COMPACTION_FAILING,
+    &COMPACTION_PASSES,
+    &COMPACTION_REMOVED_BYTES,
+    &COMPACTION_SECONDS,
+    &REQUEST_DURATION,
+    &NODE_BYTES,
+    &NODE_RECORDS,
+    &CONNECTIONS,
+    &AUTHENTICATIONS,
+    &CERTIFICATE_EXPIRY,
+    &OPEN_PORTS,
+    &NODE_CONNECTIONS,
+    &NODE_REFUSALS,
+    &NODE_CERTIFICATE_EXPIRY,
+    &HTTP_FAILED_LOGINS,
+    &DANGLING_CLIENTS,
+    &FSYNC_DURATION,
+    &ISR_SHRINKS,
+    &ISR_EXPANDS,
+    &LEADER_CHANGES,
+    &DISCOVERY_DURATION,
+    &DISCOVERY_TIME,
+    &LEADER_COUNT,
+    &FOLLOWER_COUNT,
+    &PARTITIONS_LED,
+    &PARTITIONS_FOLLOWED,
+    &LEADER_ID,
+    &TERM,
+    &APPLIED_INDEX,
+    &ELECTIONS,
+    &ELECTION_DURATION,
+    &ELECTION_LATENCY,
+    &COMMIT_DURATION,
+    &COMMIT_LATENCY,
+    &SNAPSHOT_COUNT,
+    &SNAPSHOTS,
+    &SNAPSHOT_SIZE,
+    &SNAPSHOT_APPLY_DURATION,
+    &SNAPSHOT_APPLY_LATENCY,
+    &RPC_DURATION,
+    &RPC_LATENCY,
+    &RPC_ERRORS,
+    &DISK_FREE,
+    &DISK_TOTAL,
+    &DISK_FULL_ETA,
+    &DAMAGED_SEGMENTS,
+    &BUILD_INFO,
+    &PROCESS_CPU,
+    &PROCESS_RESIDENT,
+    &PROCESS_VIRTUAL,
+    &PROCESS_OPEN_FDS,
+    &PROCESS_MAX_FDS,
+    &PROCESS_START,
+    &RESTART_REQUIRED,
+    &UPTIME,
+    &TOPIC_BYTES,
+    &TOPIC_RECORDS,
+    &TOPIC_SIZE,
+    &GROUPS,
+    &GROUP_MEMBERS,
+    &GROUP_REBALANCES,
+    &GROUP_LAG,
+    &GROUP_LAG_SECONDS,
+    &GROUP_LAG_BYTES,
+    &TIER_LAG_BYTES,
+    &TIER_LAG_SECONDS,
+    &TIER_FAILING,
+    &TIER_OWNER_MISSING,
+    &TIER_STORED_BYTES,
+    &TIER_SEGMENTS,
+    &TIER_CACHE_BYTES,
+    &TIER_COPIED_BYTES,
+    &TIER_FAILURES,
+    &OPEN_TRANSACTION_AGE,
+    &STABLE_OFFSET_LAG,
+    &STORE_REQUESTS,
+    &STORE_BYTES,
+    &STORE_FAILURES,
+    &ACLS,
+    &ACL_ENFORCED,
+    &ACL_DENIALS,
+    &QUOTA_THROTTLES,
+    &QUOTA_THROTTLE_TIME,
+    &QUOTA_REFUSED_CONNECTIONS,
+    &QUOTA_BUCKETS,
+    &SHARE_RECORDS,
+    &SHARE_SESSIONS,
+    &SHARE_LOCKED_RECORDS,
+    &ISR_SIZE,
+    &ELECTION_COUNT,
+    &LEADER_EPOCH,
+    &REPLICA_LAG,
+    &REPLICA_LAG_BYTES,
+    &FOLLOWER_LAG_ENTRIES,
+    &FOLLOWER_LAG_MS,
+    &EXPORTED_BROKERS,
+    &EXPORTED_PARTITIONS,
+    &EXPORTED_END,
+    &EXPORTED_START,
+    &EXPORTED_IN_SYNC,
+    &EXPORTED_LEADER,
+    &EXPORTED_REPLICAS,
+    &EXPORTED_UNDER_REPLICATED,
+    &EXPORTED_COMMITTED,
+    &EXPORTED_LAG,
+    &EXPORTED_GROUP_LAG,
+    &EXPORTED_GROUP_LAG_SECONDS,
+    &EXPORTED_MAX_LAG,
+    &EXPORTED_MAX_LAG_SECONDS,
+    &SERIES,
+    &SERIES_DROPPED,
+];
+
+const fn metric(name: &'static str, kind: Kind) -> Metric {
+    Metric { name, kind, labels: &[], unit: "", detail: Detail::Node, stability: Stability::Stable, of_exporters: false, help: "" }
+}
+
+const fn counter(name: &'static str) -> Metric {
+    metric(name, Kind::Counter)
+}
+
+const fn gauge(name: &'static str) -> Metric {
+    metric(name, Kind::Gauge)
+}
+
+const fn histogram(name: &'static str) -> Metric {
+    metric(name, Kind::Histogram)
+}
+
+const fn summary(name: &'static str) -> Metric {
+    metric(name, Kind::Summary)
+}
+
+/// A name that dashboards know from kafka_exporter or kafka-lag-exporter.
+const fn exported(name: &'static str, detail: Detail, labels: &'static [&'static str]) -> Metric {
+    Metric { detail, labels, of_exporters: true, ..gauge(name) }
+}
+
+const fn exported_partition(name: &'static str) -> Metric {
+    exported(name, Detail::Partition, &["topic", "partition"])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::fmt::Write;
+    use std::path::Path;
+
+    use super::*;
+
+    const BEGIN: &str = "<!-- metrics: generated -->\n";
+    const END: &str = "<!-- metrics: end -->\n";
+
+    #[test]
+    fn the_reference_page_is_current() {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate/metrics.md");
+        let page = std::fs::read_to_string(&path).expect("the page is there");
+        let (before, rest) = page.split_once(BEGIN).expect("a mark for the table");
+        let (_, after) = rest.split_once(END).expect("an end mark for the table");
+        let current = format!("{before}{BEGIN}\n{}\n{END}{after}", table());
+        if std::env::var_os("UPDATE_DOCS").is_some() {
+            return std::fs::write(&path, &current).expect("the page can be written");
+        }
+        assert!(page == current, "docs/operate/metrics.md is behind the table: UPDATE_DOCS=1 cargo test -p chronik-node reference");
+    }
+
+    fn table() -> String {
+        let mut table = "| name | kind | labels | unit | detail | stability | description |\n|---|---|---|---|---|---|---|\n".to_owned();
+        for metric in METRICS {
+            let labels = metric.labels.iter().map(|label| format!("`{label}`")).collect::<Vec<_>>().join(", ");
+            let (kind, detail, stability) = (metric.kind.as_str(), metric.detail.as_str(), metric.stability.as_str());
+            let asked = if metric.of_exporters { ", `exporter_names`" } else { "" };
+            let _ = writeln!(table, "| `{}` | {kind} | {labels} | {} | {detail}{asked} | {stability} | {} |", metric.name, metric.unit, metric.help);
+        }
+        table
+    }
+
+    /// Names that Prometheus's linter refuses, kept for those who use them, each with the metric that tells the same.
+    const KEPT: &[(&str, &str)] = &[
+        ("chronik_raft_leader_count", "chronik_partitions_led"),
+        ("chronik_raft_follower_count", "chronik_partitions_followed"),
+        ("chronik_raft_election_count", "chronik_partition_leader_epoch"),
+        ("chronik_raft_snapshot_count", "chronik_raft_snapshots_total"),
+        ("chronik_raft_follower_lag_ms", "chronik_replica_lag_seconds"),
+        ("chronik_raft_election_latency_ms", "chronik_raft_election_duration_seconds"),
+        ("chronik_raft_commit_latency_ms", "chronik_raft_commit_duration_seconds"),
+        ("chronik_raft_snapshot_apply_latency_ms", "chronik_raft_snapshot_apply_duration_seconds"),
+        ("chronik_raft_rpc_latency_ms", "chronik_raft_rpc_duration_seconds"),
+    ];
+
+    /// The rules of `promtool check metrics` (`promlint`): what it says of a name.
+    fn lint(name: &str, kind: Kind) -> Option<&'static str> {
+        const ABBREVIATED: &[&str] = &["s", "ms", "us", "ns", "sec", "b", "kb", "mb", "gb", "tb", "pb", "m", "h", "d"];
+        const OTHER_UNITS: &[&str] = &["minutes", "hours", "days", "weeks", "bits", "milliseconds", "microseconds", "nanoseconds", "kilobytes", "megabytes"];
+        const KINDS: &[&str] = &["counter", "gauge", "histogram", "summary", "untyped"];
+        let words: Vec<&str> = name.split('_').collect();
+        let has = |listed: &[&str]| words[1..].iter().any(|word| listed.contains(word));
+        let ends = |listed: &[&str]| listed.contains(words.last().expect("a word"));
+        match kind {
+            Kind::Counter if !ends(&["total"]) => Some("counter metrics should have \"_total\" suffix"),
+            Kind::Gauge | Kind::Histogram | Kind::Summary if ends(&["total"]) => Some("non-counter metrics should not have \"_total\" suffix"),
+            Kind::Counter | Kind::Gauge if ends(&["bucket", "count", "sum"]) => Some("a suffix of histograms and summaries"),
+            _ if has(ABBREVIATED) => Some("metric names should not contain abbreviated units"),
+            _ if has(OTHER_UNITS) => Some("use base unit"),
+            _ if has(KINDS) => Some("metric name should not include type"),
+            _ => None,
+        }
+    }
+
+    #[test]
+    fn the_linter_of_prometheus_accepts_a_name_for_everything() {
+        let kind = |name: &str| METRICS.iter().find(|metric| metric.name == name).unwrap_or_else(|| panic!("{name} is gone")).kind;
+        for metric in METRICS {
+            let instead = KEPT.iter().find(|(kept, _)| *kept == metric.name).map(|(_, instead)| *instead);
+            let refused = lint(metric.name, metric.kind);
+            assert_eq!(refused.is_some(), instead.is_some(), "{}: {refused:?}", metric.name);
+            if let Some(instead) = instead {
+                assert_eq!(lint(instead, kind(instead)), None, "{instead}");
+            }
+        }
+    }
+
+    #[test]
+    fn names_say_what_they_count() {
+        let mut seen = BTreeSet::new();
+        for metric in METRICS {
+            let name = metric.name;
+            assert!(seen.insert(name), "{name} stands for two metrics");
+            assert!(metric.help.ends_with('.'), "{name}: help is sentences");
+            assert!(name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'_'), "{name}");
+            assert!(metric.kind != Kind::Histogram || name.ends_with("_seconds"), "{name}: the unit comes last");
+            // The promised names that go against the rule.
+            let is_promised = ["chronik_raft_snapshot_count"].contains(&name);
+            assert_eq!(metric.kind == Kind::Counter && !is_promised, name.ends_with("_total"), "{name}: counters end in _total");
+            let allowed = ["node_id", "topic", "partition", "group", "listener", "api", "result", "direction", "state"];
+            let allowed = [&allowed[..], &["follower", "source", "rpc", "error", "version", "consumergroup", "stage", "role", "type", "event"]].concat();
+            assert!(metric.labels.iter().all(|label| allowed.contains(label)), "{name}: a label of unknown cardinality");
+            let names_many = metric.labels.iter().any(|label| ["topic", "group", "partition", "follower", "consumergroup"].contains(label));
+            assert_eq!(metric.detail > Detail::Node, names_many, "{name}: its detail level");
+        }
+    }
+}

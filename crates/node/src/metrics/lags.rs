@@ -1,0 +1,175 @@
+//! How far groups are behind.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_state::ids::{BrokerId, LogId, Offset, PartitionIndex};
+use chronik_state::metadata::record::NO_LEADER;
+use chronik_state::metadata::{Image, Topic};
+use chronik_state::share::store::{Entry, ShareStore};
+use tokio::time::{Instant, timeout_at};
+
+use super::catalogue::*;
+use super::text::Text;
+use crate::controller::cluster::messages::{CommittedOffsets, OffsetLag};
+use crate::coordinator::groups::groups::GroupNumbers;
+use crate::node::Node;
+
+/// How long a scrape waits for the leaders of other partitions. What they have not answered by then is left out.
+const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
+
+/// A committed offset of a group that this node coordinates.
+struct Behind {
+    group: Arc<str>,
+    topic: Arc<Topic>,
+    index: PartitionIndex,
+    /// The same as a label.
+    partition: String,
+    committed: Offset,
+    /// Records after the start offset of a share group that it has finished.
+    complete: u64,
+    lag: OffsetLag,
+}
+
+/// What a metric says of it.
+type Told = (&'static Metric, fn(&Behind) -> f64);
+
+pub(super) async fn groups(text: &mut Text, node: &Node, image: &Image) {
+    let groups = node.coordinator.census(text.tells(Detail::Partition));
+    let mut kinds: Vec<_> = groups.iter().map(|group| group.type_and_state).collect();
+    kinds.sort_unstable();
+    let mut counts = text.family(&GROUPS);
+    kinds.chunk_by(PartialEq::eq).for_each(|same| counts.sample(&same[0], same.len() as f64));
+    let mut members = text.family(&GROUP_MEMBERS);
+    groups.iter().for_each(|group| members.sample(&[&group.group_id], group.members as f64));
+    let mut rebalances = text.family(&GROUP_REBALANCES);
+    groups.iter().for_each(|group| rebalances.sample(&[&group.group_id], f64::from(group.generation_id)));
+    if !text.tells(Detail::Partition) {
+        return;
+    }
+    let mut behind: Vec<Behind> = groups.iter().flat_map(|group| behind(node, image, group)).collect();
+    behind.extend(of_share_groups(node, image));
+    ask_leaders(node, &mut behind, text.series_max()).await;
+    let values: [Told; 3] = [(&GROUP_LAG, records), (&GROUP_LAG_SECONDS, seconds), (&GROUP_LAG_BYTES, |behind| behind.lag.bytes as f64)];
+    lines(text, &values, &behind);
+    if node.live.load().metrics.of_exporters {
+        of_exporters(text, &behind);
+    }
+}
+
+/// All that a group has committed, with the lag where this node leads the partition.
+fn behind(node: &Node, image: &Image, group: &GroupNumbers) -> Vec<Behind> {
+    let name: Arc<str> = group.group_id.as_str().into();
+    let mut all = Vec::new();
+    for (topic, committed) in &group.committed {
+        let Some(topic) = image.topic(topic) else { continue };
+        all.extend(committed.iter().map(|committed| {
+            let held = node.partitions.partition(LogId { topic: topic.id, partition: committed.partition });
+            Behind {
+                group: Arc::clone(&name),
+                topic: Arc::clone(topic),
+                index: committed.partition,
+                partition: committed.partition.to_string(),
+                committed: committed.offset,
+                complete: 0,
+                lag: held.map_or_else(OffsetLag::default, |held| OffsetLag::of_leader(&held, committed.offset)),
+            }
+        }));
+    }
+    all
+}
+
+/// The same for the start offsets of the share groups whose share coordinator is this node.
+fn of_share_groups(node: &Node, image: &Image) -> Vec<Behind> {
+    let behind = |(group, id, entry): (&str, LogId, &Entry)| {
+        let (committed, held) = (entry.progress.start_offset(), node.partitions.partition(id));
+        Some(Behind {
+            group: group.into(),
+            topic: Arc::clone(image.topic_by_id(id.topic)?),
+            index: id.partition,
+            partition: id.partition.to_string(),
+            committed,
+            complete: entry.progress.complete_count().unsigned_abs().into(),
+            lag: held.map_or_else(OffsetLag::default, |held| OffsetLag::of_leader(&held, committed)),
+        })
+    };
+    let of_store = |store: &ShareStore| store.entries().filter_map(behind).collect::<Vec<_>>();
+    node.shares.coordinator.shards().iter().flat_map(|shard| shard.look(of_store)).flat_map(|(all, _)| all).collect()
+}
+
+/// Completes what is unknown: by the leaders, or where one does not answer by an in-sync replica of this node. `offsets_max`: more lines than
+/// that are not shown.
+async fn ask_leaders(node: &Node, behind: &mut [Behind], offsets_max: usize) {
+    let Some(cluster) = &node.cluster else { return };
+    let own = node.config.node_id;
+    let mut by_leader: BTreeMap<BrokerId, Vec<usize>> = BTreeMap::new();
+    for (place, behind) in behind.iter().enumerate().filter(|(_, behind)| !behind.lag.is_known).take(offsets_max) {
+        let leader = behind.topic.partitions.get(&behind.index).map_or(NO_LEADER, |partition| partition.leader);
+        if leader != NO_LEADER && leader != own {
+            by_leader.entry(leader).or_default().push(place);
+        }
+    }
+    let deadline = Instant::now() + ANSWERED_WITHIN;
+    let ask = |(leader, places): (BrokerId, Vec<usize>)| (cluster.ask_group_lags(leader, committed_offsets(behind, &places)), places);
+    let asked: Vec<_> = by_leader.into_iter().map(ask).collect();
+    for (answer, places) in asked {
+        if let Ok(Ok(answer)) = timeout_at(deadline, answer).await {
+            places.into_iter().zip(answer.lags).for_each(|(place, lag)| behind[place].lag = lag);
+        }
+    }
+    for behind in behind.iter_mut().filter(|behind| !behind.lag.is_known) {
+        let is_in_sync = behind.topic.partitions.get(&behind.index).is_some_and(|partition| partition.in_sync.contains(&own));
+        let held = node.partitions.partition(LogId { topic: behind.topic.id, partition: behind.index });
+        if let Some(held) = held.filter(|held| is_in_sync && held.leads_in().is_none()) {
+            behind.lag = OffsetLag::of_replica(&held, behind.committed);
+        }
+    }
+}
+
+fn committed_offsets(behind: &[Behind], places: &[usize]) -> Vec<CommittedOffsets> {
+    let mut topics: Vec<CommittedOffsets> = Vec::new();
+    for behind in places.iter().map(|place| &behind[*place]) {
+        if topics.last().is_none_or(|last| last.topic_id != behind.topic.id.0) {
+            topics.push(CommittedOffsets { topic_id: behind.topic.id.0.to_vec(), ..CommittedOffsets::default() });
+        }
+        let topic = topics.last_mut().expect("pushed above");
+        topic.partitions.push(behind.index);
+        topic.offsets.push(behind.committed);
+    }
+    topics
+}
+
+fn records(behind: &Behind) -> f64 {
+    behind.lag.records.saturating_sub(behind.complete) as f64
+}
+
+fn seconds(behind: &Behind) -> f64 {
+    behind.lag.age_ms as f64 / 1e3
+}
+
+fn lines(text: &mut Text, values: &[Told], behind: &[Behind]) {
+    for &(metric, value) in values {
+        let mut family = text.family(metric);
+        let known = behind.iter().filter(|behind| behind.lag.is_known);
+        known.for_each(|behind| family.sample(&[&behind.group, &behind.topic.name, &behind.partition], value(behind)));
+    }
+}
+
+fn of_exporters(text: &mut Text, behind: &[Behind]) {
+    let values: [Told; 4] = [
+        (&EXPORTED_COMMITTED, |behind| behind.committed as f64),
+        (&EXPORTED_LAG, records),
+        (&EXPORTED_GROUP_LAG, records),
+        (&EXPORTED_GROUP_LAG_SECONDS, seconds),
+    ];
+    lines(text, &values, behind);
+    let worst: [Told; 2] = [(&EXPORTED_MAX_LAG, records), (&EXPORTED_MAX_LAG_SECONDS, seconds)];
+    for (metric, value) in worst {
+        let mut family = text.family(metric);
+        let groups = behind.chunk_by(|one, other| one.group == other.group);
+        for group in groups.filter(|group| group.iter().all(|behind| behind.lag.is_known)) {
+            family.sample(&[&group[0].group], group.iter().map(value).fold(0.0, f64::max));
+        }
+    }
+}

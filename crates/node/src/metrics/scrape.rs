@@ -1,0 +1,280 @@
+//! An answer to a scraper: what was counted, and what the node's state says at this moment.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use chronik_runtime::metrics::histogram::Snapshot;
+use chronik_runtime::metrics::{Metrics, Outcome, Rpc};
+use chronik_state::health::NodeState;
+use chronik_state::ids::LogId;
+use chronik_state::metadata::Image;
+use chronik_state::partition::leader::Lag;
+use chronik_wire::ApiKey;
+use tonic::Code;
+
+use super::catalogue::*;
+use super::process::{ProcessUsage, process};
+use super::text::Text;
+use super::{exporters, lags, members};
+use crate::node::Node;
+use crate::observe::report;
+use crate::replica::partition::Partition;
+
+/// The listener that clients come in by.
+const LISTENER: &str = "PLAINTEXT";
+
+/// A node's view of another; the other states are those of a client that asks from outside.
+const SEEN_FROM_INSIDE: [NodeState; 7] = [
+    NodeState::Up,
+    NodeState::Fenced,
+    NodeState::Stopping,
+    NodeState::DiskHangs,
+    NodeState::Unreachable,
+    NodeState::Down,
+    NodeState::Absent,
+];
+
+/// All metrics of the node as text. `restart_required`: the configuration has changed since the node was started.
+pub(crate) async fn scrape(node: &Node, restart_required: bool, usage: Option<&ProcessUsage>) -> String {
+    let mut text = Text::new(node.live.load().metrics);
+    let image = node.metadata.image();
+    health(&mut text, node, &image);
+    kafka(&mut text, node);
+    super::quotas::quotas(&mut text, node);
+    super::store::write(&mut text, node);
+    super::acls::write(&mut text, node);
+    super::shares::shares(&mut text, node);
+    replication(&mut text, node);
+    raft(&mut text, node, &image);
+    rpcs(&mut text, &node.metrics);
+    own(&mut text, node);
+    if let Some(usage) = usage {
+        process(&mut text, usage);
+    }
+    text.one(&RESTART_REQUIRED, f64::from(restart_required));
+    if text.tells(Detail::Topic) {
+        topics(&mut text, node, &image);
+        lags::groups(&mut text, node, &image).await;
+    }
+    if text.tells(Detail::Partition) {
+        partitions(&mut text, node, &image);
+    }
+    super::tier::write(&mut text, node);
+    super::transactions::write(&mut text, node, &image);
+    if node.live.load().metrics.of_exporters {
+        exporters::cluster(&mut text, node, &image);
+    }
+    let (series, dropped) = (text.series(), text.dropped());
+    text.one(&SERIES, series as f64);
+    text.one(&SERIES_DROPPED, dropped as f64);
+    text.finish()
+}
+
+fn health(text: &mut Text, node: &Node, image: &Image) {
+    let health = report::health(node, image);
+    text.one(&HEALTH_STATUS, f64::from(health.verdict.level()));
+    let mut nodes = text.family(&NODES);
+    for state in SEEN_FROM_INSIDE {
+        let count = health.nodes.iter().filter(|found| found.state == state).count();
+        nodes.sample(&[state.as_str()], count as f64);
+    }
+    text.one(&TOPICS, image.topic_count() as f64);
+    text.one(&PARTITIONS, image.partition_count() as f64);
+    text.one(&OFFLINE_PARTITIONS, health.counts.offline as f64);
+    text.one(&UNDER_REPLICATED, health.counts.under_replicated as f64);
+    text.one(&UNDER_MIN_ISR, health.counts.under_min_in_sync as f64);
+    super::nodes::nodes(text, node);
+    members::members(text, node, image, &health);
+    super::compaction::compaction(text, node);
+}
+
+fn kafka(text: &mut Text, node: &Node) {
+    let metrics = &node.metrics;
+    let mut requests = text.family(&REQUEST_DURATION);
+    for api in ApiKey::ALL {
+        for outcome in Outcome::ALL {
+            if let Some(counted) = metrics.requests(*api, outcome) {
+                requests.histogram(&[api.name(), outcome.as_str()], &counted);
+            }
+        }
+    }
+    let mut bytes = text.family(&NODE_BYTES);
+    bytes.sample(&["in"], metrics.sum(|thread| &thread.bytes_in) as f64);
+    bytes.sample(&["out"], metrics.sum(|thread| &thread.bytes_out) as f64);
+    text.one(&NODE_RECORDS, metrics.sum(|thread| &thread.records_in) as f64);
+    super::security::security(text, node);
+    text.family(&DANGLING_CLIENTS).sample(&[LISTENER], node.guests.dangling.value() as f64);
+    text.family(&FSYNC_DURATION).histogram(&[], &metrics.wal_sync.snapshot());
+}
+
+fn replication(text: &mut Text, node: &Node) {
+    let metrics = &node.metrics;
+    text.one(&ISR_SHRINKS, metrics.isr_shrinks.value() as f64);
+    text.one(&ISR_EXPANDS, metrics.isr_expands.value() as f64);
+    text.one(&LEADER_CHANGES, metrics.leader_changes.value() as f64);
+    let discovery = node.replication.shared.discovery.snapshot();
+    text.family(&DISCOVERY_DURATION).histogram(&[], &discovery);
+    text.family(&DISCOVERY_TIME).quantiles(&[], &discovery, 1.0);
+}
+
+fn raft(text: &mut Text, node: &Node, image: &Image) {
+    let (mut leads, mut follows) = (0, 0);
+    for id in node.partitions.ids() {
+        match image.partition(id.topic, id.partition) {
+            Some(partition) if partition.leader == node.config.node_id => leads += 1,
+            Some(partition) if partition.leader >= 0 => follows += 1,
+            _ => {}
+        }
+    }
+    let node_id = node.config.node_id.to_string();
+    text.family(&LEADER_COUNT).sample(&[&node_id], f64::from(leads));
+    text.family(&FOLLOWER_COUNT).sample(&[&node_id], f64::from(follows));
+    text.one(&PARTITIONS_LED, f64::from(leads));
+    text.one(&PARTITIONS_FOLLOWED, f64::from(follows));
+    text.one(&LEADER_ID, f64::from(report::metadata_leader(node).unwrap_or(-1)));
+    text.one(&TERM, f64::from(node.metadata.reached().term));
+    text.one(&APPLIED_INDEX, node.metadata.applied_index() as f64);
+    let (elections, without) = match &node.cluster {
+        Some(cluster) => (cluster.elections.leaders.value(), cluster.elections.without.snapshot()),
+        None => (0, Snapshot::default()),
+    };
+    text.one(&ELECTIONS, elections as f64);
+    text.family(&ELECTION_DURATION).histogram(&[], &without);
+    text.family(&ELECTION_LATENCY).quantiles(&[], &without, 1e3);
+    let committed = node.metrics.metadata_commit.snapshot();
+    text.family(&COMMIT_DURATION).histogram(&[], &committed);
+    text.family(&COMMIT_LATENCY).quantiles(&[], &committed, 1e3);
+    let snapshots = &node.metrics.snapshots;
+    let mut count = text.family(&SNAPSHOT_COUNT);
+    count.sample(&["own"], snapshots.taken.value() as f64);
+    count.sample(&["leader"], snapshots.installed.value() as f64);
+    let mut total = text.family(&SNAPSHOTS);
+    total.sample(&["own"], snapshots.taken.value() as f64);
+    total.sample(&["leader"], snapshots.installed.value() as f64);
+    text.one(&SNAPSHOT_SIZE, snapshots.last_bytes.load(std::sync::atomic::Ordering::Relaxed) as f64);
+    let applied = snapshots.apply.snapshot();
+    text.family(&SNAPSHOT_APPLY_DURATION).histogram(&[], &applied);
+    text.family(&SNAPSHOT_APPLY_LATENCY).quantiles(&[], &applied, 1e3);
+}
+
+fn rpcs(text: &mut Text, metrics: &Metrics) {
+    let used = || Rpc::ALL.into_iter().filter_map(|rpc| Some((rpc, metrics.rpcs[rpc as usize].get()?)));
+    let mut durations = text.family(&RPC_DURATION);
+    used().for_each(|(rpc, counted)| durations.histogram(&[rpc.as_str()], &counted.answered.snapshot()));
+    let mut latencies = text.family(&RPC_LATENCY);
+    used().for_each(|(rpc, counted)| latencies.quantiles(&[rpc.as_str()], &counted.answered.snapshot(), 1e3));
+    let mut errors = text.family(&RPC_ERRORS);
+    for (rpc, counted) in used() {
+        for (code, failed) in counted.failed.iter().enumerate().filter(|(_, failed)| failed.value() > 0) {
+            // Debug is the only way to a code's name; tonic's own tests rely on it, too.
+            let error = format!("{:?}", Code::from_i32(code as i32));
+            errors.sample(&[rpc.as_str(), &error], failed.value() as f64);
+        }
+    }
+}
+
+fn own(text: &mut Text, node: &Node) {
+    // A file system that does not tell is no reason to tell nothing else.
+    if let Ok(space) = node.storage.disk_space() {
+        text.one(&DISK_FREE, space.usable_bytes as f64);
+        text.one(&DISK_TOTAL, space.total_bytes as f64);
+        let left = space.usable_bytes.saturating_sub(node.config.disk_reserve_bytes);
+        text.one(&DISK_FULL_ETA, node.metrics.disk.full_in_s(Instant::now(), left));
+    }
+    text.one(&DAMAGED_SEGMENTS, node.storage.damaged_segments().len() as f64);
+    text.family(&BUILD_INFO).sample(&[env!("CARGO_PKG_VERSION")], 1.0);
+    text.one(&UPTIME, node.metrics.began.elapsed().as_secs_f64());
+}
+
+fn topics(text: &mut Text, node: &Node, image: &Image) {
+    let (mut rows, mut sizes) = (Vec::new(), Vec::new());
+    for topic in image.topics() {
+        let held = topic.partitions.iter().filter_map(|(index, _)| node.partitions.partition(LogId { topic: topic.id, partition: *index }));
+        let held: Vec<_> = held.collect();
+        if !held.is_empty() {
+            sizes.push((Arc::clone(&topic.name), held.iter().map(|partition| partition.log.size_bytes()).sum::<u64>()));
+        }
+        let sums = held.iter().fold([0, 0, 0], |[bytes_in, bytes_out, records], partition| match partition.traffic_so_far() {
+            None => [bytes_in, bytes_out, records],
+            Some(traffic) => [
+                bytes_in + traffic.bytes_in.value(),
+                bytes_out + traffic.bytes_out.value(),
+                records + traffic.records_in.value(),
+            ],
+        });
+        if sums != [0, 0, 0] {
+            rows.push((Arc::clone(&topic.name), sums));
+        }
+    }
+    let mut bytes = text.family(&TOPIC_BYTES);
+    for (topic, [bytes_in, bytes_out, _]) in &rows {
+        bytes.sample(&["in", topic], *bytes_in as f64);
+        bytes.sample(&["out", topic], *bytes_out as f64);
+    }
+    let mut records = text.family(&TOPIC_RECORDS);
+    rows.iter().for_each(|(topic, [_, _, count])| records.sample(&[topic], *count as f64));
+    let mut bytes = text.family(&TOPIC_SIZE);
+    sizes.iter().for_each(|(topic, size)| bytes.sample(&[topic], *size as f64));
+}
+
+/// A partition that this node leads.
+struct Led {
+    topic: Arc<str>,
+    partition: String,
+    in_sync: usize,
+    elections: i32,
+    followers: Vec<(String, Lag, u64)>,
+}
+
+fn partitions(text: &mut Text, node: &Node, image: &Image) {
+    let led = led(node, image);
+    let mut sizes = text.family(&ISR_SIZE);
+    led.iter().for_each(|led| sizes.sample(&[&led.topic, &led.partition], led.in_sync as f64));
+    for metric in [&ELECTION_COUNT, &LEADER_EPOCH] {
+        let mut elections = text.family(metric);
+        led.iter().for_each(|led| elections.sample(&[&led.topic, &led.partition], f64::from(led.elections)));
+    }
+    let behind_ms = |lag: &Lag, _| lag.behind_ms.map(|ms| ms as f64);
+    lag_lines(text, &REPLICA_LAG, &led, |lag, _| Some(behind_ms(lag, 0)? / 1e3));
+    lag_lines(text, &REPLICA_LAG_BYTES, &led, |_, bytes| Some(bytes as f64));
+    lag_lines(text, &FOLLOWER_LAG_ENTRIES, &led, |lag, _| Some(lag.records as f64));
+    lag_lines(text, &FOLLOWER_LAG_MS, &led, behind_ms);
+}
+
+fn lag_lines(text: &mut Text, metric: &'static Metric, led: &[Led], value: impl Fn(&Lag, u64) -> Option<f64>) {
+    let mut family = text.family(metric);
+    for led in led {
+        for (follower, lag, bytes) in &led.followers {
+            if let Some(value) = value(lag, *bytes) {
+                family.sample(&[&led.topic, &led.partition, follower], value);
+            }
+        }
+    }
+}
+
+fn led(node: &Node, image: &Image) -> Vec<Led> {
+    let mut led = Vec::new();
+    for topic in image.topics() {
+        for (index, agreed) in topic.partitions.iter().filter(|(_, agreed)| agreed.leader == node.config.node_id) {
+            let held = node.partitions.partition(LogId { topic: topic.id, partition: *index });
+            led.push(Led {
+                topic: Arc::clone(&topic.name),
+                partition: index.to_string(),
+                in_sync: agreed.in_sync.len(),
+                elections: agreed.leader_epoch,
+                followers: held.as_deref().map(followers).unwrap_or_default(),
+            });
+        }
+    }
+    led
+}
+
+/// Each with how far it is behind, and the bytes of that.
+fn followers(partition: &Partition) -> Vec<(String, Lag, u64)> {
+    let lags = partition.lags().into_iter();
+    let bytes = |lag: &Lag| match lag.records {
+        0 => 0,
+        records => partition.log.behind(partition.log.log_end_offset() - records).bytes,
+    };
+    lags.map(|(id, lag)| (id.to_string(), lag, bytes(&lag))).collect()
+}

@@ -1,0 +1,305 @@
+//! A node as it is seen from outside, from before it is up until it has ended: does it live, is it ready, how is its cluster.
+
+pub(crate) mod hidden;
+pub(crate) mod report;
+
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+use chronik_runtime::config::Config;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::kafka::security::http::{self, HttpClient, HttpRefusal};
+use crate::metrics::{self, ProcessUsage};
+use crate::node::Node;
+pub use report::{ClusterReport, NodeReport, OwnReport};
+
+/// How often it is looked whether threads have answered.
+const LOOK_EVERY: Duration = Duration::from_millis(2);
+
+/// What may be asked of a node by whoever holds this. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct Observer {
+    shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+struct Shared {
+    phase: Mutex<Phase>,
+    node: OnceLock<Weak<Node>>,
+    config_changed: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    process_usage: OnceLock<fn() -> Option<ProcessUsage>>,
+}
+
+/// How far a node has come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Phase {
+    #[default]
+    Beginning,
+    /// It looks for the nodes with which its cluster begins, or goes on.
+    Founding,
+    /// It is to follow a leader that has not come yet.
+    AwaitingLeader,
+    /// It opens its log.
+    Recovering,
+    /// It wants to be registered.
+    Joining,
+    Serving,
+}
+
+/// Why a node is not ready.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reason {
+    /// For machines; it does not change.
+    pub code: &'static str,
+    /// For people.
+    pub detail: String,
+}
+
+impl Observer {
+    pub(crate) fn enter(&self, phase: Phase) {
+        *self.shared.phase.lock() = phase;
+    }
+
+    pub(crate) fn watch(&self, node: &Arc<Node>) {
+        // One node for each observer.
+        let _ = self.shared.node.set(Arc::downgrade(node));
+    }
+
+    fn node(&self) -> Option<Arc<Node>> {
+        self.shared.node.get()?.upgrade()
+    }
+
+    /// Checks that the sender of an HTTP request may read the state of the cluster.
+    ///
+    /// # Errors
+    /// [`HttpRefusal`].
+    pub async fn admit(&self, client: &HttpClient) -> Result<(), HttpRefusal> {
+        let node = self.node().ok_or(HttpRefusal::Starting)?;
+        http::admit(&node, client).await
+    }
+
+    /// Why no client should be sent here now; nothing if one may be.
+    pub fn unready(&self) -> Vec<Reason> {
+        let phase = *self.shared.phase.lock();
+        match (self.node(), phase) {
+            (Some(node), Phase::Joining | Phase::Serving) => unready(&node, phase),
+            (None, Phase::Serving) => vec![reason("STOPPED", "the node has stopped")],
+            (_, phase) => vec![phase.reason()],
+        }
+    }
+
+    /// Whether clients may only read from this node, as it follows a leader of everything.
+    pub fn is_read_only(&self) -> bool {
+        self.node().is_some_and(|node| node.config.follows())
+    }
+
+    /// Problems that do not keep clients away: a read-only follower can be read while its leader is away.
+    pub fn warnings(&self) -> Vec<Reason> {
+        let follower = self.node().filter(|node| node.config.follows());
+        let silence = follower.and_then(|node| node.replication.shared.leader_silence());
+        let warning = |silence: Duration| Reason {
+            code: "LEADER_UNREACHABLE",
+            detail: format!("no contact with the leader for {} s: reads work, writes and consumer groups fail", silence.as_secs()),
+        };
+        silence.map(warning).into_iter().collect()
+    }
+
+    /// Asks every thread that serves whether it still does, for so long at most. Those that did not answer, by name; nothing if all
+    /// live, or there are none yet.
+    pub async fn silent_threads(&self, patience: Duration) -> Vec<String> {
+        let phase = *self.shared.phase.lock();
+        let Some(node) = self.node().filter(|node| phase >= Phase::Joining && !node.shutdown.is_stopping()) else { return Vec::new() };
+        let deadline = Instant::now() + patience;
+        let asked: Vec<u64> = node.commit.signals().iter().map(|signal| signal.ask_for_life()).collect();
+        loop {
+            let answered = |(index, number): (usize, &u64)| node.commit.signals()[index].has_answered(*number);
+            let silent: Vec<usize> = asked.iter().enumerate().filter(|found| !answered(*found)).map(|(index, _)| index).collect();
+            if silent.is_empty() || Instant::now() >= deadline {
+                return silent.into_iter().map(|index| thread_name(&node, index)).collect();
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// What this node knows of its cluster; nothing while it knows nothing.
+    pub fn cluster(&self) -> Option<ClusterReport> {
+        self.node().map(|node| report::report(&node))
+    }
+
+    /// All metrics, in the text that scrapers read; nothing while there are none.
+    pub async fn metrics(&self) -> Option<String> {
+        let restart_required = self.shared.config_changed.get().is_some_and(|changed| changed());
+        let usage = self.shared.process_usage.get().and_then(|usage| usage());
+        let node = self.node()?;
+        Some(metrics::scrape(&node, restart_required, usage.as_ref()).await)
+    }
+
+    /// Records a TLS handshake that has failed on an HTTP port, for example because of the client's certificate.
+    pub fn audit_failed_handshake(&self, peer: std::net::SocketAddr, why: &dyn std::fmt::Display) {
+        if let Some(node) = self.node() {
+            node.audit.failed_login(&crate::kafka::audit::Login { peer, listener: "HTTP", mechanism: None }, None, why);
+        }
+    }
+
+    /// Tells how to find out what the process uses. Asked at each scrape; told once.
+    pub fn watch_process(&self, usage: fn() -> Option<ProcessUsage>) {
+        let _ = self.shared.process_usage.set(usage);
+    }
+
+    /// Takes over from `config` what a running node can change: `metrics`, `connections_max`, and the Kafka settings of which [`is_live`] is
+    /// true. False while there is no node yet.
+    ///
+    /// [`is_live`]: crate::is_live
+    pub async fn reconfigure(&self, config: &Config) -> bool {
+        let Some(node) = self.node() else { return false };
+        node.security.reconfigure(config);
+        node.metadata.reconfigure(&node, config).await;
+        // Before that, the node may not have its ACLs, and its start is about to review the protections.
+        if *self.shared.phase.lock() == Phase::Serving {
+            crate::kafka::security::protections::review(&node);
+        }
+        true
+    }
+
+    /// Tells how to find out whether the node would be started otherwise by now. Asked at each scrape; told once.
+    pub fn watch_config(&self, changed: impl Fn() -> bool + Send + Sync + 'static) {
+        let _ = self.shared.config_changed.set(Box::new(changed));
+    }
+}
+
+fn unready(node: &Node, phase: Phase) -> Vec<Reason> {
+    let mut reasons = Vec::new();
+    if node.shutdown.is_stopping() {
+        reasons.push(reason("STOPPING", "the node is stopping"));
+    }
+    if phase == Phase::Joining {
+        let known = report::metadata_leader(node);
+        reasons.push(match known {
+            None => reason("NO_METADATA_LEADER", "waiting for a majority of the voters to elect a metadata leader"),
+            Some(_) => reason("NOT_REGISTERED", "waiting for the metadata leader to register this node"),
+        });
+    } else if node.config.follows() {
+        // It may be read also while its leader is away.
+        let has_copied = !node.metadata.image().succession().is_empty();
+        reasons.extend((!has_copied).then(|| reason("WAITING_FOR_LEADER", AWAITS_LEADER)));
+    } else if node.metadata.image().broker(node.config.node_id).is_none_or(|broker| broker.fenced) {
+        reasons.push(reason("FENCED", "the node is fenced: the metadata leader has not unfenced it yet, or did not receive its heartbeats"));
+    }
+    reasons
+}
+
+const AWAITS_LEADER: &str = "waiting for a leader that lists this node among its followers";
+
+fn reason(code: &'static str, detail: &str) -> Reason {
+    Reason { code, detail: detail.to_owned() }
+}
+
+fn thread_name(node: &Node, index: usize) -> String {
+    let reactors = node.config.reactor_count();
+    match index {
+        index if index < reactors => format!("reactor-{index}"),
+        index if index == reactors => "replication".to_owned(),
+        _ => "control".to_owned(),
+    }
+}
+
+impl Phase {
+    fn reason(self) -> Reason {
+        match self {
+            Phase::Beginning => reason("BEGINNING", "the node is starting"),
+            Phase::Founding => reason("WAITING_FOR_NODES", "waiting for the other nodes of the cluster"),
+            Phase::AwaitingLeader => reason("WAITING_FOR_LEADER", AWAITS_LEADER),
+            Phase::Recovering => reason("RECOVERING", "replaying the write-ahead log of the last run"),
+            Phase::Joining => reason("NOT_REGISTERED", "waiting for the metadata leader to register this node"),
+            Phase::Serving => reason("STOPPED", "the node has stopped"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use tokio::sync::mpsc;
+
+    use super::*;
+    use chronik_runtime::config::Config;
+    use crate::kafka::net::reactor::Reactor;
+
+    const PATIENCE: Duration = Duration::from_millis(50);
+
+    fn metrics(observer: &Observer) -> Option<String> {
+        chronik_runtime::thread::event_loop().unwrap().block_on(observer.metrics())
+    }
+
+    fn codes(observer: &Observer) -> Vec<&'static str> {
+        observer.unready().iter().map(|reason| reason.code).collect()
+    }
+
+    #[test]
+    fn a_thread_that_does_not_answer_is_named() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let listen = vec![([127, 0, 0, 1], 0).into()];
+        let config = Config { data_dir: data_dir.path().to_owned(), listen, reactors: 1, ..Config::default() };
+        let (node, _listeners, _ready) = crate::start::bring_up(config).unwrap();
+        let observer = Observer::default();
+        observer.watch(&node);
+        chronik_runtime::thread::event_loop().unwrap().block_on(async {
+            assert!(observer.silent_threads(PATIENCE).await.is_empty(), "none is there yet");
+            observer.enter(Phase::Serving);
+            assert_eq!(observer.silent_threads(PATIENCE).await, ["reactor-0"], "nobody runs it");
+            let (dealt, accepted) = mpsc::unbounded_channel();
+            let reactor = Reactor::new(Arc::clone(&node), 0);
+            let running = tokio::task::spawn_local(Rc::clone(&reactor).run(accepted));
+            assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());
+            // Again, as the answer before is not one to this question.
+            assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());
+            node.shutdown.stop();
+            drop(dealt);
+            running.await.unwrap();
+        });
+    }
+
+    /// Opening the log may take long, and nobody is to end a node for it.
+    #[test]
+    fn a_node_that_opens_its_log_says_so() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let listen = vec![([127, 0, 0, 1], 0).into()];
+        let config = Config { data_dir: data_dir.path().to_owned(), listen, reactors: 1, ..Config::default() };
+        drop(crate::start::bring_up(config.clone()).unwrap());
+        std::fs::remove_dir_all(data_dir.path().join("wal")).unwrap();
+        let observer = Observer::default();
+        crate::start::run(config, &observer, |_| unreachable!("its log is gone")).unwrap_err();
+        assert_eq!(codes(&observer), ["RECOVERING"], "where it came to its end");
+    }
+
+    #[test]
+    fn a_node_says_from_the_beginning_to_the_end_why_it_is_not_ready() {
+        let observer = Observer::default();
+        assert_eq!(codes(&observer), ["BEGINNING"]);
+        observer.enter(Phase::Founding);
+        assert_eq!(codes(&observer), ["WAITING_FOR_NODES"]);
+        observer.enter(Phase::Recovering);
+        assert_eq!(codes(&observer), ["RECOVERING"]);
+        assert!(observer.cluster().is_none() && metrics(&observer).is_none());
+        let data_dir = tempfile::tempdir().unwrap();
+        let config = Config { data_dir: data_dir.path().to_owned(), listen: Vec::new(), ..Config::default() };
+        let (node, listeners, ready) = crate::start::bring_up(config).unwrap();
+        observer.watch(&node);
+        assert_eq!(codes(&observer), ["RECOVERING"], "it knows itself, and does not serve");
+        observer.enter(Phase::Joining);
+        assert_eq!(codes(&observer), ["NOT_REGISTERED"]);
+        observer.enter(Phase::Serving);
+        assert!(codes(&observer).is_empty());
+        let report = observer.cluster().unwrap();
+        assert_eq!((report.answered_by, report.health.metadata_leader, report.nodes.len()), (1, Some(1), 1));
+        assert!(metrics(&observer).unwrap().contains("\nchronik_cluster_health_status 0\n"));
+        node.shutdown.stop();
+        assert_eq!(codes(&observer), ["STOPPING"]);
+        drop((node, listeners, ready));
+        assert_eq!(codes(&observer), ["STOPPED"]);
+        assert!(observer.cluster().is_none(), "it does not keep the node");
+    }
+}

@@ -1,0 +1,658 @@
+//! How a node comes up, serves, and goes down.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::AtomicUsize;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use chronik_log::disk::{Disk, RealDisk, is_full};
+use chronik_log::{Identity, Recovered, Storage, StorageOptions, UpkeepError, mark};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::maintenance::MaintenanceWaker;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::thread::event_loop;
+use chronik_runtime::config::{Advertise, Config, SyncPolicy};
+use chronik_runtime::ids::{random_id, readable_id};
+use chronik_runtime::live::Live;
+use chronik_runtime::metrics::Metrics;
+use chronik_runtime::settings::{InvalidSetting, Settings};
+use chronik_runtime::task::boxed;
+use chronik_security::nodes::Transport;
+use chronik_state::metadata::LastRun;
+use thiserror::Error;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::mpsc::{self, UnboundedSender};
+use tokio::sync::oneshot;
+use tracing::{info, warn};
+
+use crate::controller::cluster::bootstrap::{self, Bootstrapped};
+use crate::controller::cluster::{Cluster, control, disk};
+use crate::controller::metadata::{self, Metadata, directory_id};
+use crate::coordinator::groups::Coordinator;
+use crate::kafka::api::fetch::sessions::FetchSessions;
+use crate::kafka::net::guests::Guests;
+use crate::kafka::net::listener;
+use crate::kafka::net::memory::RequestMemory;
+use crate::kafka::net::reactor::{Accepted, Reactor};
+use crate::kafka::net::sockets::Sockets;
+use crate::kafka::net::tally::Tallies;
+use crate::kafka::security::Security;
+use crate::local;
+use crate::node::Node;
+use crate::observe::{Observer, Phase};
+use crate::replica::replication::{self, Replication};
+use crate::replica::{repair, upkeep};
+#[cfg(test)]
+use chronik_runtime::config::ClusterConfig;
+
+/// Why a node did not come up.
+#[derive(Debug, Error)]
+pub enum StartError {
+    /// Settings that do not fit.
+    #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
+    Settings(Vec<InvalidSetting>),
+    /// A port that cannot be had.
+    #[error("cannot listen on {address}: {source}\n\n{}", hint(.source, *.address, *.listener))]
+    Listen { address: SocketAddr, listener: ListenerKind, source: io::Error },
+    /// A certificate, key or key set cannot be used.
+    #[error("cannot use {}\n\n{}\n\nFix: {}", .0.path.display(), .0.why, .0.fix)]
+    Security(#[from] chronik_security::FileError),
+    /// The data directory belongs to someone else.
+    #[error("{0}")]
+    Identity(#[from] chronik_log::IdentityError),
+    /// The data directory cannot be read, or is not whole.
+    #[error("{0}")]
+    Storage(#[from] chronik_log::StorageError),
+    /// How the last run ended could not be read, or its mark not be taken away.
+    #[error("the file that records how the last run ended cannot be read or removed: {0}")]
+    Mark(io::Error),
+    /// `cluster recover` has not finished with this directory.
+    #[error(
+        "the recovery of this data directory was interrupted\n\n\
+         Its files may belong partly to the old cluster and partly to the new one.\n\n\
+         Fix: run chronik-server cluster recover again, with the same directories"
+    )]
+    InterruptedRecovery,
+    /// The cluster could not begin.
+    #[error("{0}")]
+    Founding(#[from] crate::controller::cluster::bootstrap::BootstrapError),
+    /// The metadata log says what cannot be.
+    #[error("{0}")]
+    Metadata(#[from] crate::controller::metadata::LoadError),
+    /// The system gave no thread, or no event queue.
+    #[error("the system could not create a thread or an event queue: {0}")]
+    System(io::Error),
+}
+
+/// The connections that a port is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ListenerKind {
+    /// Clients.
+    Kafka,
+    /// Clients of an entry of `[[listeners]]`.
+    Named,
+    /// Records from the other nodes of a cluster.
+    Wal,
+    /// The metadata's Raft group.
+    Raft,
+    /// The configured leader of a read-only follower.
+    Receiver,
+}
+
+/// A node that is up: what its user wants to know.
+#[derive(Clone, Debug)]
+pub struct Ready {
+    /// Where it listens, with the ports that the system gave.
+    pub listening: Vec<SocketAddr>,
+    /// The cluster this data directory belongs to.
+    pub cluster_id: String,
+    /// Its number, also where nobody has chosen one.
+    pub node_id: i32,
+    /// Entries that had to be replayed from the write-ahead log.
+    pub recovered_entries: u64,
+    /// A write was cut short by a crash; nothing of it had been acknowledged.
+    pub torn_tail: bool,
+}
+
+/// Why a node ended that was up.
+#[derive(Debug, Error)]
+pub enum RunError {
+    /// It never came up.
+    #[error("{0}")]
+    Start(#[from] StartError),
+    /// It could no longer keep its promises.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Runs a node until SIGTERM, SIGINT or a failure. `on_ready` is called once, when clients can connect; `observer` sees the node from
+/// the first moment on.
+///
+/// # Errors
+/// [`RunError`]: what happened, why, and what to do.
+pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -> Result<(), RunError> {
+    run_node(config, observer, Box::new(on_ready))
+}
+
+/// Has no type parameters: otherwise the calling crate compiles it, with its own copy of the gRPC server.
+fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready) + '_>) -> Result<(), RunError> {
+    let runtime = event_loop().map_err(StartError::System)?;
+    // Before anything is written: a signal that arrives during the start ends it in good order.
+    let (mut terminate, mut interrupt) = runtime.block_on(async { signals(config.stops_on_hangup) }).map_err(StartError::System)?;
+    observer.enter(Phase::Recovering);
+    let prepared = Prepared::of(Arc::new(RealDisk), config)?;
+    observer.enter(if prepared.config.follows() { Phase::AwaitingLeader } else { Phase::Founding });
+    let founded = runtime.block_on(async {
+        tokio::select! {
+            founded = prepared.found() => founded.map(Some),
+            _ = terminate.recv() => Ok(None),
+            _ = interrupt.recv() => Ok(None),
+        }
+    })?;
+    let Some(founded) = founded else {
+        info!("stopped while waiting for other nodes");
+        return Ok(());
+    };
+    // The metadata is read, which lies in the log too.
+    observer.enter(Phase::Recovering);
+    let (node, listeners, ready) = prepared.bring_up(founded)?;
+    observer.watch(&node);
+    let (reactors, dealt) = spawn_reactors(&node).map_err(StartError::System)?;
+    let upkeep = upkeep::spawn(&node).map_err(StartError::System)?;
+    let writers = node.commit.spawn_writers().map_err(StartError::System)?;
+    let replication = replication::spawn(&node).map_err(StartError::System)?;
+    let tier = crate::replica::tier::spawn(&node).map_err(StartError::System)?;
+    let control = control::spawn(&node).map_err(StartError::System)?;
+    let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
+    let repair = repair::spawn(&node).map_err(StartError::System)?;
+    runtime.spawn_local(boxed(crate::kafka::security::admitted::end_withdrawn(Arc::clone(&node))));
+    runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
+    let audit = Arc::clone(&node.audit);
+    runtime.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
+    observer.enter(Phase::Joining);
+    runtime.block_on(async {
+        let mut stopping = node.shutdown.stopping();
+        tokio::select! {
+            () = joined(&node) => {}
+            _ = terminate.recv() => node.shutdown.stop(),
+            _ = interrupt.recv() => node.shutdown.stop(),
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+        }
+    });
+    let accepting: Vec<_> = listeners
+        .into_iter()
+        .map(|listener| runtime.spawn_local(boxed(listener::accept_loop(Arc::clone(&node), listener, dealt.clone()))))
+        .collect();
+    drop(dealt);
+    observer.enter(Phase::Serving);
+    crate::kafka::security::protections::review(&node);
+    crate::coordinator::groups::begin(&node);
+    // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
+    runtime.block_on(async {
+        for _ in 0..2 {
+            tokio::task::yield_now().await;
+        }
+    });
+    if !node.shutdown.is_stopping() {
+        on_ready(&ready);
+    }
+    runtime.block_on(async {
+        let mut stopping = node.shutdown.stopping();
+        tokio::select! {
+            signal = terminate.recv() => info!("{signal}: stopping"),
+            _ = interrupt.recv() => info!("interrupted: stopping"),
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+        }
+        if let Some(cluster) = &node.cluster {
+            tokio::select! {
+                () = cluster.leave() => {}
+                _ = terminate.recv() => {}
+                _ = interrupt.recv() => {}
+                _ = stopping.wait_for(|stopping| *stopping) => {}
+            }
+        }
+        node.shutdown.stop();
+        for task in accepting {
+            // A task of ours that panicked has said so; the node goes down either way.
+            let _ = task.await;
+        }
+    });
+    let threads_failed = runtime.block_on(async {
+        tokio::select! {
+            failed = close(&node, reactors.into_iter().chain([upkeep, disk_watch, repair]).chain(tier).chain(control).chain(replication).collect(), writers) => failed,
+            _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
+            _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
+        }
+    })?;
+    node.audit.report_left_out();
+    match node.shutdown.failure() {
+        Some(why) => Err(RunError::Failed(why.to_owned())),
+        None if threads_failed => Err(RunError::Failed("a thread of the node panicked; see the log above".to_owned())),
+        None => Ok(()),
+    }
+}
+
+/// What a second signal leaves behind is what a crash does, and the next start puts it right.
+const INTERRUPTED: &str = "the node stopped immediately, because it received a second signal during its shutdown\n\n\
+                           No acknowledged record is lost: the next start replays the write-ahead log.\n\n\
+                           Fix: start the node again";
+
+/// Waits for the threads of a node that stops, then puts its storage in order. True if one of them panicked.
+async fn close(node: &Arc<Node>, threads: Threads, committers: [JoinHandle<()>; 3]) -> Result<bool, RunError> {
+    let node = Arc::clone(node);
+    let (tell, told) = oneshot::channel();
+    // A thread of its own, so that signals are heard meanwhile.
+    let closer = std::thread::Builder::new().name("stop".to_owned()).spawn(move || {
+        let failed = threads.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0;
+        // Only now: reactors end when nobody waits for a commit any more.
+        node.commit.stop_writers();
+        let failed = committers.map(JoinHandle::join).iter().any(Result::is_err) || failed;
+        if !failed && !node.shutdown.has_failed() {
+            node.metadata.snapshot_if_due(&node.metrics.snapshots);
+            // Nobody appends any more: what is left goes to segments, so that the next start replays nothing.
+            let closed = node.storage.close(now_ms());
+            if let Err(error @ (UpkeepError::Full | UpkeepError::NoDescriptor)) = &closed {
+                warn!("{error}: the next start replays the rest of the write-ahead log");
+            } else if let Err(error) = closed {
+                node.shutdown.fail(&error);
+            } else if let Err(error) = leave_mark(&node) {
+                warn!("the next start will treat this shutdown as a crash: {error}");
+            }
+        }
+        let _ = tell.send(failed);
+    });
+    closer.map_err(StartError::System)?;
+    // The sender is gone without a word if closing panicked.
+    Ok(told.await.unwrap_or(true))
+}
+
+/// Last of all: says that everything is on disk.
+fn leave_mark(node: &Node) -> io::Result<()> {
+    let Some(cluster) = &node.cluster else { return Ok(()) };
+    let own = Some(node.metadata.broker_epoch()).filter(|epoch| *epoch >= 0);
+    match cluster.last_run.epoch_of_stop(own) {
+        Some(epoch) => mark::CLEAN.leave(node.storage.disk(), &node.config.data_dir, epoch),
+        None => Ok(()),
+    }
+}
+
+fn signals(stops_on_hangup: bool) -> io::Result<(Terminate, Signal)> {
+    let hangup = stops_on_hangup.then(|| signal(SignalKind::hangup())).transpose()?;
+    Ok((Terminate { terminate: signal(SignalKind::terminate())?, hangup }, signal(SignalKind::interrupt())?))
+}
+
+/// The signals by which a system ends a process: SIGTERM, and SIGHUP where that means the same.
+struct Terminate {
+    terminate: Signal,
+    hangup: Option<Signal>,
+}
+
+impl Terminate {
+    /// Returns the name of the next one. SIGHUP counts once: a closing terminal sends it to its shell, which sends it on.
+    async fn recv(&mut self) -> &'static str {
+        let Terminate { terminate, hangup } = self;
+        let closed = async {
+            match hangup.as_mut() {
+                Some(hangup) => hangup.recv().await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            _ = terminate.recv() => "SIGTERM",
+            _ = closed => {
+                *hangup = None;
+                "SIGHUP"
+            }
+        }
+    }
+}
+
+/// Returns once the node may serve: at once where it is alone, else when the cluster knows it.
+async fn joined(node: &Node) {
+    let Some(cluster) = &node.cluster else { return };
+    // The sender lives as long as the node.
+    let _ = cluster.joined().wait_for(|joined| *joined).await;
+}
+
+#[cfg(test)]
+pub(crate) fn bring_up(config: Config) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+    bring_up_on(Arc::new(RealDisk), config)
+}
+
+#[cfg(any(test, feature = "harness"))]
+pub(crate) fn bring_up_on(disk: Arc<dyn Disk>, config: Config) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+    Prepared::of(disk, config)?.bring_up(None)
+}
+
+/// Both nodes of a new cluster, with ports for each other that the system gives.
+#[cfg(test)]
+pub(crate) fn bring_up_pair(configs: [Config; 2]) -> Result<[Arc<Node>; 2], StartError> {
+    let [first, second] = configs.map(|config| Prepared::of(Arc::new(RealDisk), config));
+    let mut pair = [first?, second?];
+    let port = |prepared: &Prepared| prepared.peers.as_ref().and_then(|listener| listener.local_addr().ok()).map_or(0, |address| address.port());
+    let ports = pair.each_ref().map(port);
+    for peers in pair.iter_mut().filter_map(|prepared| Some(&mut prepared.config.cluster.as_mut()?.peers)) {
+        peers.iter_mut().zip(ports).for_each(|(peer, port)| peer.raft.port = port);
+    }
+    let [first, second] = &pair;
+    let founded = event_loop().map_err(StartError::System)?.block_on(async { tokio::join!(first.found(), second.found()) });
+    let [first, second] = pair;
+    Ok([first.bring_up(founded.0?)?.0, second.bring_up(founded.1?)?.0])
+}
+
+/// A node that replicates, and is told by its test what it holds: its own metadata is that of a node on its own, and not looked at.
+#[cfg(test)]
+pub(crate) fn bring_up_told(config: Config, cluster: &ClusterConfig) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+    let mut prepared = Prepared::of(Arc::new(RealDisk), config)?;
+    prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() })?;
+    prepared.assemble(None)
+}
+
+/// The sockets for clients, each with the index of its listener.
+type Listeners = Vec<(usize, TcpListener)>;
+
+/// A node with its ports and its log, which does not know yet of which cluster it is.
+struct Prepared {
+    storage: Arc<Storage>,
+    recovered: Recovered,
+    config: Config,
+    settings: Settings,
+    security: Security,
+    transport: Arc<Transport>,
+    identity: Identity,
+    listeners: Listeners,
+    listening: Vec<SocketAddr>,
+    /// For other nodes.
+    peers: Option<TcpListener>,
+    replication: Replication,
+}
+
+impl Prepared {
+    fn of(disk: Arc<dyn Disk>, config: Config) -> Result<Self, StartError> {
+        let mut config = config;
+        let settings = Settings::parse(&config.kafka).map_err(StartError::Settings)?;
+        // Ports first: one that is taken must not leave a half-made data directory behind.
+        let bind = |address: SocketAddr, listener| {
+            chronik_runtime::socket::bind(address).map_err(|source| StartError::Listen { address, listener, source })
+        };
+        let security = Security::new(&config)?;
+        let transport = Arc::new(config.security.nodes.as_ref().map(Transport::open).transpose()?.unwrap_or_default());
+        let mut listeners = Vec::new();
+        for (index, listener) in security.listeners.iter().enumerate() {
+            for address in &listener.config.listen {
+                listeners.push((index, bind(*address, if index == 0 { ListenerKind::Kafka } else { ListenerKind::Named })?));
+            }
+        }
+        let listening: Vec<_> = listeners.iter().take(config.listen.len()).filter_map(|(_, socket)| socket.local_addr().ok()).collect();
+        let peers = config.cluster.as_ref().map(|cluster| bind(cluster.raft_listen, ListenerKind::Raft)).transpose()?;
+        let replication = Replication::new(&config)?;
+        if !config.node_id_is_chosen {
+            let found = Identity::read_any(disk.as_ref(), &config.data_dir)?.map(|found| found.node_id);
+            let drawn = config.follows().then(drawn_node_id);
+            config.node_id = found.or(drawn).unwrap_or(config.node_id);
+        }
+        let (identity, storage, recovered) = open_directory(disk, &config)?;
+        Ok(Prepared { storage, recovered, config, settings, security, transport, identity, listeners, listening, peers, replication })
+    }
+
+    /// Waits until there is a cluster to be part of. At once where this was so before, or the node is alone.
+    async fn found(&self) -> Result<Option<Bootstrapped>, StartError> {
+        if self.config.follows() && self.identity.cluster_id.is_empty() {
+            let address = self.replication.listening().map(tracing::field::display);
+            info!(address, "waiting for the leader to connect");
+            let cluster_id = self.replication.first_leader(&self.transport).await.map_err(StartError::System)?;
+            self.identity.join(self.storage.disk(), &self.config.data_dir, &cluster_id)?;
+            return Ok(Some(Bootstrapped { cluster_id, members: BTreeMap::new() }));
+        }
+        let Some((cluster, listener)) = self.config.cluster.as_ref().zip(self.peers.as_ref()) else { return Ok(None) };
+        let is_single = metadata::is_of_single_node(self.storage.disk(), &self.config.data_dir, &self.identity)?;
+        let founded = bootstrap::bootstrap(&self.storage, &self.config, cluster, &self.identity, is_single, &self.transport, listener).await?;
+        Ok(Some(founded))
+    }
+
+    fn bring_up(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+        let (node, listeners, ready) = self.assemble(founded)?;
+        match &node.cluster {
+            None => node.metadata.take_lead(&node)?,
+            Some(cluster) => node.metadata.introduce_brokers(cluster),
+        }
+        Ok((node, listeners, ready))
+    }
+
+    fn assemble(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+        let Prepared { storage, recovered, mut config, settings, security, transport, identity, listeners, listening, peers, replication } = self;
+        if config.sync == SyncPolicy::Interval {
+            // Tools that copy a topic copy what is no default, and other brokers do not know this name.
+            config.kafka.entry("chronik.sync".to_owned()).or_insert_with(|| "interval".to_owned());
+        }
+        let told = told_at_start(&config, &listening);
+        config.kafka.extend(told.into_iter().map(|(name, value)| (name.to_owned(), value)));
+        // Before anything else is written.
+        let stopped_epoch = match config.cluster {
+            Some(_) => mark::CLEAN.take(storage.disk(), &config.data_dir).map_err(StartError::Mark)?,
+            None => None,
+        };
+        let (outbox, sent) = mpsc::unbounded_channel();
+        let (cluster_id, members) = match founded {
+            Some(founded) => (founded.cluster_id, founded.members),
+            None => (identity.cluster_id.clone(), BTreeMap::new()),
+        };
+        let metadata = Metadata::load(&storage, &config, &settings, &identity, &cluster_id, outbox)?;
+        let addresses = config.cluster.iter().flat_map(|cluster| &cluster.peers);
+        let addresses = addresses.map(|peer| (peer.id, peer.raft.clone())).collect();
+        let cluster = match peers {
+            Some(listener) => {
+                let first_offset = metadata.reached().log_end_offset;
+                // Before anybody speaks to this node.
+                let found_end = match mark::REGISTERS.leave_smallest(storage.disk(), &config.data_dir, first_offset) {
+                    // A node starts on a full disk, too. One that is there already is not written again.
+                    Err(error) if is_full(&error) => first_offset,
+                    found => found.map_err(StartError::Mark)?,
+                };
+                let last_run = LastRun { stopped_epoch, metadata_end_offset: Some(found_end) };
+                Some(Cluster::new(directory_id(&identity.directory_id), last_run, first_offset, addresses, members, sent, listener))
+            }
+            None => None,
+        };
+        let ready = Ready {
+            listening,
+            cluster_id: cluster_id.clone(),
+            node_id: config.node_id,
+            recovered_entries: recovered.entries,
+            torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
+        };
+        let tier = crate::replica::tier::Tier::of(&config.tier).map(Arc::new);
+        // Every thread that appends: those that serve connections, then replication and tiering, last the one that keeps the metadata.
+        let threads = config.reactor_count() + usize::from(replication.has_thread()) + usize::from(tier.is_some()) + usize::from(cluster.is_some());
+        let (upkeep, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(threads)));
+        let shutdown = Arc::new(Shutdown::new(Arc::clone(&upkeep)));
+        let node = Arc::new(Node {
+            partitions: Arc::default(),
+            replication: Arc::new(replication),
+            versions: Arc::default(),
+            coordinator: Coordinator::default(),
+            transactions: Default::default(),
+            quotas: crate::kafka::quota::QuotaManager::new(&config.kafka),
+            dynamic: Arc::new(chronik_runtime::dynamic::Dynamic::new(&config)),
+            fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
+            shares: Default::default(),
+            request_memory: RequestMemory::new(config.request_memory_bytes),
+            denials: Default::default(),
+            audit: Arc::default(),
+            tallies: Tallies::default(),
+            commit: GroupCommit::new(Arc::clone(&storage), Arc::clone(&shutdown), Arc::clone(&metrics), Arc::clone(&upkeep)),
+            wal_compactions: Arc::new(upkeep::WalCompactions::new(Arc::clone(&upkeep))),
+            examiner: Arc::default(),
+            shutdown,
+            upkeep,
+            cleaner: Default::default(),
+            tier,
+            connections: AtomicUsize::new(0),
+            metrics,
+            guests: Guests::new(&config),
+            sockets: Sockets::default(),
+            disk: cluster.as_ref().map(|cluster| Arc::clone(&cluster.disk)).unwrap_or_default(),
+            live: Arc::new(Live::new(&config)),
+            config: Arc::new(config),
+            settings: Arc::new(settings),
+            security,
+            transport,
+            storage,
+            metadata: Arc::new(metadata),
+            directory_id: directory_id(&identity.directory_id),
+            cluster_id,
+            cluster: cluster.map(Arc::new),
+        });
+        crate::kafka::dispatch::authorize::follow_stored_acls(&node, &node.metadata.image());
+        Ok((node, listeners, ready))
+    }
+}
+
+/// Whose directory it is, and its log. In a new one the log comes first: where it says whose it is, there must be a log.
+fn open_directory(disk: Arc<dyn Disk>, config: &Config) -> Result<(Identity, Arc<Storage>, Recovered), StartError> {
+    let found = Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?;
+    let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
+    let (storage, recovered) = Storage::open(disk, options, now_ms())?;
+    if found.is_some() && mark::RECOVERS.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)?.is_some() {
+        return Err(StartError::InterruptedRecovery);
+    }
+    storage.load_damaged_segments();
+    // A cluster of several gets its id when it is founded, a follower from its leader.
+    let is_alone = config.cluster.is_none() && !config.follows();
+    let identity = match found {
+        Some(found) if is_alone && found.cluster_id.is_empty() => {
+            // A follower that never heard of a leader, and is to be one.
+            let cluster_id = readable_id();
+            found.join(storage.disk(), &config.data_dir, &cluster_id)?;
+            Identity { cluster_id, ..found }
+        }
+        Some(found) => found,
+        None => {
+            let cluster_id = if is_alone { readable_id() } else { String::new() };
+            let fresh = Identity { cluster_id, node_id: config.node_id, directory_id: readable_id(), founded_alone: config.cluster.is_none() };
+            let is_empty = storage.log_ids().is_empty() && metadata::is_untouched(storage.disk(), &config.data_dir)?;
+            fresh.format(storage.disk(), &config.data_dir, is_empty)?;
+            fresh
+        }
+    };
+    Ok((identity, storage, recovered))
+}
+
+/// The number of a follower that was not given one, above those that people give: no two nodes of one leader may have the same. It stays
+/// with the data directory.
+fn drawn_node_id() -> i32 {
+    const FIRST: u32 = 1001;
+    const COUNT: u32 = 1_000_000;
+    let chance = u32::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes"));
+    (FIRST + chance % COUNT) as i32
+}
+
+/// By Kafka's names, what the node was told by our own: who asks for its configs finds it there.
+fn told_at_start(config: &Config, listening: &[SocketAddr]) -> Vec<(&'static str, String)> {
+    let named = config.security.listeners.iter().flat_map(|named| named.listen.iter().map(|address| format!("{}://{address}", named.name)));
+    let listeners: Vec<_> = listening.iter().map(|address| format!("PLAINTEXT://{address}")).chain(named).collect();
+    let mut told = vec![
+        ("broker.id", config.node_id.to_string()),
+        ("chronik.program", config.program.clone()),
+        ("listeners", listeners.join(",")),
+        ("log.dirs", config.absolute_data_dir().to_string_lossy().into_owned()),
+        ("max.connections", config.connections_max.to_string()),
+        ("node.id", config.node_id.to_string()),
+        ("process.roles", "broker,controller".to_owned()),
+    ];
+    told.extend(config.security.session_max_ms.map(|ms| ("connections.max.reauth.ms", ms.to_string())));
+    told.extend(config.tier.store.as_ref().map(|_| (chronik_state::tier::STORE_CONFIG, "true".to_owned())));
+    if let Some(factor) = config.kafka.get("default.replication.factor") {
+        told.push(("offsets.topic.replication.factor", factor.clone()));
+    }
+    if let Some(cluster) = &config.cluster {
+        told.push(("replica.lag.time.max.ms", cluster.replica_lag_max_ms.to_string()));
+        told.push(("request.timeout.ms", cluster.rpc_timeout_ms.to_string()));
+        told.extend(cluster.rack.clone().map(|rack| ("broker.rack", rack)));
+    }
+    if let Some(one_leader) = &config.one_leader {
+        told.push(("replica.lag.time.max.ms", one_leader.replica_lag_max_ms.to_string()));
+    }
+    let advertised = config.listeners().into_iter().filter_map(|listener| match listener.advertise {
+        Advertise::Fixed { host, port } => Some(format!("{}://{host}:{port}", listener.name)),
+        Advertise::FollowConnection => None,
+    });
+    let advertised = advertised.collect::<Vec<_>>().join(",");
+    told.extend((!advertised.is_empty()).then_some(("advertised.listeners", advertised)));
+    told
+}
+
+pub(crate) fn storage_options(config: &Config) -> StorageOptions {
+    let defaults = StorageOptions::new(&config.data_dir);
+    StorageOptions {
+        // Appends must not wait for a checkpoint that is not due yet.
+        wal_bytes_max: defaults.wal_bytes_max.max(config.checkpoint_distance_bytes.saturating_mul(2)),
+        wal_file_bytes: config.wal_file_bytes,
+        checkpoint_distance_bytes: config.checkpoint_distance_bytes,
+        disk_reserve_bytes: config.disk_reserve_bytes,
+        open_files_max: config.segment_descriptors_max,
+        seed: u64::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes")),
+        ..defaults
+    }
+}
+
+pub(crate) type Threads = Vec<JoinHandle<()>>;
+
+/// Starts the threads that serve connections, and the ways to deal connections to them.
+pub(crate) fn spawn_reactors(node: &Arc<Node>) -> io::Result<(Threads, Vec<UnboundedSender<Accepted>>)> {
+    let mut threads = Vec::new();
+    let mut dealt = Vec::new();
+    for index in 0..node.config.reactor_count() {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let node = Arc::clone(node);
+        let thread = std::thread::Builder::new().name(format!("reactor-{index}")).spawn(move || {
+            let ended = catch_unwind(AssertUnwindSafe(|| match event_loop() {
+                Ok(runtime) => runtime.block_on(Reactor::new(Arc::clone(&node), index).run(receiver)),
+                Err(error) => node.shutdown.fail(&format_args!("a thread could not create its event queue: {error}")),
+            }));
+            if ended.is_err() {
+                node.shutdown.fail(&"a thread that serves connections panicked; this is a bug, and the lines above show where");
+            }
+        })?;
+        threads.push(thread);
+        dealt.push(sender);
+    }
+    Ok((threads, dealt))
+}
+
+fn hint(error: &io::Error, address: SocketAddr, listener: ListenerKind) -> String {
+    let setting = setting(address, listener);
+    match error.kind() {
+        io::ErrorKind::AddrInUse => {
+            format!("Another process uses this port.\n\nFix: stop it, or choose another port: {setting}")
+        }
+        io::ErrorKind::PermissionDenied => {
+            format!("Ports below 1024 need privileges.\n\nFix: choose a port above 1023: {setting}")
+        }
+        io::ErrorKind::AddrNotAvailable => {
+            "No interface of this machine has this address.\n\nFix: bind to 0.0.0.0, or to an address of this machine"
+                .to_owned()
+        }
+        _ => format!("Fix: choose another address: {setting}"),
+    }
+}
+
+/// The setting that chooses another port.
+fn setting(address: SocketAddr, listener: ListenerKind) -> String {
+    let in_peers = |key| format!("`{key}` of this node in [[peers]], in the configuration of all nodes");
+    match (listener, address.ip()) {
+        (ListenerKind::Named, _) => "`address` in [[listeners]]".to_owned(),
+        (ListenerKind::Kafka, IpAddr::V4(ip)) => format!("--bind {ip}:PORT"),
+        // Some shells take brackets for a pattern.
+        (ListenerKind::Kafka, IpAddr::V6(ip)) => format!("--bind '[{ip}]:PORT'"),
+        (ListenerKind::Wal, _) => in_peers("wal"),
+        (ListenerKind::Raft, _) => in_peers("raft"),
+        (ListenerKind::Receiver, _) => {
+            "`receiver` in [replication], and `followers` in the configuration of the leader".to_owned()
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! A node without sockets, for tests of what its threads do.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_runtime::config::{ClusterConfig, Config, HostPort, Peer};
+use chronik_runtime::ids::random_id;
+use chronik_state::ids::TopicId;
+use chronik_state::metadata::{CreatableTopic, CreateTopics};
+use tokio::sync::mpsc;
+
+use crate::controller::cluster::control;
+use crate::kafka::dispatch::Connection;
+use crate::kafka::net::reactor::Reactor;
+use crate::node::Node;
+use crate::start;
+
+thread_local! {
+    /// How often this thread has looked into a partition on behalf of a reader.
+    pub(crate) static READS: Cell<usize> = const { Cell::new(0) };
+}
+
+/// Runs `test` on the first thread of a node that is brought up on `data_dir`, and takes the node down again.
+pub(crate) fn on_node(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&Rc<Reactor>)) {
+    let config = Config {
+        data_dir: data_dir.path().to_owned(),
+        listen: vec![([127, 0, 0, 1], 0).into()],
+        reactors: 1,
+        ..Config::default()
+    };
+    let (node, _listeners, _ready) = start::bring_up(config).unwrap();
+    run(node, test);
+}
+
+/// Runs `test` on the first thread of the metadata leader in a new cluster of two nodes, once both are unfenced.
+pub(crate) fn on_metadata_leader(test: impl AsyncFnOnce(&Rc<Reactor>)) {
+    let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
+    let any_port = ([127, 0, 0, 1], 0).into();
+    // Its other ports are not used.
+    let address = HostPort { host: "127.0.0.1".to_owned(), port: 1 };
+    let peer = |id| Peer { id, kafka: address.clone(), wal: address.clone(), raft: address.clone() };
+    let config = |node_id: i32| Config {
+        node_id,
+        data_dir: directories[node_id as usize - 1].path().to_owned(),
+        listen: vec![any_port],
+        reactors: 1,
+        cluster: Some(ClusterConfig::new(vec![peer(1), peer(2)], any_port, any_port)),
+        ..Config::default()
+    };
+    let nodes = start::bring_up_pair([config(1), config(2)]).unwrap();
+    let threads = nodes.each_ref().map(|node| control::spawn(node).unwrap().unwrap());
+    let leads = |node: &&Arc<Node>| {
+        node.cluster.as_ref().unwrap().leads() && node.metadata.image().active_brokers().count() == nodes.len()
+    };
+    let leader = loop {
+        match nodes.iter().find(leads) {
+            Some(leader) => break Arc::clone(leader),
+            None => std::thread::sleep(Duration::from_millis(5)),
+        }
+    };
+    run(leader, test);
+    nodes.iter().for_each(|node| node.shutdown.stop());
+    threads.into_iter().for_each(|thread| thread.join().unwrap());
+}
+
+fn run(node: Arc<Node>, test: impl AsyncFnOnce(&Rc<Reactor>)) {
+    chronik_runtime::thread::event_loop().unwrap().block_on(async {
+        let reactor = Reactor::new(node, 0);
+        let (dealt, accepted) = mpsc::unbounded_channel();
+        let running = tokio::task::spawn_local(Rc::clone(&reactor).run(accepted));
+        test(&reactor).await;
+        reactor.node.shutdown.stop();
+        drop(dealt);
+        running.await.unwrap();
+    });
+}
+
+/// A client of this machine.
+pub(crate) fn connection() -> Connection {
+    let address = ([127, 0, 0, 1], 9092).into();
+    Connection::new(address, address)
+}
+
+pub(crate) async fn create_topic(reactor: &Rc<Reactor>, name: &str, partitions: i32) -> TopicId {
+    let topic_id = TopicId(random_id());
+    let topic = CreatableTopic {
+        name: name.to_owned(),
+        topic_id,
+        partitions,
+        replication_factor: 1,
+        assignments: Vec::new(),
+        configs: Vec::new(),
+    };
+    let command = CreateTopics { topics: vec![topic], validate_only: false };
+    let created = reactor.node.metadata.submit(reactor, |controller| controller.create_topics(&command)).await.unwrap();
+    assert!(created[0].is_ok(), "{created:?}");
+    topic_id
+}

@@ -1,0 +1,189 @@
+//! Takes a producer's batch into a partition, once nothing was found wrong with it (`examine.rs`).
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use chronik_log::batch::{BatchError, BatchView, ValidBatch};
+use chronik_log::records::Faults;
+use chronik_log::{Admission, Append, AppendError, LogConfig, SyncClass};
+use chronik_runtime::clock::steady_ms;
+use chronik_runtime::reactor::Position;
+use chronik_state::ids::{LeaderEpoch, TimestampMs};
+use chronik_state::metadata::configs::{SyncPolicy, TimestampType, TopicSettings};
+use chronik_state::partition::leader::NotEnoughReplicas;
+use chronik_state::partition::producers::ProducerError;
+use thiserror::Error;
+
+use super::Partition;
+use super::examine::{self, Origin, Sound};
+use super::role::Role;
+
+/// Where a batch has got to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Taken {
+    pub(crate) base_offset: i64,
+    /// Exclusive.
+    pub(crate) end_offset: i64,
+    /// −1 unless the topic stamps the time of append.
+    pub(crate) log_append_time_ms: i64,
+    /// When it may be acknowledged, as far as this node goes.
+    pub(crate) position: Position,
+    pub(crate) duplicate: bool,
+    /// In which leadership it was taken.
+    pub(crate) leader_epoch: LeaderEpoch,
+}
+
+/// The conditions of an append.
+pub(super) struct Terms {
+    /// Also while the disk is full.
+    pub(super) privileged: bool,
+    /// Only in this leadership.
+    pub(super) leader_epoch: Option<LeaderEpoch>,
+    pub(super) admission: Admission,
+}
+
+/// Why a batch is not taken. The mapping to Kafka's codes is in `dispatch/errors.rs`.
+#[derive(Debug, Error)]
+pub(crate) enum Refused {
+    #[error("{0}")]
+    Invalid(String),
+    #[error("{0}")]
+    Corrupt(BatchError),
+    /// Some of its records break a rule of the topic.
+    #[error("{}", examine::explain_all(.faults, .timestamps))]
+    Records { faults: Faults, timestamps: RangeInclusive<TimestampMs> },
+    #[error("the batch has {bytes} bytes, max.message.bytes is {limit}")]
+    TooLarge { bytes: usize, limit: usize },
+    #[error("the uncompressed records of the batch exceed {limit} bytes, the maximum of the topic (max.decompressed.message.bytes, max.message.bytes)")]
+    UnpacksTooLarge { limit: usize },
+    #[error("the batch has {bytes} bytes, and a segment can have at most {limit} (segment.bytes)")]
+    LargerThanSegment { bytes: usize, limit: u64 },
+    #[error("zstd needs version 7 of Produce or later")]
+    CompressionNotAllowed,
+    #[error("this broker is not the leader of the partition")]
+    NotLeader,
+    #[error("the topic is being restored from a backup, and accepts records when that is complete")]
+    Restoring,
+    #[error("{0}")]
+    NotEnoughReplicas(#[from] NotEnoughReplicas),
+    #[error("a request with a transactional batch needs a transactional id")]
+    NoTransactionalId,
+    #[error("{0}")]
+    Producer(#[from] ProducerError),
+    #[error("{0}")]
+    Log(AppendError),
+}
+
+impl Partition {
+    /// Appends what a producer sent for this partition: exactly one batch. `sound` is what was found out about it on another thread;
+    /// without that it is looked into here. None if there is no time for it, and nothing happened. `admission` is `None` for a request
+    /// without a transactional id.
+    pub(crate) fn append(
+        self: &Arc<Self>,
+        records: &[u8],
+        origin: Origin<'_>,
+        sound: Option<Sound>,
+        admission: Option<Admission>,
+    ) -> Result<Option<Taken>, Refused> {
+        let settings = self.settings();
+        if origin.all_replicas {
+            self.check_in_sync()?;
+        }
+        if settings.is_restoring {
+            return self.append_restored(records, sound.is_some(), origin.now_ms);
+        }
+        let (batch, sound) = match sound {
+            Some(sound) => (BatchView::parse(records).and_then(BatchView::verify).map_err(Refused::Corrupt)?, sound),
+            None => match examine::examine(records, origin, &settings)? {
+                Some(examined) => examined,
+                None => return Ok(None),
+            },
+        };
+        let batch = sound.rebuilt.as_ref().map_or(batch, |rebuilt| rebuilt.as_valid());
+        if batch.is_transactional() && admission.is_none() {
+            return Err(Refused::NoTransactionalId);
+        }
+        let terms = Terms { privileged: false, leader_epoch: None, admission: admission.unwrap_or(Admission::Trusted) };
+        self.append_checked(batch, sound.max_timestamp, origin.now_ms, &settings, terms).map(Some)
+    }
+
+    /// Appends what the node itself writes, which needs no checking, as for acks=all. `privileged`: also while the disk is full.
+    /// `leader_epoch`: only in that leadership; what was decided in an earlier one may not stand behind what another leader wrote.
+    pub(crate) fn append_own(
+        self: &Arc<Self>,
+        batch: ValidBatch<'_>,
+        now_ms: i64,
+        privileged: bool,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<Taken, Refused> {
+        self.append_on_terms(batch, now_ms, Terms { privileged, leader_epoch: Some(leader_epoch), admission: Admission::Trusted })
+    }
+
+    pub(super) fn append_on_terms(self: &Arc<Self>, batch: ValidBatch<'_>, now_ms: i64, terms: Terms) -> Result<Taken, Refused> {
+        self.check_in_sync()?;
+        self.append_checked(batch, batch.max_timestamp(), now_ms, &self.settings(), terms)
+    }
+
+    /// The role does not change while the batch gets its place: what another leader wrote there would be followed by what
+    /// it did not.
+    fn append_checked(
+        self: &Arc<Self>,
+        batch: ValidBatch<'_>,
+        max_timestamp: TimestampMs,
+        now_ms: i64,
+        settings: &TopicSettings,
+        Terms { privileged, leader_epoch: wanted_epoch, admission }: Terms,
+    ) -> Result<Taken, Refused> {
+        let durable = settings.confirms() == SyncPolicy::Commit;
+        let sync = if durable { SyncClass::Commit } else { SyncClass::Interval };
+        let link = self.link.get();
+        let mut role = self.role.lock();
+        if wanted_epoch.is_some_and(|wanted| !self.is_led_since(&role, wanted)) {
+            return Err(Refused::NotLeader);
+        }
+        let Role::Leader(leader) = &mut *role else { return Err(Refused::NotLeader) };
+        let leader_epoch = leader.leader_epoch();
+        let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?;
+        if let Some(link) = link.filter(|_| !appended.duplicate) {
+            // On its way to the followers while it is on its way to this node's disk.
+            leader.on_log_end(appended.last_offset + 1, steady_ms());
+            drop(role);
+            self.is_ready(link);
+        }
+        Ok(Taken {
+            leader_epoch,
+            base_offset: appended.base_offset,
+            end_offset: appended.last_offset + 1,
+            log_append_time_ms: appended.log_append_time_ms,
+            position: Position::of(&appended, durable),
+            duplicate: appended.duplicate,
+        })
+    }
+}
+
+impl From<AppendError> for Refused {
+    fn from(error: AppendError) -> Self {
+        match error {
+            AppendError::Producer(error) => Refused::Producer(error),
+            other => Refused::Log(other),
+        }
+    }
+}
+
+/// What of a topic's settings the log itself needs.
+pub(crate) fn log_config(settings: &TopicSettings) -> LogConfig {
+    LogConfig {
+        segment_bytes: settings.segment_bytes,
+        segment_ms: i64::try_from(settings.segment_ms).unwrap_or(i64::MAX),
+        retention_bytes: or_never(settings.retention_bytes),
+        retention_ms: or_never(settings.retention_ms),
+        // Tiering applies the retention of its topics itself.
+        delete: settings.delete && settings.tier.is_none(),
+        log_append_time: settings.timestamp_type == TimestampType::LogAppendTime,
+    }
+}
+
+/// −1 is the log's word for "without bound".
+fn or_never(bound: Option<u64>) -> i64 {
+    bound.map_or(-1, |bound| i64::try_from(bound).unwrap_or(i64::MAX))
+}

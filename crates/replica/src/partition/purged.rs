@@ -1,0 +1,68 @@
+//! A follower that begins to copy where its leader may have removed tombstones and markers (ADR 0028).
+
+use std::sync::atomic::Ordering;
+
+use chronik_log::{CompactError, CutError, UpkeepError};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::{BrokerId, Offset};
+use chronik_state::partition::compaction::has_missed_tombstones;
+use chronik_state::partition::stream::SessionId;
+use tracing::warn;
+
+use super::Partition;
+use super::follow::{FollowError, Followed};
+use super::role::Role;
+
+impl Partition {
+    /// Returns the purged offset of this leader, if the session begins before it. It is at most the high watermark, so that no
+    /// in-sync replica drops its log.
+    pub(crate) fn purged_offset_for(&self, session: SessionId) -> Option<Offset> {
+        let (_, from) = match &*self.role.lock() {
+            Role::Leader(leader) => leader.next_frame(session)?,
+            _ => return None,
+        };
+        let committed = Some(self.high_watermark()).filter(|committed| from < *committed)?;
+        // If the offset cannot be read, a needless copy is the smaller harm.
+        let purged = self.log.purged_offset().ok().or(self.settings().compact.then_some(committed))?;
+        Some(purged.min(committed)).filter(|purged| from < *purged)
+    }
+
+    /// Takes over the purged offset of the leader. If the log has to be dropped first, the session ends and the follower asks again.
+    pub(crate) fn on_purged_offset(
+        &self,
+        peer: BrokerId,
+        session: SessionId,
+        offset: Offset,
+    ) -> Result<Followed, FollowError> {
+        let mut role = self.role.lock();
+        let Role::Follower(following) = &mut *role else { return Ok(Followed::default()) };
+        if following.leader != peer || following.follower.session() != Some(session) {
+            return Ok(Followed::default());
+        }
+        match self.take_purged_offset(offset) {
+            Ok(true) => return Ok(Followed::default()),
+            Ok(false) => {}
+            Err(CompactError::Write(UpkeepError::Fatal(fatal))) => return Err(fatal.into()),
+            Err(error) => warn!(partition = %self.id, "the compacted log of the leader cannot be copied yet: {error}"),
+        }
+        following.follower.on_refused(self.log.log_end_offset());
+        self.show(&role);
+        Ok(Followed { waits: true, ..Followed::default() })
+    }
+
+    /// Returns false if it has dropped the log instead.
+    fn take_purged_offset(&self, offset: Offset) -> Result<bool, CompactError> {
+        let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
+        if !has_missed_tombstones(start..end, self.log.purged_offset()?, offset) {
+            return self.log.raise_purged_offset(offset, now_ms()).map(|()| true);
+        }
+        self.log.reset_to(start).map_err(|error| match error {
+            CutError::Fatal(fatal) => UpkeepError::Fatal(fatal).into(),
+            CutError::Full => UpkeepError::Full.into(),
+            _ => CompactError::Interrupted,
+        })?;
+        warn!(partition = %self.id, "the leader may have removed tombstones that this replica lacks: copying the log again");
+        self.link.get().expect("a follower has one").cut_lsn.store(self.log.last_lsn(), Ordering::Release);
+        Ok(false)
+    }
+}

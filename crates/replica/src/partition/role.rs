@@ -1,0 +1,236 @@
+//! What this node is to a partition, by the metadata.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
+
+use chronik_runtime::clock::steady_ms;
+use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
+use chronik_state::metadata::configs::SyncPolicy;
+use chronik_state::metadata::record::NO_LEADER;
+use chronik_state::metadata::survey::LogReport;
+use chronik_state::partition::follower::{Follower, Following as Begins};
+use chronik_state::partition::leader::{AgreedPartition, Election, Leader, Proposal, Standing};
+
+use super::follow::Following;
+use super::lead::NO_PROPOSAL;
+use super::{Aftermath, LAG_MAX_MS, Link, Partition, rules};
+use crate::replica::replication::Shared;
+
+/// Not in any leadership yet.
+const NO_EPOCH: LeaderEpoch = -1;
+
+pub(super) enum Role {
+    Leader(Leader),
+    Follower(Box<Following>),
+    /// Nobody leads, or nobody that this node knows of.
+    Nobody {
+        leader_epoch: LeaderEpoch,
+        durable_end_offset: Offset,
+    },
+}
+
+/// What the metadata says of a partition that this node is a replica of.
+pub(crate) struct Assignment<'a> {
+    /// This node.
+    pub(crate) broker_id: BrokerId,
+    /// Its incarnation.
+    pub(crate) broker_epoch: i64,
+    /// Who leads, or [`NO_LEADER`].
+    pub(crate) leader: BrokerId,
+    pub(crate) agreed: AgreedPartition,
+    /// A follower may truncate committed records of earlier leader epochs only.
+    pub(crate) unclean_epoch: LeaderEpoch,
+    /// For partitions with several replicas.
+    pub(crate) shared: &'a Arc<Shared>,
+}
+
+impl Role {
+    /// Of a log that has just been opened.
+    pub(super) fn unassigned(durable_end_offset: Offset) -> Self {
+        Role::Nobody { leader_epoch: NO_EPOCH, durable_end_offset }
+    }
+
+    pub(super) fn leader_epoch(&self) -> LeaderEpoch {
+        match self {
+            Role::Leader(leader) => leader.leader_epoch(),
+            Role::Follower(following) => following.follower.leader_epoch(),
+            Role::Nobody { leader_epoch, .. } => *leader_epoch,
+        }
+    }
+
+    /// Whether this is what the metadata says by now.
+    fn is(&self, assignment: &Assignment<'_>) -> bool {
+        let same_leader = match self {
+            Role::Leader(_) => assignment.leader == assignment.broker_id,
+            Role::Follower(following) => assignment.leader == following.leader,
+            Role::Nobody { .. } => assignment.leader == NO_LEADER,
+        };
+        same_leader && self.leader_epoch() == assignment.agreed.leader_epoch
+    }
+
+    fn durable_end_offset(&self) -> Offset {
+        match self {
+            Role::Leader(leader) => leader.durable_end_offset(),
+            Role::Follower(following) => following.follower.durable_end_offset(),
+            Role::Nobody { durable_end_offset, .. } => *durable_end_offset,
+        }
+    }
+}
+
+impl Partition {
+    /// Takes the role that the metadata gives it, or goes on in the one that it has. A leadership that is over does not come
+    /// back: who waited for it is told.
+    pub(crate) fn assign(self: &Arc<Self>, assignment: Assignment<'_>) {
+        let was_alone = self.link.get().is_none();
+        if assignment.agreed.replicas.len() > 1 {
+            self.link.get_or_init(|| Box::new(Link::to(assignment.shared)));
+        }
+        let mut role = self.role.lock();
+        let goes_on = role.is(&assignment);
+        let after = if goes_on {
+            match &mut *role {
+                Role::Leader(leader) => {
+                    if let Some(link) = self.link.get().filter(|_| was_alone) {
+                        // What was appended until now says so only when it is on the disk.
+                        leader.on_log_end(self.log.log_end_offset(), steady_ms());
+                        link.led_from_epoch.store(leader.leader_epoch(), Ordering::Relaxed);
+                    }
+                    let effects = leader.on_partition(assignment.agreed, steady_ms());
+                    self.carry_out(&role, effects)
+                }
+                _ => Aftermath::default(),
+            }
+        } else if role.leader_epoch() <= assignment.agreed.leader_epoch {
+            let propose = self.take(&mut role, assignment);
+            self.show(&role);
+            Aftermath { wake: true, ready: true, propose }
+        } else {
+            Aftermath::default()
+        };
+        drop(role);
+        self.finish(after);
+        if goes_on && was_alone && self.link.get().is_some() {
+            // It gets its first follower: how long that may lag is of interest from now on.
+            self.configure(Arc::clone(&self.settings()));
+        }
+    }
+
+    /// This node is no replica of it any more, or it is gone.
+    pub(crate) fn retire(self: &Arc<Self>) {
+        let mut role = self.role.lock();
+        *role = Role::Nobody { leader_epoch: LeaderEpoch::MAX, durable_end_offset: role.durable_end_offset() };
+        drop(role);
+        self.finish(Aftermath { wake: true, ready: true, propose: None });
+    }
+
+    /// Describes the log for an election, if the partition has no leader here. The log does not change until it has one.
+    pub(crate) fn report_log(&self) -> Option<LogReport> {
+        let role = self.role.lock();
+        let Role::Nobody { leader_epoch, durable_end_offset } = *role else { return None };
+        let (log_start_offset, log_end_offset) = (self.log.log_start_offset(), self.log.log_end_offset());
+        let end_offset = match self.settings().confirms() {
+            SyncPolicy::Commit => self.log.durable_end_offset().unwrap_or(durable_end_offset),
+            SyncPolicy::Interval => log_end_offset,
+        };
+        let offsets = log_start_offset..end_offset.clamp(log_start_offset, log_end_offset);
+        Some(LogReport::of(leader_epoch, offsets, &self.log.epochs(), self.log.is_damaged()))
+    }
+
+    /// Brokers came, went, or were fenced.
+    pub(crate) fn on_brokers(self: &Arc<Self>, standing: impl Fn(BrokerId) -> Option<Standing>) {
+        self.change(|role| match role {
+            Role::Leader(leader) => leader.on_brokers(standing, steady_ms()),
+            _ => Default::default(),
+        });
+    }
+
+    fn take(&self, role: &mut Role, assignment: Assignment<'_>) -> Option<Proposal> {
+        let Assignment { broker_id, broker_epoch, mut leader, agreed, unclean_epoch, .. } = assignment;
+        let restarted = if leader == broker_id { self.continue_tier() } else { Ok(None) };
+        if let Err(error) = &restarted {
+            tracing::error!(partition = %self.id, "the partition stays offline until this node restarts: {error}");
+            leader = NO_LEADER;
+        }
+        let (log_start_offset, log_end_offset) = (self.log.log_start_offset(), self.log.log_end_offset());
+        let durable_end_offset = restarted.ok().flatten().unwrap_or(role.durable_end_offset().min(log_end_offset));
+        let leader_epoch = agreed.leader_epoch;
+        let high_watermark = self.log.high_watermark();
+        if leader == broker_id {
+            if self.settings().confirms() == SyncPolicy::Interval {
+                // A new leader counts its whole log as written. A disk that fails here has stopped the storage.
+                let _ = self.log.write_references();
+            }
+            if agreed.in_sync.len() == 1 {
+                self.end_copying();
+            }
+            // Before anyone is answered: an epoch without a record still ends the one before it.
+            self.log.begin_epoch(leader_epoch);
+            let lag_max_ms = self.link.get().map_or(LAG_MAX_MS, |link| link.shared.lag_max_ms);
+            let (leader, effects) = Leader::elect(Election {
+                broker_id,
+                broker_epoch,
+                leader_epoch,
+                partition_epoch: agreed.partition_epoch,
+                replicas: agreed.replicas,
+                in_sync: agreed.in_sync,
+                copies: agreed.copies,
+                min_in_sync_replicas: agreed.min_in_sync_replicas,
+                log_start_offset,
+                log_end_offset,
+                durable_end_offset,
+                high_watermark,
+                rules: rules(&self.settings(), lag_max_ms),
+                now_ms: steady_ms(),
+            });
+            if let Some(link) = self.link.get() {
+                link.led_since_ms.store(steady_ms(), Ordering::Relaxed);
+                if !matches!(role, Role::Leader(_)) {
+                    link.led_from_epoch.store(leader_epoch, Ordering::Relaxed);
+                }
+            }
+            *role = Role::Leader(leader);
+            return effects.propose;
+        }
+        *role = if leader == NO_LEADER {
+            Role::Nobody { leader_epoch, durable_end_offset }
+        } else {
+            // Else its leader would have it cut, and wait for its disk, where there is nothing to cut.
+            self.log.forget_empty_epochs();
+            let begins = Begins {
+                broker_id,
+                broker_epoch,
+                leader_epoch,
+                log_start_offset,
+                log_end_offset,
+                durable_end_offset,
+                high_watermark,
+            };
+            let mut following = Following::of(leader, Follower::follow(begins), unclean_epoch);
+            if !agreed.in_sync.contains(&broker_id) {
+                following.copying = self.begin_copying(leader_epoch);
+            }
+            if self.log.is_damaged() && !agreed.in_sync.contains(&broker_id) {
+                following.withdraw();
+            }
+            self.turn_to_store(&mut following, false);
+            Role::Follower(Box::new(following))
+        };
+        None
+    }
+}
+
+impl Link {
+    fn to(shared: &Arc<Shared>) -> Self {
+        Link {
+            shared: Arc::clone(shared),
+            is_ready: AtomicBool::new(false),
+            throttled_move: Default::default(),
+            cut_lsn: AtomicU64::new(0),
+            lost_proposal: AtomicI32::new(NO_PROPOSAL),
+            told_log_start: AtomicI64::new(0),
+            led_since_ms: AtomicI64::new(0),
+            sent_away: std::array::from_fn(|_| AtomicI64::new(super::NOBODY_SENT)),
+            led_from_epoch: AtomicI32::new(LeaderEpoch::MAX),
+        }
+    }
+}

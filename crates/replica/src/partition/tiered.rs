@@ -1,0 +1,220 @@
+//! The whole log of a partition: the records on this disk, and those before them in the object store.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use chronik_log::batch::batches;
+use chronik_log::{Behind, CutError, Lsn, Piece, ReadError, ReadRequest};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::reactor::Position;
+use chronik_state::ids::{LeaderEpoch, Offset};
+use chronik_state::partition::epochs::{EpochEnd, LeaderEpochs};
+use chronik_state::partition::producers::Producers;
+use chronik_state::tier::{LocalLog, Retention, Span, TieredLog};
+
+use super::follow::Following;
+use super::read::NotGiven;
+use super::role::Role;
+use super::{Aftermath, Partition};
+use crate::replica::tier::read::{Purpose, Records};
+use crate::replica::tier::{Tiered, Unavailable};
+
+/// The source from which a follower takes its next records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Source {
+    Leader,
+    Store,
+    /// The store has failed in this leadership.
+    OnlyLeader,
+}
+
+impl Partition {
+    pub(crate) fn tiered(&self) -> Option<Arc<Tiered>> {
+        self.used.get()?.tiered.load_full()
+    }
+
+    pub(crate) fn set_tiered(&self, tiered: Option<Arc<Tiered>>) {
+        if tiered.is_some() || self.tiered().is_some() {
+            self.used.get_or_init(Box::default).tiered.store(tiered);
+        }
+    }
+
+    /// Returns an empty log if nothing is tiered.
+    pub(crate) fn tiered_log(&self) -> Arc<TieredLog> {
+        self.tiered().map(|tiered| Arc::clone(&tiered.log)).unwrap_or_default()
+    }
+
+    /// Returns the log start offset that clients see.
+    pub(crate) fn start_offset(&self) -> Offset {
+        let local_start = self.log.log_start_offset();
+        self.tiered().map_or(local_start, |tiered| tiered.log.readable_from(local_start))
+    }
+
+    pub(crate) fn first_untiered_offset(&self) -> Offset {
+        self.log.log_start_offset().max(self.tiered_log().end_offset())
+    }
+
+    /// Returns the leader epochs from [`Partition::start_offset`] on.
+    pub(crate) fn epochs(&self) -> Arc<LeaderEpochs> {
+        let local = self.log.epochs();
+        self.tiered().map(|tiered| Arc::new(tiered.log.epochs_with(&local))).unwrap_or(local)
+    }
+
+    pub(crate) fn epoch_end_offset(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
+        match self.tiered() {
+            Some(tiered) => self.epochs().end_offset_for(epoch, self.log.log_end_offset().max(tiered.log.end_offset())),
+            None => self.log.epoch_end_offset(epoch),
+        }
+    }
+
+    pub(crate) fn with_local<T>(&self, view: impl FnOnce(LocalLog<'_>) -> T) -> T {
+        let log = &self.log;
+        let (start_offset, end_offset) = (log.log_start_offset(), log.log_end_offset());
+        view(LocalLog { start_offset, end_offset, high_watermark: log.high_watermark(), epochs: &log.epochs() })
+    }
+
+    /// Estimates the size and age of the records from `offset` on.
+    pub(crate) fn behind(&self, offset: Offset) -> Behind {
+        let tiered = self.tiered().filter(|_| offset < self.log.log_start_offset());
+        let Some(Tiered { log, .. }) = tiered.as_deref() else { return self.log.behind(offset) };
+        let spans = || log.segments_from(offset).filter_map(|segment| Span::of(segment).rest_from(offset));
+        let bytes = spans().map(|span| span.bytes).sum::<u64>() + self.log.behind(self.first_untiered_offset()).bytes;
+        Behind { bytes, since_ms: spans().next().map(|span| span.newest_ms) }
+    }
+
+    pub(crate) fn wake_readers(&self) {
+        self.waiters.wake_all();
+    }
+
+    /// Reads from the disk, or else from the store. Returns `None` while tiered records are being loaded.
+    pub(crate) fn read_records(
+        &self,
+        request: ReadRequest,
+        read_committed: bool,
+        purpose: Purpose,
+    ) -> Result<Option<Records>, NotGiven> {
+        let local = match read_committed {
+            true => self.log.read_with_aborted(request),
+            false => self.log.read(request).map(|outcome| (outcome, Vec::new())),
+        };
+        // Before the tiered log is loaded, so that it has all records that local retention has deleted.
+        let (offset, local_start) = (request.offset, self.log.log_start_offset());
+        let Some(tiered) = self.tiered() else { return local.map(Some).map_err(NotGiven::Log) };
+        let (log_start_offset, log_end_offset) = (tiered.log.readable_from(local_start), self.log.log_end_offset());
+        if offset < log_start_offset {
+            return Err(NotGiven::Log(ReadError::OffsetOutOfRange { offset, log_start_offset, log_end_offset }));
+        }
+        // Also if the read has succeeded: local retention may have dropped its aborted transactions meanwhile.
+        if offset >= local_start {
+            return local.map(Some).map_err(NotGiven::Log);
+        }
+        if offset >= tiered.log.end_offset() {
+            // A follower's metadata is behind. On a leader, a recovery has lost the commits of these uploads.
+            self.leads_in().ok_or(NotGiven::NotHereYet)?;
+            return self.read_records(ReadRequest { offset: local_start, ..request }, read_committed, purpose);
+        }
+        let read = tiered.read(request, purpose).map_err(|Unavailable| NotGiven::StoreUnavailable)?;
+        Ok(read.map(|(outcome, aborted)| (outcome, if read_committed { aborted } else { Vec::new() })))
+    }
+
+    /// Applies local retention to `files`. Returns the position after which files can be removed, if any can.
+    pub(crate) fn delete_local(&self, retention: Retention, files: &[Span]) -> Option<Lsn> {
+        let _role = self.role.lock();
+        let tiered = self.tiered()?;
+        let offset = self.with_local(|local| tiered.log.local_start(retention, local, files, now_ms()));
+        let is_due =
+            offset > self.log.log_start_offset() || files.first().is_some_and(|first| first.end_offset <= offset);
+        // On a full disk the next check tries again.
+        is_due.then(|| self.log.delete_before(offset).ok())?
+    }
+
+    /// Returns the offset up to which a follower adopts the start of its leader's disk.
+    pub(super) fn adopted_start_max(&self) -> Option<Offset> {
+        self.settings().tier.map(|_| self.tiered().map_or(0, |tiered| tiered.log.start_offset()))
+    }
+
+    /// Makes the log of a new leader continue the tiered records. Returns its new end if it had to be restarted.
+    pub(super) fn continue_tier(&self) -> Result<Option<Offset>, CutError> {
+        let restart = self.tiered().and_then(|tiered| self.with_local(|local| tiered.log.leader_restart(local)));
+        let Some(offset) = restart else { return Ok(None) };
+        tracing::warn!(partition = %self.id, offset, "the new leader lacks tiered records: restarting its log after them");
+        self.restart_log(offset, Producers::default()).map(|()| Some(offset))
+    }
+
+    /// Switches a follower to the store if that has records for it. `is_out_of_range`: its leader no longer has them.
+    pub(super) fn turn_to_store(&self, following: &mut Following, is_out_of_range: bool) -> bool {
+        let Some(tiered) = self.tiered().filter(|_| following.source == Source::Leader) else { return false };
+        let Some(tier) = tiered.tier.as_ref().filter(|_| !following.follower.mends()) else { return false };
+        let is_behind = self.with_local(|local| match is_out_of_range {
+            true => tiered.log.catch_up(Retention::default(), local, 0).is_some(),
+            false => tiered.log.is_far_ahead_of(local),
+        });
+        if is_behind {
+            following.source = Source::Store;
+            following.follower.on_disconnected();
+            tier.catch_up_wanted.notify_one();
+        }
+        is_behind
+    }
+
+    /// Returns the leader epoch of a follower that waits for records from the store.
+    pub(crate) fn awaits_store_in(&self) -> Option<LeaderEpoch> {
+        let Role::Follower(following) = &*self.role.lock() else { return None };
+        (following.source == Source::Store).then(|| following.follower.leader_epoch())
+    }
+
+    /// Drops the log of such a follower.
+    pub(crate) fn restart_from_store(
+        &self,
+        epoch: LeaderEpoch,
+        offset: Offset,
+        producers: Producers,
+    ) -> Result<(), Unavailable> {
+        let restarted = self.while_copying(epoch, |_| self.restart_log(offset, producers));
+        restarted.unwrap_or(Ok(())).map_err(|_| Unavailable)
+    }
+
+    /// Appends tiered batches to the log of such a follower. Returns `None` if its role has changed.
+    pub(crate) fn append_from_store(
+        &self,
+        epoch: LeaderEpoch,
+        pieces: &[Piece],
+    ) -> Result<Option<(Position, Offset)>, Unavailable> {
+        let cached =
+            pieces.iter().filter_map(|piece| if let Piece::Cached(bytes) = piece { Some(bytes) } else { None });
+        let valid: Result<Vec<_>, _> = cached.flat_map(|bytes| batches(bytes)).map(|batch| batch?.verify()).collect();
+        let valid = valid.map_err(|_| Unavailable)?;
+        let appended = self.while_copying(epoch, |_| {
+            let (first, end_offset) = (valid.first()?, self.log.log_end_offset());
+            // DeleteRecords can leave the start of the partition inside a batch.
+            let straddles = self.log.log_start_offset() == end_offset && first.base_offset() < end_offset;
+            (first.base_offset() == end_offset || straddles).then(|| self.append_all(&valid).ok())??
+        });
+        appended.map(|appended| appended.ok_or(Unavailable)).transpose()
+    }
+
+    /// Lets such a follower ask its leader for the rest.
+    pub(crate) fn end_copy(self: &Arc<Self>, epoch: LeaderEpoch, has_failed: bool) {
+        let source = if has_failed { Source::OnlyLeader } else { Source::Leader };
+        self.while_copying(epoch, |following| following.source = source);
+        self.finish(Aftermath { wake: true, ready: true, propose: None });
+    }
+
+    fn while_copying<T>(&self, epoch: LeaderEpoch, work: impl FnOnce(&mut Following) -> T) -> Option<T> {
+        let mut role = self.role.lock();
+        let Role::Follower(following) = &mut *role else { return None };
+        if following.source != Source::Store || following.follower.leader_epoch() != epoch {
+            return None;
+        }
+        let result = work(following);
+        following.follower.on_copied(self.log.log_start_offset(), self.log.log_end_offset());
+        self.show(&role);
+        Some(result)
+    }
+
+    fn restart_log(&self, offset: Offset, producers: Producers) -> Result<(), CutError> {
+        self.log.restart_with(offset, producers)?;
+        self.link.get().into_iter().for_each(|link| link.cut_lsn.store(self.log.last_lsn(), Ordering::Release));
+        Ok(())
+    }
+}

@@ -1,0 +1,61 @@
+//! Gives a log the batches of another replica, and fetches the rest of a segment that has to be copied.
+
+use chronik_log::batch::batches;
+use chronik_log::{CompactError, MendError, PartitionLog, Place, RepairTerms, SegmentCopy};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::{LeaderEpoch, Offset};
+use chronik_state::partition::compaction::CopySource;
+
+use super::peer::{self, Answer, Records, Route};
+use crate::node::Node;
+
+/// One step of a repair from one replica.
+pub(super) struct Transfer<'a> {
+    pub(super) node: &'a Node,
+    pub(super) log: &'a PartitionLog,
+    pub(super) route: &'a Route,
+    pub(super) leader_epoch: LeaderEpoch,
+    /// See [`RepairTerms::shared_end_offset`].
+    pub(super) shared_end_offset: Offset,
+}
+
+impl Transfer<'_> {
+    /// Repairs the damage at `place`. `records` are the batches that the replica has there.
+    pub(super) async fn repair(&self, place: Place, records: &Records) -> Result<(), MendError> {
+        let Transfer { node, log, shared_end_offset, .. } = *self;
+        let terms = RepairTerms {
+            is_topic_compacted: node.partitions.partition(log.id()).is_some_and(|known| known.settings().compact),
+            allows_compaction: node.metadata.image().allows_compaction(),
+            shared_end_offset,
+            now_ms: now_ms(),
+        };
+        let Some(copy) = log.repair(place, &records.bytes, terms)? else { return Ok(()) };
+        match self.complete(copy, records).await {
+            Err(CompactError::Interrupted) => log.repair_without_copy(place, &records.bytes, terms),
+            completed => Ok(completed?),
+        }
+    }
+
+    async fn complete(&self, mut copy: SegmentCopy<'_>, first: &Records) -> Result<(), CompactError> {
+        let mut source = self.source_of(first);
+        while let Some(offset) = copy.next_offset() {
+            match peer::fetch(self.node, self.route, self.log.id(), offset).await {
+                Ok(Answer::Records(records)) => {
+                    copy.extend(&records.bytes)?;
+                    source = self.source_of(&records).or(source);
+                }
+                Ok(Answer::None) => return Err(CompactError::Unlike),
+                Ok(Answer::Behind | Answer::Later) | Err(_) => return Err(CompactError::Interrupted),
+            }
+        }
+        if let Some(source) = source {
+            self.log.note_copy_source(source, true, now_ms())?;
+        }
+        copy.finish()
+    }
+
+    fn source_of(&self, records: &Records) -> Option<CopySource> {
+        let is_compacted = batches(&records.bytes).flatten().any(|batch| batch.is_compacted());
+        is_compacted.then_some(CopySource { end_offset: records.high_watermark, leader_epoch: self.leader_epoch })
+    }
+}

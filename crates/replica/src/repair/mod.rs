@@ -1,0 +1,359 @@
+//! Damaged records are found, kept from doing harm, and mended from another replica ([`docs/replication.md`]).
+//!
+//! ```text
+//!   a read, the inventory, the scrub ─▶ list of damaged segments (kept over restarts)
+//!                                          │
+//!          leaves the in-sync set and the lead, if others are enough
+//!                                          │
+//!          verified batches of another replica are written over the damage ──▶ follows again
+//! ```
+//! A thread of its own does that: it waits for disk and network, and nobody waits for it.
+//!
+//! [`docs/replication.md`]: ../../../../docs/replication.md
+
+mod copy;
+mod inventory;
+mod leader;
+pub(crate) mod offline;
+mod peer;
+mod scrub;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use chronik_log::{Checked, DamagedSegment, MendError, PartitionLog, Place};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::{BrokerId, LogId, Offset};
+use chronik_state::metadata::{Image, Partition};
+use chronik_state::partition::compaction::truncation_drops_log;
+use chronik_state::partition::damage::waits_for_mending;
+use chronik_state::tier::{Retention, Span};
+use tokio::sync::Notify;
+use tracing::{debug, error, info, warn};
+
+use crate::node::Node;
+use copy::Transfer;
+use inventory::Inventory;
+use peer::Answer;
+use scrub::Scrub;
+
+/// How often known damage is looked at. Without any, the thread sleeps until damage is found, or the inventory or the scrub is due.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Until a replica that could not answer is asked again.
+const AGAIN: Duration = Duration::from_secs(1);
+/// Until replicas are asked again that do not have the records: they may have been mended.
+const LOST_AGAIN: Duration = Duration::from_secs(60);
+/// Read at once; then others have the disk for a moment.
+const STEP_BYTES: u64 = 1 << 20;
+const STEP_PAUSE: Duration = Duration::from_millis(2);
+/// How long one segment is worked on before the others, and the replicas' places, are looked at.
+const TURN: Duration = Duration::from_millis(200);
+
+/// Starts the thread. It ends when the node stops.
+pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<JoinHandle<()>> {
+    let node = Arc::clone(node);
+    std::thread::Builder::new().name("repair".to_owned()).spawn(move || {
+        let ended = catch_unwind(AssertUnwindSafe(|| match chronik_runtime::thread::event_loop() {
+            Ok(runtime) => runtime.block_on(run(&node)),
+            Err(error) => error!("damaged records cannot be repaired: the repair thread could not create its event queue: {error}"),
+        }));
+        if ended.is_err() {
+            error!("the repair thread for damaged records panicked; this is a bug. All other functions continue");
+        }
+    })
+}
+
+async fn run(node: &Node) {
+    let mut stopping = node.shutdown.stopping();
+    tokio::select! {
+        _ = stopping.wait_for(|stopping| *stopping) => {}
+        () = work(node) => {}
+    }
+}
+
+async fn work(node: &Node) {
+    let (mut repair, mut inventory, mut scrub) = (Repair::default(), Inventory::new(), Scrub::new(node));
+    let damage_found = Arc::new(Notify::new());
+    let waker = Arc::clone(&damage_found);
+    node.storage.wake_on_damage_with(move || waker.notify_one());
+    // The first look covers damage that was known before the waker was set.
+    let mut look_at = Some(Instant::now() + LOOK_EVERY);
+    loop {
+        let due_at = inventory.next_at.min(scrub.next_at().unwrap_or(inventory.next_at));
+        match look_at {
+            Some(at) => tokio::time::sleep_until(at.min(due_at).into()).await,
+            None => _ = tokio::time::timeout_at(due_at.into(), damage_found.notified()).await,
+        }
+        inventory.step(&node.storage, |id| name(&node.metadata.image(), id));
+        scrub.step(node);
+        let pause = if repair.look(node).await { STEP_PAUSE } else { LOOK_EVERY };
+        look_at = (!repair.is_idle()).then(|| Instant::now() + pause);
+    }
+}
+
+/// What became of an attempt.
+enum Outcome {
+    Mended,
+    /// No other replica has the records.
+    Lost,
+    /// The leader does not have them: they go when this replica follows it again.
+    Diverged,
+    /// An in-sync replica or an eligible leader never got them.
+    Unreplicated,
+    Later,
+    /// There is more to do.
+    Continues,
+}
+
+struct Attempt {
+    found: Instant,
+    next: Instant,
+    /// All before this is known to be whole.
+    place: Place,
+    is_logged: bool,
+    /// The nodes that had damaged records.
+    sources: BTreeSet<BrokerId>,
+    /// The last warning for each node. A retry that fails for the same reason logs nothing.
+    warnings: BTreeMap<BrokerId, String>,
+}
+
+#[derive(Default)]
+struct Repair {
+    attempts: BTreeMap<(LogId, Offset), Attempt>,
+    /// Logs whose followers may be waiting.
+    waiting: BTreeSet<LogId>,
+}
+
+impl Repair {
+    fn is_idle(&self) -> bool {
+        self.attempts.is_empty() && self.waiting.is_empty()
+    }
+
+    /// Goes on with all that is damaged. True if there is more to do at once.
+    async fn look(&mut self, node: &Node) -> bool {
+        let damaged = node.storage.damaged_segments();
+        if damaged.is_empty() && self.is_idle() {
+            return false;
+        }
+        let (now, known) = (Instant::now(), self.attempts.len());
+        for segment in &damaged {
+            self.attempts.entry((segment.log, segment.base)).or_insert_with(|| {
+                let place = Place::start_of(segment.base);
+                Attempt { found: now, next: now, place, is_logged: false, sources: BTreeSet::new(), warnings: BTreeMap::new() }
+            });
+            self.waiting.insert(segment.log);
+        }
+        if let Some(cluster) = node.cluster.as_ref().filter(|_| self.attempts.len() > known) {
+            cluster.hurry_heartbeat();
+        }
+        self.attempts
+            .retain(|(log, base), _| damaged.iter().any(|segment| (segment.log, segment.base) == (*log, *base)));
+        self.place_replicas(node);
+        let mut continues = false;
+        for segment in damaged {
+            let Some(attempt) =
+                self.attempts.get_mut(&(segment.log, segment.base)).filter(|attempt| attempt.next <= now)
+            else {
+                continue;
+            };
+            let outcome = mend(node, segment, attempt).await;
+            let pause = match outcome {
+                Outcome::Continues => Duration::ZERO,
+                Outcome::Lost => LOST_AGAIN,
+                Outcome::Mended | Outcome::Diverged | Outcome::Unreplicated | Outcome::Later => AGAIN,
+            };
+            attempt.next = Instant::now() + pause;
+            continues |= matches!(outcome, Outcome::Continues);
+            match outcome {
+                Outcome::Mended => node.storage.forget_damaged(segment.log, segment.base),
+                Outcome::Lost | Outcome::Diverged => node.storage.set_lost(segment.log, segment.base, true),
+                Outcome::Unreplicated | Outcome::Later | Outcome::Continues => node.storage.set_lost(segment.log, segment.base, false),
+            }
+            node.storage.set_unreplicated(segment.log, segment.base, matches!(outcome, Outcome::Unreplicated));
+        }
+        self.place_replicas(node);
+        if let Err(error) = node.storage.save_damaged_segments() {
+            debug!("the list of damaged segments could not be written: {error}");
+        }
+        continues
+    }
+
+    /// Followers with damaged records wait; the metadata leader hears of it with the next heartbeat.
+    fn place_replicas(&mut self, node: &Node) {
+        let image = node.metadata.image();
+        let attempts = &self.attempts;
+        self.waiting.retain(|id| {
+            let Some(partition) = node.partitions.partition(*id) else { return false };
+            let is_damaged = partition.log.is_damaged();
+            let found = attempts.range((*id, Offset::MIN)..=(*id, Offset::MAX)).map(|(_, attempt)| attempt.found).min();
+            let known_ms = found.map_or(i64::MAX, |found| found.elapsed().as_millis() as i64);
+            let record = image.partition(id.topic, id.partition);
+            let waits =
+                record.is_some_and(|record| waits_for_mending(record, node.config.node_id, is_damaged, known_ms));
+            if partition.wait_for_mending(waits) {
+                node.cluster.iter().for_each(|cluster| cluster.hurry_heartbeat());
+            }
+            is_damaged
+        });
+    }
+}
+
+/// Writes what other replicas have over all that is damaged of a segment, for a short while.
+async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Outcome {
+    let DamagedSegment { log: id, base, .. } = segment;
+    let Some(log) = node.storage.log(id) else { return Outcome::Mended };
+    let partition = name(&node.metadata.image(), id);
+    if node.partitions.partition(id).is_none() {
+        // The node is starting, and knows neither the other replicas nor the name of the topic.
+        return Outcome::Later;
+    }
+    if !std::mem::replace(&mut attempt.is_logged, true) {
+        warn!(%partition, segment = base, "records of a segment are damaged on the disk of this node; fetching them from another replica");
+    }
+    let (began, mut shared_end_offset) = (Instant::now(), None);
+    while began.elapsed() < TURN {
+        match log.check(attempt.place, STEP_BYTES, now_ms()) {
+            Ok(Checked::Whole) => {
+                if let Err(error) = log.finish_repair(base, now_ms()) {
+                    debug!(partition, segment = base, "the repaired segment cannot be indexed: {error}");
+                    attempt.place = Place::start_of(base);
+                    return Outcome::Later;
+                }
+                info!(partition, segment = base, nodes = ?attempt.sources, "the damaged segment is repaired");
+                return Outcome::Mended;
+            }
+            Ok(Checked::Until(next)) => attempt.place = next,
+            Ok(Checked::Damaged(at)) => {
+                attempt.place = at;
+                if shared_end_offset.is_none() {
+                    shared_end_offset = Some(leader::compare(node, &log).await);
+                }
+                match mend_at(node, &log, at, shared_end_offset.unwrap_or(Offset::MAX), &mut attempt.warnings).await {
+                    Ok(source) => _ = attempt.sources.insert(source),
+                    Err(Outcome::Lost | Outcome::Unreplicated | Outcome::Later) if leave_to_store(node, &log, at) => {
+                        info!(partition, offset = at.offset, "the object store has the damaged records: deleting their local copy");
+                    }
+                    Err(outcome) => {
+                        if matches!(outcome, Outcome::Continues) {
+                            attempt.place = Place::start_of(base);
+                        }
+                        if matches!(outcome, Outcome::Lost) && !segment.is_lost {
+                            let (cause, _) = log.describe_damage(at, now_ms()).unwrap_or_default();
+                            error!(
+                                partition,
+                                offset = log.needed_offset(at),
+                                "records are damaged on the disk of this node, and no other replica has them: they \
+                                 cannot be read. All other records can. {cause}. Fix: stop the node and put the file back \
+                                 from a backup, or give these records up: chronik-server repair -d {} --accept-data-loss",
+                                node.config.data_dir.display()
+                            );
+                        }
+                        return outcome;
+                    }
+                }
+            }
+            Err(error) => {
+                let is_replicated = node.partitions.partition(id).is_some_and(|known| known.is_replicated());
+                let cause = is_replicated.then(|| log.set_unreadable_directory_aside()).and_then(Result::err);
+                let reason = cause.map_or_else(|| error.to_string(), |cause| format!("{error}, and it cannot be renamed: {cause}"));
+                if attempt.warnings.insert(node.config.node_id, reason.clone()).as_ref() != Some(&reason) {
+                    warn!(partition, segment = base, "the damaged segment cannot be read: {reason}");
+                }
+                return Outcome::Later;
+            }
+        }
+        tokio::time::sleep(STEP_PAUSE).await;
+    }
+    Outcome::Continues
+}
+
+/// Mends the batch at `at` and what is damaged behind it, as far as one answer goes. Says who had the records.
+async fn mend_at(
+    node: &Node,
+    log: &PartitionLog,
+    at: Place,
+    shared_end_offset: Offset,
+    warnings: &mut BTreeMap<BrokerId, String>,
+) -> Result<BrokerId, Outcome> {
+    let image = node.metadata.image();
+    let Some(partition) = image.partition(log.id().topic, log.id().partition) else { return Err(Outcome::Later) };
+    let offset = log.needed_offset(at);
+    let is_compacted = node.partitions.partition(log.id()).is_some_and(|known| known.settings().compact);
+    if offset >= shared_end_offset || (is_compacted && truncation_drops_log(shared_end_offset, log.high_watermark())) {
+        return Err(Outcome::Diverged);
+    }
+    // Only the follower decides to give up committed records.
+    let shared_end_offset = shared_end_offset.max(log.high_watermark());
+    let (mut all_lack_them, mut is_unreplicated, leader_epoch) = (true, false, partition.leader_epoch);
+    for id in others(partition, node.config.node_id) {
+        let routes = if let Some(broker) = image.broker(id) { peer::routes(node, broker).await } else { Vec::new() };
+        let mut answer = None;
+        for route in routes {
+            match peer::fetch(node, &route, log.id(), offset).await {
+                Ok(found) => {
+                    answer = Some((found, route));
+                    break;
+                }
+                Err(error) => debug!(node = id, "records to replace damaged ones could not be fetched: {error}"),
+            }
+        }
+        match answer {
+            Some((Answer::Records(records), route)) => match (Transfer { node, log, route: &route, leader_epoch, shared_end_offset }).repair(at, &records).await {
+                Ok(()) => return Ok(id),
+                Err(MendError::Fatal(fatal)) => {
+                    node.shutdown.fail(&fatal);
+                    return Err(Outcome::Later);
+                }
+                Err(MendError::Moved) => return Err(Outcome::Continues),
+                Err(error) => {
+                    // It has them; they could not be written here.
+                    all_lack_them &= !matches!(error, MendError::Read(_) | MendError::Postponed(_));
+                    let reason = error.to_string();
+                    if warnings.get(&id) != Some(&reason) {
+                        warn!(partition = %name(&image, log.id()), node = id, offset = at.offset, "damaged records \
+                            could not be replaced: {reason}. The node keeps trying");
+                        warnings.insert(id, reason);
+                    }
+                }
+            },
+            Some((Answer::Behind, _)) if partition.in_sync.contains(&id) || partition.is_candidate(id) => {
+                all_lack_them = false;
+                is_unreplicated |= offset >= log.high_watermark();
+            }
+            Some((Answer::None | Answer::Behind, _)) => {}
+            Some((Answer::Later, _)) | None => all_lack_them = false,
+        }
+    }
+    Err(match (all_lack_them, is_unreplicated) {
+        (true, _) => Outcome::Lost,
+        (false, true) => Outcome::Unreplicated,
+        (false, false) => Outcome::Later,
+    })
+}
+
+/// Deletes the local records up to the end of the damaged segment, as far as they are tiered. True if the damage at `at` has gone with them.
+fn leave_to_store(node: &Node, log: &PartitionLog, at: Place) -> bool {
+    let Some(partition) = node.partitions.partition(log.id()) else { return false };
+    let (offset, tiered_end_offset) = (log.needed_offset(at), partition.tiered_log().end_offset().min(log.high_watermark()));
+    let Some((_, end_offset)) = (offset < tiered_end_offset).then(|| log.describe_damage(at, now_ms())).flatten() else { return false };
+    let damaged = Span { base_offset: at.base, end_offset: end_offset.min(tiered_end_offset), bytes: 0, newest_ms: -1 };
+    partition.delete_local(Retention { ms: None, bytes: Some(0) }, &[damaged]);
+    log.log_start_offset() > offset
+}
+
+/// All other replicas, the most likely to have the records first.
+fn others(partition: &Partition, own: BrokerId) -> Vec<BrokerId> {
+    let mut others: Vec<BrokerId> = partition.replicas.iter().copied().filter(|id| *id != own).collect();
+    others.sort_by_key(|id| (*id != partition.leader, !partition.in_sync.contains(id)));
+    others
+}
+
+/// As people know a partition.
+pub(crate) fn name(image: &Image, id: LogId) -> String {
+    let topic = image.topic_by_id(id.topic);
+    topic.map_or_else(|| id.to_string(), |topic| format!("{}-{}", topic.name, id.partition))
+}

@@ -1,0 +1,75 @@
+//! Finds the damaged records of a stopped node, and gives them up if the operator accepts that (`chronik-server repair`).
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use chronik_log::{Checked, PartitionLog, Place, Storage};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+use chronik_state::ids::{LogId, Offset};
+
+use crate::replica::compact::{CompactError, open_stopped};
+
+/// A segment with damaged or missing records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Damage {
+    /// The directory of its partition.
+    pub directory: PathBuf,
+    /// The first offset that cannot be read.
+    pub offset: Offset,
+    /// The file and its fault, in words.
+    pub cause: String,
+    /// The offsets that were given up.
+    pub discarded: Vec<Range<Offset>>,
+}
+
+/// Reads all records of a stopped node. With `discards`, empty batches take the place of the damaged ones.
+///
+/// # Errors
+/// [`CompactError`]; all intact records are there in any case.
+pub fn repair_stopped(config: &Config, discards: bool) -> Result<Vec<Damage>, CompactError> {
+    let failed = |error: &dyn std::error::Error| CompactError::Failed(error.to_string());
+    let (storage, _) = open_stopped(config)?;
+    storage.load_damaged_segments();
+    let mut ids = storage.log_ids();
+    ids.sort_unstable();
+    let mut found = Vec::new();
+    for log in ids.into_iter().filter(|id| *id != LogId::METADATA).filter_map(|id| storage.log(id)) {
+        let id = log.id();
+        let directory = config.data_dir.join("topics").join(id.topic.to_string()).join(id.partition.to_string());
+        for base in log.segments(now_ms()).map_err(|error| failed(&error))? {
+            let damage = examine(&storage, &log, base, discards).map_err(|error| failed(&error))?;
+            found.extend(damage.map(|(offset, cause, discarded)| Damage {
+                directory: directory.clone(),
+                offset,
+                cause,
+                discarded,
+            }));
+        }
+    }
+    storage.save_damaged_segments().map_err(|error| failed(&error))?;
+    storage.close(now_ms()).map_err(|error| failed(&error))?;
+    Ok(found)
+}
+
+type Finding = (Offset, String, Vec<Range<Offset>>);
+
+fn examine(
+    storage: &Storage,
+    log: &PartitionLog,
+    base: Offset,
+    discards: bool,
+) -> Result<Option<Finding>, chronik_log::CompactError> {
+    let Checked::Damaged(place) = log.check(Place::start_of(base), u64::MAX, now_ms())? else {
+        storage.forget_damaged(log.id(), base);
+        return Ok(None);
+    };
+    let (offset, cause) = (log.needed_offset(place), log.describe_damage(place, now_ms()).unwrap_or_default().0);
+    if !discards {
+        storage.note_damaged(log.id(), base);
+        return Ok(Some((offset, cause, Vec::new())));
+    }
+    let discarded = log.discard_damaged(place, now_ms())?;
+    storage.forget_damaged(log.id(), base);
+    Ok(Some((offset, cause, discarded)))
+}

@@ -1,0 +1,541 @@
+//! One connection to another node, from hello to end. The node that dialled leads, the other one follows.
+//!
+//! What is to be sent is not queued: a partition's name stands in line, once, and when the socket takes more, the partition is
+//! asked what it has. So a slow peer costs one buffer, and nothing is ever dropped: what it lacks is in the log.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::{Buf, BytesMut};
+use chronik_log::ReadError;
+use chronik_security::nodes::NodeStream;
+use chronik_state::ids::{BrokerId, LogId};
+use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
+use rustc_hash::{FxHashMap, FxHashSet};
+use thiserror::Error;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::sync::Notify;
+use tokio::time::{timeout, timeout_at};
+
+use super::delay::ConfirmationDelay;
+use super::echo::Echoes;
+use super::frame::{self, Damaged, Message, Speaker};
+use super::thread::Hub;
+use crate::replica::partition::Partition;
+use crate::replica::partition::follow::{FollowError, Followed, Says};
+use crate::replica::partition::lead::{Fed, Shipment};
+
+/// What is put together for one write, the last frame apart.
+const OUT_BYTES: usize = 256 << 10;
+/// A buffer that has grown beyond this is given back.
+const BUFFER_BYTES_MAX: usize = 1 << 20;
+/// What is read at once.
+const READ_BYTES: usize = 64 << 10;
+/// Records on their way to one peer: sent, and not confirmed.
+const ON_THE_WAY_BYTES_MAX: usize = 64 << 20;
+/// Partitions that one peer may ask about.
+const LANES_MAX: usize = 200_000;
+/// Ticks after which a follower may ask again for records that are damaged.
+pub(super) const DAMAGED_AGAIN_TICKS: u32 = 30;
+/// A shorter delay is not worth the check whether its follower is in sync.
+const NOTABLE_DELAY: Duration = Duration::from_millis(5);
+/// How long one connection keeps the thread.
+const TURN: Duration = Duration::from_millis(1);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Direction {
+    /// This node has dialled: it feeds the peer.
+    Leads,
+    /// The peer has: it feeds this node.
+    Follows,
+}
+
+/// Why a connection ended.
+#[derive(Debug, Error)]
+pub(super) enum Ended {
+    #[error("the other node closed the connection")]
+    ByPeer,
+    #[error("{0}")]
+    Closed(&'static str),
+    #[error("{0}")]
+    Io(#[from] io::Error),
+    #[error("nothing received for {0:?}")]
+    Silence(Duration),
+    #[error("the other node read nothing for {0:?}")]
+    NotReading(Duration),
+    #[error("{0}")]
+    Damaged(#[from] Damaged),
+    #[error("unexpected message: {0}")]
+    OutOfPlace(&'static str),
+    #[error("a request for more than {LANES_MAX} partitions")]
+    TooMany,
+    #[error("the node is stopping: {0}")]
+    Failed(FollowError),
+}
+
+impl Ended {
+    /// True for what happens when a node stops.
+    pub(super) fn is_expected(&self) -> bool {
+        matches!(self, Ended::ByPeer | Ended::Closed(_) | Ended::Io(_))
+    }
+}
+
+pub(super) struct Channel {
+    pub(super) peer: BrokerId,
+    pub(super) peer_epoch: i64,
+    direction: Direction,
+    ready: RefCell<Line>,
+    /// What a leader knows of each partition that its peer has asked about.
+    lanes: RefCell<FxHashMap<LogId, Lane>>,
+    bytes_on_the_way: Cell<usize>,
+    /// For which there was no room.
+    starved: RefCell<FxHashSet<LogId>>,
+    /// Sessions that ended as their records could not be read this time.
+    broken_off: RefCell<Vec<BrokenOff>>,
+    echoes: Echoes,
+    pub(super) delay: RefCell<ConfirmationDelay>,
+    /// Something stands in line.
+    wake: Notify,
+    /// Since when nothing has come, though this side listens.
+    pub(super) listens_since: Cell<Option<Instant>>,
+    closed: Cell<Option<&'static str>>,
+    closing: Notify,
+}
+
+/// Who waits to be asked, first come first, each once.
+#[derive(Default)]
+struct Line {
+    waiting: VecDeque<LogId>,
+    names: FxHashSet<LogId>,
+}
+
+impl Line {
+    fn push(&mut self, id: LogId) {
+        if self.names.insert(id) {
+            self.waiting.push_back(id);
+        }
+    }
+
+    fn pop(&mut self) -> Option<LogId> {
+        let id = self.waiting.pop_front()?;
+        self.names.remove(&id);
+        Some(id)
+    }
+}
+
+/// A follower whose records could not be read.
+struct BrokenOff {
+    id: LogId,
+    session: SessionId,
+    /// When it is told to ask again.
+    again: Instant,
+}
+
+#[derive(Default)]
+struct Lane {
+    answer: Option<Answer>,
+    over: Option<SessionId>,
+    fed: Option<Fed>,
+}
+
+impl Lane {
+    fn is_empty(&self) -> bool {
+        self.answer.is_none() && self.over.is_none() && self.fed.is_none()
+    }
+}
+
+impl Channel {
+    pub(super) fn new(peer: BrokerId, peer_epoch: i64, direction: Direction) -> Rc<Self> {
+        Rc::new(Channel {
+            peer,
+            peer_epoch,
+            direction,
+            ready: RefCell::default(),
+            lanes: RefCell::default(),
+            bytes_on_the_way: Cell::new(0),
+            starved: RefCell::default(),
+            broken_off: RefCell::default(),
+            echoes: Echoes::default(),
+            delay: RefCell::default(),
+            wake: Notify::new(),
+            listens_since: Cell::new(None),
+            closed: Cell::new(None),
+            closing: Notify::new(),
+        })
+    }
+
+    pub(super) fn leads(&self) -> bool {
+        self.direction == Direction::Leads
+    }
+
+    /// A partition has something for the peer, or may have.
+    pub(super) fn note_ready(&self, id: LogId) {
+        self.ready.borrow_mut().push(id);
+        self.wake.notify_one();
+    }
+
+    /// Whether the peer has asked about a partition. It may be a replica no more by now, or this node no leader: what is on its way then is
+    /// never confirmed, and takes room until this channel looks.
+    pub(super) fn feeds(&self, id: LogId) -> bool {
+        self.lanes.borrow().contains_key(&id)
+    }
+
+    /// Ends it.
+    pub(super) fn close(&self, why: &'static str) {
+        self.closed.set(Some(why));
+        self.closing.notify_one();
+    }
+
+    /// Who was fed here is not fed any more.
+    pub(super) fn lose_sessions(&self, hub: &Hub) {
+        for (id, lane) in self.lanes.take() {
+            if let Some((partition, fed)) = hub.partition(id).zip(lane.fed) {
+                partition.on_session_lost(fed.session());
+            }
+        }
+    }
+
+    /// Serves the connection to its end.
+    pub(super) async fn serve(&self, hub: &Rc<Hub>, stream: NodeStream) -> Ended {
+        let (reading, writing) = tokio::io::split(stream);
+        tokio::select! {
+            biased;
+            why = self.is_closed() => Ended::Closed(why),
+            Err(ended) = self.read(hub, reading) => ended,
+            Err(ended) = self.write(hub, writing) => ended,
+        }
+    }
+
+    async fn is_closed(&self) -> &'static str {
+        loop {
+            if let Some(why) = self.closed.get() {
+                return why;
+            }
+            self.closing.notified().await;
+        }
+    }
+
+    async fn read(&self, hub: &Hub, mut stream: ReadHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
+        let mut buffer = BytesMut::new();
+        let mut turn_began = Instant::now();
+        // A frame holds one batch at least, and a batch came as one request.
+        let records_bytes_max = hub.node.settings.request_bytes_max.max(BUFFER_BYTES_MAX) + READ_BYTES;
+        loop {
+            while let Some(length) =
+                frame::frame_bytes(&buffer, records_bytes_max)?.filter(|length| buffer.len() >= *length)
+            {
+                self.wait_for_room(hub, length).await;
+                self.take(hub, &buffer[..length])?;
+                buffer.advance(length);
+                if turn_began.elapsed() >= TURN {
+                    tokio::task::yield_now().await;
+                    turn_began = Instant::now();
+                }
+            }
+            if buffer.is_empty() && buffer.capacity() > BUFFER_BYTES_MAX {
+                buffer = BytesMut::new();
+            }
+            // Grows with what has come, not with what was announced.
+            buffer.reserve(READ_BYTES);
+            let silence_max = hub.times.silence_max;
+            self.listens_since.set(Some(Instant::now()));
+            let count =
+                timeout(silence_max, stream.read_buf(&mut buffer)).await.map_err(|_| Ended::Silence(silence_max))??;
+            self.listens_since.set(None);
+            if count == 0 {
+                return Err(Ended::ByPeer);
+            }
+        }
+    }
+
+    /// Until the log can take so much: nothing is dropped, the peer waits.
+    async fn wait_for_room(&self, hub: &Hub, bytes: usize) {
+        if self.direction == Direction::Follows {
+            hub.node.commit.wait_for_room(bytes).await;
+        }
+    }
+
+    fn take(&self, hub: &Hub, frame: &[u8]) -> Result<(), Ended> {
+        let speaker = Speaker { broker_id: self.peer, broker_epoch: self.peer_epoch };
+        match (frame::decode(frame, speaker)?, self.direction) {
+            (Message::Heartbeat | Message::Later(_), _) => Ok(()),
+            (Message::Replicate(id, asked), Direction::Leads) => self.on_replicate(hub, id, &asked),
+            (Message::Ack(id, ack), Direction::Leads) => {
+                self.on_ack(hub, id, ack);
+                Ok(())
+            }
+            (Message::Echo(id, session, number), Direction::Leads) => {
+                hub.partition(id).into_iter().for_each(|partition| partition.on_echo(session, number));
+                Ok(())
+            }
+            (Message::Probe(id, session, probe), Direction::Follows) => {
+                if hub.partition(id).is_some() {
+                    self.echoes.on_probe(id, session, probe);
+                    self.note_ready(id);
+                }
+                Ok(())
+            }
+            (Message::Answer(id, answer), Direction::Follows) => {
+                let Some(partition) = hub.partition(id) else { return Ok(()) };
+                let followed = partition.on_answer(self.peer, answer);
+                self.on_followed(hub, &partition, followed)
+            }
+            (Message::Purged(id, session, offset), Direction::Follows) => {
+                let Some(partition) = hub.partition(id) else { return Ok(()) };
+                self.on_followed(hub, &partition, partition.on_purged_offset(self.peer, session, offset))
+            }
+            (Message::Records(id, frame, bytes), Direction::Follows) => self.on_records(hub, id, &frame, bytes),
+            (Message::Over(id, session), Direction::Follows) => {
+                hub.partition(id).into_iter().for_each(|partition| partition.on_session_over(self.peer, session));
+                Ok(())
+            }
+            (Message::Hello(_) | Message::Requests(_), _) => Err(Ended::OutOfPlace("a second hello")),
+            (Message::Guide(_), _) => Err(Ended::OutOfPlace("metadata on a connection for records")),
+            (_, Direction::Leads) => Err(Ended::OutOfPlace("a message from a leader, sent to the leader")),
+            (_, Direction::Follows) => Err(Ended::OutOfPlace("a message from a follower, sent to the follower")),
+        }
+    }
+
+    fn on_replicate(&self, hub: &Hub, id: LogId, asked: &Replicate) -> Result<(), Ended> {
+        // Of a partition that this node has not heard of yet, no more is known than of a leadership.
+        let unknown = || asked.answer(Verdict::UnknownEpoch);
+        let may_probe = hub.node.metadata.image().is_level_6();
+        let answer = hub.partition(id).map_or_else(unknown, |partition| partition.on_replicate(asked, may_probe));
+        let mut lanes = self.lanes.borrow_mut();
+        let lane = lanes.entry(id).or_default();
+        if let Verdict::Stream(session) = answer.verdict {
+            let earlier = lane.fed.replace(Fed::by(session));
+            lane.over = None;
+            self.make_room(earlier.map_or(0, |fed| fed.bytes_on_the_way()));
+        }
+        lane.answer = Some(answer);
+        let count = lanes.len();
+        drop(lanes);
+        self.note_ready(id);
+        if count <= LANES_MAX { Ok(()) } else { Err(Ended::TooMany) }
+    }
+
+    fn on_ack(&self, hub: &Hub, id: LogId, ack: Ack) {
+        hub.partition(id).into_iter().for_each(|partition| partition.on_ack(ack));
+        self.measure(hub, id, ack);
+        let mut lanes = self.lanes.borrow_mut();
+        let Some(fed) =
+            lanes.get_mut(&id).and_then(|lane| lane.fed.as_mut()).filter(|fed| fed.session() == ack.session)
+        else {
+            return;
+        };
+        let before = fed.bytes_on_the_way();
+        let has_room = fed.has_come(ack.written_end_offset);
+        let come = before - fed.bytes_on_the_way();
+        drop(lanes);
+        if has_room {
+            self.note_ready(id);
+        }
+        self.make_room(come);
+    }
+
+    /// A follower that catches up delays no producer.
+    fn measure(&self, hub: &Hub, id: LogId, ack: Ack) {
+        let mut delay = self.delay.borrow_mut();
+        let Some(took) = delay.on_confirmed(id, ack.written_end_offset) else { return };
+        let is_in_sync = |partition: Arc<Partition>| partition.holders_of(0).iter().any(|(holder, _)| *holder == self.peer);
+        if took < NOTABLE_DELAY || hub.partition(id).is_some_and(is_in_sync) {
+            delay.record(took);
+        }
+    }
+
+    /// So many bytes are not on their way any more.
+    fn make_room(&self, bytes: usize) {
+        self.bytes_on_the_way.set(self.bytes_on_the_way.get() - bytes);
+        if self.has_room() {
+            self.starved.take().into_iter().for_each(|id| self.note_ready(id));
+        }
+    }
+
+    fn on_records(&self, hub: &Hub, id: LogId, frame: &Frame, bytes: &[u8]) -> Result<(), Ended> {
+        // Whatever becomes of it: a connection that damages what it carries is not to be trusted with the next frame.
+        let batches = frame::verified(bytes)?;
+        let Some(partition) = hub.partition(id) else { return Ok(()) };
+        let followed = partition.on_frame(self.peer, frame, &batches);
+        self.on_followed(hub, &partition, followed)
+    }
+
+    fn on_followed(
+        &self,
+        hub: &Hub,
+        partition: &Arc<Partition>,
+        followed: Result<Followed, FollowError>,
+    ) -> Result<(), Ended> {
+        let followed = followed.map_err(|error| {
+            hub.node.shutdown.fail(&error);
+            Ended::Failed(error)
+        })?;
+        if let Some((position, end_offset)) = followed.appended {
+            hub.reactor.show_at(position, partition, end_offset);
+        }
+        if let Some(misfit) = followed.misfit {
+            tracing::warn!(partition = %partition.id, node = self.peer, "restarting replication from the leader: {misfit}");
+        }
+        if followed.rests {
+            hub.rests(partition);
+        }
+        if followed.waits {
+            hub.waits(partition);
+        }
+        Ok(())
+    }
+
+    async fn write(&self, hub: &Hub, mut stream: WriteHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
+        let mut out = BytesMut::new();
+        let mut heartbeat_at = tokio::time::Instant::now() + hub.times.heartbeat;
+        loop {
+            self.fill(hub, &mut out);
+            if out.is_empty() {
+                // However often there is something to look at: only what is sent is heard.
+                if timeout_at(heartbeat_at, self.wake.notified()).await.is_ok() {
+                    continue;
+                }
+                frame::encode(&Message::Heartbeat, &mut out);
+            }
+            let patience = hub.times.silence_max;
+            while !out.is_empty() {
+                timeout(patience, stream.write_buf(&mut out)).await.map_err(|_| Ended::NotReading(patience))??;
+            }
+            timeout(patience, stream.flush()).await.map_err(|_| Ended::NotReading(patience))??;
+            heartbeat_at = tokio::time::Instant::now() + hub.times.heartbeat;
+            if out.capacity() > BUFFER_BYTES_MAX {
+                out = BytesMut::new();
+            }
+        }
+    }
+
+    /// What stands in line, as far as one write takes it.
+    fn fill(&self, hub: &Hub, out: &mut BytesMut) {
+        while out.len() < OUT_BYTES {
+            let Some(id) = self.ready.borrow_mut().pop() else { return };
+            let said = match self.direction {
+                Direction::Leads => self.feed(hub, id, out),
+                Direction::Follows => self.say(hub, id, out),
+            };
+            if said {
+                // There may be more; but others first.
+                self.ready.borrow_mut().push(id);
+            }
+        }
+    }
+
+    fn say(&self, hub: &Hub, id: LogId, out: &mut BytesMut) -> bool {
+        let message = match hub.partition(id).and_then(|partition| partition.says_to(self.peer)) {
+            Some(Says::Ask(ask)) => Some(Message::Replicate(id, ask)),
+            Some(Says::Ack(ack)) => Some(Message::Ack(id, ack)),
+            None => self.echoes.next(hub, self.peer, id),
+        };
+        let Some(message) = message else { return false };
+        frame::encode(&message, out);
+        true
+    }
+
+    /// The next thing that the peer is to hear of a partition; false if there is nothing.
+    fn feed(&self, hub: &Hub, id: LogId, out: &mut BytesMut) -> bool {
+        let mut lanes = self.lanes.borrow_mut();
+        let Some(lane) = lanes.get_mut(&id) else { return false };
+        if let Some(answer) = lane.answer.take() {
+            frame::encode(&Message::Answer(id, answer), out);
+            if let Verdict::Stream(session) = answer.verdict
+                && hub.node.metadata.image().allows_compaction()
+                && let Some(offset) = hub.partition(id).and_then(|partition| partition.purged_offset_for(session))
+            {
+                frame::encode(&Message::Purged(id, session, offset), out);
+            }
+        } else if let Some(session) = lane.over.take() {
+            frame::encode(&Message::Over(id, session), out);
+        } else if !self.ship(hub, id, lane, out) && lane.over.is_none() {
+            if lane.is_empty() {
+                lanes.remove(&id);
+            }
+            return false;
+        }
+        true
+    }
+
+    /// The next frame of a session; false if there is none.
+    fn ship(&self, hub: &Hub, id: LogId, lane: &mut Lane, out: &mut BytesMut) -> bool {
+        let Some(fed) = &mut lane.fed else { return false };
+        let Some(partition) = hub.partition(id) else {
+            self.end(lane);
+            return false;
+        };
+        let is_throttled = partition.is_throttled(hub.node.config.node_id, self.peer);
+        let held_back = is_throttled && !hub.may_catch_up(self.peer, id);
+        let room = self.has_room() && !held_back;
+        let before = fed.bytes_on_the_way();
+        match partition.next_shipment(fed, room) {
+            Ok(Shipment::Frame(frame, bytes)) => {
+                if is_throttled {
+                    hub.throttle.spend(bytes.len(), tokio::time::Instant::now());
+                }
+                self.bytes_on_the_way.set(self.bytes_on_the_way.get() + fed.bytes_on_the_way() - before);
+                if let Some(last) = frame.batches.last() {
+                    self.delay.borrow_mut().on_sent(id, last.last_offset + 1);
+                }
+                frame::encode(&Message::Records(id, frame, &bytes), out);
+                return true;
+            }
+            Ok(Shipment::Probe(probe)) => {
+                frame::encode(&Message::Probe(id, fed.session(), probe), out);
+                return true;
+            }
+            Ok(Shipment::Nothing) => {
+                if !room && !held_back {
+                    self.starved.borrow_mut().insert(id);
+                }
+            }
+            Ok(Shipment::Over) => lane.over = self.end(lane),
+            Err(ReadError::OffsetOutOfRange { .. } | ReadError::Deleted) => {
+                // What it lacks is gone from the log: it has to begin anew.
+                partition.on_session_lost(fed.session());
+                lane.over = self.end(lane);
+            }
+            Err(error) => {
+                // It gets nothing: what is damaged here must not be there too. It leaves the in-sync set in time.
+                tracing::error!(partition = %id, node = self.peer, "records cannot be read for a follower: {error}");
+                partition.on_session_lost(fed.session());
+                let may_pass = matches!(error, ReadError::Io { .. }) || partition.log.is_damaged();
+                let again = Instant::now() + if may_pass { Duration::ZERO } else { hub.times.tick * DAMAGED_AGAIN_TICKS };
+                // That may pass, or be put right: it is told then, and asks again.
+                let session = self.end(lane);
+                self.broken_off.borrow_mut().extend(session.map(|session| BrokenOff { id, session, again }));
+            }
+        }
+        false
+    }
+
+    /// Has those ask again whose records could not be read.
+    pub(super) fn on_tick(&self) {
+        let now = Instant::now();
+        let due: Vec<_> = self.broken_off.borrow_mut().extract_if(.., |broken_off| broken_off.again <= now).collect();
+        for BrokenOff { id, session, .. } in due {
+            let mut lanes = self.lanes.borrow_mut();
+            let lane = lanes.entry(id).or_default();
+            if lane.fed.is_none() {
+                lane.over = Some(session);
+            }
+            drop(lanes);
+            self.note_ready(id);
+        }
+    }
+
+    fn end(&self, lane: &mut Lane) -> Option<SessionId> {
+        let fed = lane.fed.take()?;
+        self.make_room(fed.bytes_on_the_way());
+        Some(fed.session())
+    }
+
+    fn has_room(&self) -> bool {
+        self.bytes_on_the_way.get() < ON_THE_WAY_BYTES_MAX
+    }
+}

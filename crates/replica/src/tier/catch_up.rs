@@ -1,0 +1,131 @@
+//! Copies tiered records from the store to followers that lack them. If the store fails, they ask their leaders.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_log::{ReadOutcome, ReadRequest};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::{LeaderEpoch, LogId, Offset};
+use chronik_state::tier::CatchUp;
+use chronik_tier::segment::read_producers;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+use super::read::Purpose;
+use super::thread::{Worker, within};
+use super::work_queue::WorkQueue;
+use super::{Tiered, Unavailable};
+use crate::replica::partition::Partition;
+
+/// A follower repeats a failed read for so long before it asks its leader.
+const PATIENCE: Duration = Duration::from_secs(3);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+/// How long a follower waits for room in the memory of the log.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(30);
+const STEP_BYTES: usize = 4 << 20;
+
+pub(super) async fn run(worker: Rc<Worker>) {
+    let partitions = &worker.node.partitions;
+    let awaiting =
+        |log| partitions.partition(log).and_then(|partition| partition.awaits_store_in().zip(Some(partition)));
+    let mut queue = WorkQueue::new(worker.tier.concurrency);
+    loop {
+        tokio::select! {
+            // Not by the image, which is published after the roles.
+            () = worker.tier.catch_up_wanted.notified() => {
+                partitions.ids().into_iter().filter(|log| awaiting(*log).is_some()).for_each(|log| queue.add(log));
+            }
+            Some((log, is_outage)) = queue.next(|log| Box::pin(copy_and_end(&worker, log))) => {
+                // The other followers do not wait for their own failures.
+                let spared = if is_outage { queue.take_waiting() } else { Default::default() };
+                spared.into_iter().filter_map(awaiting).for_each(|(epoch, partition)| end(&partition, epoch, true));
+                // It may follow another leader by now.
+                if awaiting(log).is_some() {
+                    queue.add(log);
+                }
+            }
+        }
+    }
+}
+
+/// Returns whether the copy has failed, and the store has answered no read of this node meanwhile.
+async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
+    let Some(partition) = worker.node.partitions.partition(log) else { return false };
+    let Some(leader_epoch) = partition.awaits_store_in() else { return false };
+    let successes = worker.tier.loads.successes.value();
+    let has_failed = copy(worker, &partition, leader_epoch).await.is_err();
+    end(&partition, leader_epoch, has_failed);
+    has_failed && worker.tier.loads.successes.value() == successes
+}
+
+fn end(partition: &Arc<Partition>, leader_epoch: LeaderEpoch, has_failed: bool) {
+    let (start_offset, end_offset) = (partition.log.log_start_offset(), partition.log.log_end_offset());
+    match has_failed {
+        true => warn!(partition = %partition.id, "the replica cannot be copied from the store: asking its leader"),
+        false => info!(partition = %partition.id, start_offset, end_offset, "replica copied from the store"),
+    }
+    partition.end_copy(leader_epoch, has_failed);
+}
+
+/// Returns `Ok` also if the role has changed: a new follower decides for itself.
+async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Result<(), Unavailable> {
+    let Some((tiered, settings)) = partition.tiered().zip(partition.settings().tier) else { return Ok(()) };
+    let plan = partition.with_local(|local| tiered.log.catch_up(settings.local, local, now_ms()));
+    if let Some(CatchUp::RestartAt(offset)) = plan {
+        let store = worker.store.with_patience(PATIENCE);
+        let producers = match tiered.log.segment_before(offset) {
+            Some(segment) => within(step_timeout(worker), read_producers(&store, &tiered.directory, segment)).await,
+            None => Ok(Default::default()),
+        };
+        let producers =
+            producers.map_err(|error| warn!(partition = %partition.id, "producers cannot be read: {error}"));
+        partition.restart_from_store(leader_epoch, offset, producers.map_err(|()| Unavailable)?)?;
+    }
+    let mut unconfirmed = None;
+    while plan.is_some() && partition.awaits_store_in() == Some(leader_epoch) {
+        // Also the segments that were uploaded meanwhile.
+        let offset = partition.log.log_end_offset();
+        let Some(tiered) = partition.tiered().filter(|tiered| offset < tiered.log.end_offset()) else { break };
+        let pieces = next_batches(worker, &tiered, offset).await?.pieces;
+        let bytes = pieces.iter().map(|piece| piece.length()).sum();
+        timeout(ROOM_TIMEOUT, worker.node.commit.wait_for_room(bytes)).await.map_err(|_| Unavailable)?;
+        let Some((position, end_offset)) = partition.append_from_store(leader_epoch, &pieces)? else { break };
+        worker.reactor.show_at(position, partition, end_offset);
+        worker.tier.copied_bytes.add(bytes as u64);
+        drop(pieces);
+        // One step is written while the next is read.
+        if let Some(earlier) = unconfirmed.replace(position) {
+            worker.reactor.until(earlier).await.map_err(|_| Unavailable)?;
+        }
+    }
+    match unconfirmed {
+        Some(position) => worker.reactor.until(position).await.map_err(|_| Unavailable),
+        None => Ok(()),
+    }
+}
+
+async fn next_batches(worker: &Worker, tiered: &Tiered, offset: Offset) -> Result<ReadOutcome, Unavailable> {
+    let request = ReadRequest { offset, max_bytes: STEP_BYTES, end_offset: Offset::MAX, at_least_one: true, now_ms: 0 };
+    let mut failing_since = None;
+    loop {
+        let (deadline, successes) = (Instant::now() + step_timeout(worker), worker.tier.loads.successes.value());
+        if let Ok((outcome, _)) = tiered.until_cached(deadline, || tiered.read(request, Purpose::Deliver)).await {
+            return Ok(outcome);
+        }
+        let goes_on = match Instant::now() >= deadline {
+            // The store works, and other readers have had the cache.
+            true => worker.tier.loads.successes.value() > successes,
+            false => failing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE,
+        };
+        if !goes_on {
+            return Err(Unavailable);
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// A step has two requests: one for an index, and one for the object that it names.
+fn step_timeout(worker: &Worker) -> Duration {
+    2 * worker.store.timeout()
+}

@@ -1,0 +1,134 @@
+//! The uploads that are due and the recent failures, for the uploader, the cluster's health and the metrics.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use chronik_runtime::clock::steady_ms;
+use chronik_runtime::metrics::Counter;
+use chronik_state::health::TierStatus;
+use chronik_state::ids::{LogId, Offset};
+use chronik_state::tier::Span;
+use chronik_tier::segment::TierError;
+use parking_lot::Mutex;
+
+use crate::node::Node;
+use crate::replica::partition::Partition;
+
+/// A failure that has not recurred is shown for this long.
+const FAILURE_SHOWN_MS: i64 = 120_000;
+const LOG_INTERVAL_MS: i64 = 10_000;
+/// Stands for the directory of the cluster, from which the metadata leader removes those of deleted topics.
+pub(super) const ROOT: LogId = LogId::METADATA;
+const NO_STORE: &str = "the node has no object store: set [tier] url";
+
+/// The work that can fail.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Work {
+    Upload,
+    Read,
+    Delete,
+}
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Board {
+    /// The ranges that wait for their upload, each with the time at which it became due.
+    due: Mutex<BTreeMap<LogId, VecDeque<(Span, i64)>>>,
+    failures: Mutex<BTreeMap<(LogId, Work), Failure>>,
+    logged_ms: Mutex<[Option<i64>; Work::ALL.len()]>,
+    pub(crate) failure_counts: [Counter; Work::ALL.len()],
+}
+
+struct Failure {
+    text: String,
+    at_ms: i64,
+    is_owner_missing: bool,
+}
+
+impl Work {
+    pub(crate) const ALL: [Work; 3] = [Work::Upload, Work::Read, Work::Delete];
+
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Work::Upload => "upload",
+            Work::Read => "read",
+            Work::Delete => "delete",
+        }
+    }
+}
+
+impl Board {
+    /// Notes a success or a failure.
+    pub(super) fn note(&self, log: LogId, work: Work, error: Option<&TierError>) {
+        let Some(error) = error else { return drop(self.failures.lock().remove(&(log, work))) };
+        let (now_ms, text) = (steady_ms(), error.to_string().split_whitespace().collect::<Vec<_>>().join(" "));
+        self.failure_counts[work as usize].add(1);
+        let logged_ms = &mut self.logged_ms.lock()[work as usize];
+        if logged_ms.is_none_or(|logged_ms| now_ms - logged_ms >= LOG_INTERVAL_MS) {
+            *logged_ms = Some(now_ms);
+            tracing::warn!(partition = %log, work = work.as_str(), "tiering failed and will be retried: {text}");
+        }
+        let is_owner_missing = matches!(error, TierError::OwnerMissing { .. });
+        self.failures.lock().insert((log, work), Failure { text, at_ms: now_ms, is_owner_missing });
+    }
+
+    /// Returns whether an upload or a deletion has not found the object `owner`, and has not succeeded since.
+    pub(crate) fn is_owner_missing(&self) -> bool {
+        self.failures.lock().values().any(|failure| failure.is_owner_missing)
+    }
+
+    /// Replaces the due ranges of a partition.
+    pub(super) fn set_due(&self, log: LogId, spans: impl Iterator<Item = Span>) {
+        let (mut due, now_ms) = (self.due.lock(), steady_ms());
+        let before = due.remove(&log).unwrap_or_default();
+        let since_ms = |span: &Span| {
+            let known = before.get(before.partition_point(|(known, _)| known.end_offset <= span.base_offset));
+            known.map_or(now_ms, |(_, since_ms)| *since_ms)
+        };
+        let spans: VecDeque<_> = spans.map(|span| (span, since_ms(&span))).collect();
+        due.extend((!spans.is_empty()).then_some((log, spans)));
+    }
+
+    /// Returns the end of the due ranges of a partition, or 0.
+    pub(super) fn due_until(&self, log: LogId) -> Offset {
+        self.due.lock().get(&log).and_then(VecDeque::back).map_or(0, |(span, _)| span.end_offset)
+    }
+
+    pub(super) fn due_logs(&self) -> Vec<LogId> {
+        self.due.lock().keys().copied().collect()
+    }
+
+    /// Forgets old failures, and the uploads of partitions that are not in `uploading`.
+    pub(super) fn expire(&self, uploading: &BTreeSet<LogId>) {
+        self.due.lock().retain(|log, _| uploading.contains(log));
+        self.failures.lock().retain(|(log, work), failure| {
+            steady_ms() - failure.at_ms < FAILURE_SHOWN_MS && (*work != Work::Upload || uploading.contains(log))
+        });
+    }
+}
+
+/// Returns the status of a replica, if its topic is tiered.
+pub(crate) fn of(node: &Node, partition: &Partition) -> Option<TierStatus> {
+    partition.settings().tier?;
+    let mut status = TierStatus::default();
+    let Some(tier) = &node.tier else { return Some(TierStatus { error: Some(on_node(node, NO_STORE)), ..status }) };
+    for (span, since_ms) in tier.board.due.lock().get(&partition.id).into_iter().flatten() {
+        status.lag_bytes += span.bytes;
+        status.lag_ms = status.lag_ms.max(steady_ms().abs_diff(*since_ms));
+    }
+    let failures = tier.board.failures.lock();
+    status.error = Work::ALL
+        .iter()
+        .find_map(|work| failures.get(&(partition.id, *work)))
+        .map(|failure| on_node(node, &failure.text));
+    Some(status)
+}
+
+/// Returns the failure to delete the objects of deleted topics, which belongs to no partition.
+pub(crate) fn of_deleted_topics(node: &Node) -> Option<String> {
+    let failures = node.tier.as_ref()?.board.failures.lock();
+    failures.get(&(ROOT, Work::Delete)).map(|failure| on_node(node, &failure.text))
+}
+
+fn on_node(node: &Node, text: &str) -> String {
+    format!("node {}: {text}", node.config.node_id)
+}

@@ -1,0 +1,57 @@
+//! Runs work that would hold up a reactor on another thread.
+
+use std::any::Any;
+use std::future::pending;
+use std::panic::resume_unwind;
+
+use tokio::sync::Semaphore;
+
+/// Jobs that run at once. Each may need the window of a codec, which zstd allows to be 128 MiB.
+const AT_ONCE: usize = 4;
+
+/// Runs long jobs, such as decompression and password hashes, outside the reactors, a few at a time.
+pub struct BlockingPool(Semaphore);
+
+impl Default for BlockingPool {
+    fn default() -> Self {
+        BlockingPool(Semaphore::new(AT_ONCE))
+    }
+}
+
+impl BlockingPool {
+    /// Runs `work`, which may take long, on another thread when it is its turn.
+    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let _turn = self.0.acquire().await;
+        on_another_thread(work).await
+    }
+}
+
+/// Runs `work` at once. For what needs no more memory than it was given.
+pub async fn on_another_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    let done = run_blocking(Box::new(move || Box::new(work()))).await;
+    *done.downcast().expect("`work` returns this type")
+}
+
+/// Has no type parameters, so that tokio's task code is compiled once for all callers.
+async fn run_blocking(work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>) -> Box<dyn Any + Send> {
+    #[cfg(feature = "harness")]
+    crate::harness::HANDED_OVER.set(crate::harness::HANDED_OVER.get() + 1);
+    match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
+        Ok(done) => done,
+        Err(Ok(panic)) => resume_unwind(panic),
+        // The runtime ends, and this task with it.
+        Err(Err(_)) => pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn what_may_take_long_runs_on_another_thread() {
+        let own = std::thread::current().id();
+        let other = BlockingPool::default().run(|| std::thread::current().id()).await;
+        assert_ne!(own, other);
+    }
+}

@@ -1,0 +1,125 @@
+//! Group commit: the threads of a node share the writes and syncs of one write-ahead log.
+
+pub(crate) mod signal;
+pub(crate) mod writer;
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{Ordering, fence};
+use std::thread::JoinHandle;
+
+use chronik_log::{Lsn, Storage};
+use chronik_state::health::Shortage;
+use tokio::sync::Notify;
+
+pub use self::signal::Signal;
+use self::writer::WriterThread;
+use crate::maintenance::MaintenanceWaker;
+use crate::metrics::Metrics;
+use crate::shutdown::Shutdown;
+
+/// Coordinates the commits of all reactors of a node: wakes them after a commit, and writes large groups on threads of its own.
+pub struct GroupCommit {
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metrics: Arc<Metrics>,
+    maintenance: Arc<MaintenanceWaker>,
+    /// One for each reactor, by its index.
+    signals: Box<[Signal]>,
+    /// Writes large groups in a reactor's place.
+    pub(crate) committer: WriterThread,
+    /// Writes large batches to their segments.
+    pub(crate) segment_writer: WriterThread,
+    /// Syncs early the records that wait for no sync.
+    flusher: WriterThread,
+    /// Notified whenever the storage may have room again.
+    room: Notify,
+}
+
+impl GroupCommit {
+    /// Creates it for as many reactors as `metrics` has threads.
+    pub fn new(
+        storage: Arc<Storage>,
+        shutdown: Arc<Shutdown>,
+        metrics: Arc<Metrics>,
+        maintenance: Arc<MaintenanceWaker>,
+    ) -> Arc<Self> {
+        let commit = Arc::new(GroupCommit {
+            signals: (0..metrics.thread_count()).map(|_| Signal::default()).collect(),
+            storage,
+            shutdown,
+            metrics,
+            maintenance,
+            committer: WriterThread::default(),
+            segment_writer: WriterThread::default(),
+            flusher: WriterThread::default(),
+            room: Notify::new(),
+        });
+        let weak = Arc::downgrade(&commit);
+        commit.storage.wake_committers_with(move || {
+            if let Some(commit) = weak.upgrade() {
+                commit.wake_reactors(None);
+            }
+        });
+        commit
+    }
+
+    /// Starts the writer threads. Without them, the reactors write everything themselves.
+    pub fn spawn_writers(self: &Arc<Self>) -> io::Result<[JoinHandle<()>; 3]> {
+        writer::spawn_all(self)
+    }
+
+    /// Lets the writer threads end. Call it only when no reactor waits for a commit.
+    pub fn stop_writers(&self) {
+        [&self.committer, &self.segment_writer, &self.flusher].into_iter().for_each(WriterThread::stop);
+    }
+
+    /// Returns the signals of the reactors, by their indexes.
+    pub fn signals(&self) -> &[Signal] {
+        &self.signals
+    }
+
+    /// Returns how far the log is on disk, or only written; `with_segments` also the batches that it refers to.
+    #[inline]
+    pub fn reached(&self, durable: bool, with_segments: bool) -> Lsn {
+        match (with_segments, durable) {
+            (false, _) => self.storage.entries_lsn(durable),
+            (true, true) => self.storage.durable_lsn(),
+            (true, false) => self.storage.written_lsn(),
+        }
+    }
+
+    /// Returns when the storage can take `bytes` more.
+    pub async fn wait_for_room(&self, bytes: usize) {
+        while !self.storage.has_room(bytes) {
+            let room = self.room.notified();
+            if self.storage.needs_upkeep_for(bytes) || !self.segment_writer.ask(false) {
+                self.maintenance.ask_for_room();
+            }
+            room.await;
+        }
+    }
+
+    /// Lets the tasks in [`GroupCommit::wait_for_room`] look again.
+    pub fn announce_room(&self) {
+        self.room.notify_waiters();
+    }
+
+    /// Wakes the reactors that wait for a commit, except the one that did it.
+    pub(crate) fn wake_reactors(&self, committed: Option<usize>) {
+        // Between giving up the commit lock and reading their flags (see `Signal`).
+        fence(Ordering::SeqCst);
+        for (index, signal) in self.signals.iter().enumerate() {
+            if Some(index) != committed {
+                signal.wake_if_waiting();
+            }
+        }
+    }
+}
+
+/// Returns the free space of the disk, if it is too little to take records.
+pub fn disk_shortage(storage: &Storage, reserve_bytes: u64) -> Option<Shortage> {
+    // A file system that does not report its space is full because a write failed.
+    let free_bytes = || storage.disk_space().map_or(0, |space| space.usable_bytes);
+    storage.is_full().then(|| Shortage { free_bytes: free_bytes(), reserve_bytes })
+}

@@ -1,0 +1,53 @@
+//! Wakes a reactor from another thread.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use tokio::sync::Notify;
+
+/// The state of a reactor that other threads read and change.
+///
+/// A thread that has committed reads `waiting` after giving up the commit lock, with a full fence between; a
+/// reactor sets it before trying that lock. So one that found the lock taken is never left asleep.
+#[derive(Default)]
+pub struct Signal {
+    /// Appends of this reactor wait for a commit.
+    pub(crate) waiting: AtomicBool,
+    /// Wakes its committer.
+    pub(crate) wake: Notify,
+    /// How often somebody asked whether the thread lives.
+    asked: AtomicU64,
+    /// Which of the questions it has answered.
+    answered: AtomicU64,
+    /// The thread writes and syncs the log at this moment.
+    pub(crate) at_disk: AtomicBool,
+}
+
+impl Signal {
+    /// Wakes the reactor's committer if it has something to wait for.
+    pub fn wake_if_waiting(&self) {
+        if self.waiting.load(Ordering::SeqCst) {
+            self.wake.notify_one();
+        }
+    }
+
+    /// Whether the thread waits for the disk now.
+    pub fn is_at_disk(&self) -> bool {
+        self.at_disk.load(Ordering::Relaxed)
+    }
+
+    /// Asks its thread whether it lives: the number of the question.
+    pub fn ask_for_life(&self) -> u64 {
+        let number = self.asked.fetch_add(1, Ordering::SeqCst) + 1;
+        self.wake.notify_one();
+        number
+    }
+
+    /// Whether the thread has answered that question, or a later one.
+    pub fn has_answered(&self, number: u64) -> bool {
+        self.answered.load(Ordering::SeqCst) >= number
+    }
+
+    pub(crate) fn answer(&self) {
+        self.answered.store(self.asked.load(Ordering::SeqCst), Ordering::SeqCst);
+    }
+}

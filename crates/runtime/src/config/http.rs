@@ -1,0 +1,103 @@
+//! The settings of the HTTP ports, and their defaults, which follow the listeners.
+
+use std::net::SocketAddr;
+
+use chronik_security::tls::{ClientCertificates, TlsFiles};
+
+use super::Config;
+use super::security::ListenerConfig;
+
+/// The keys of `[http]`. Unset ones follow the listeners.
+#[derive(Clone, Debug, Default)]
+pub struct HttpSecurity {
+    /// The bound ports, by the names of their keys.
+    pub ports: Vec<(&'static str, SocketAddr)>,
+    /// Requests need TLS.
+    pub tls: Option<bool>,
+    /// Requests need credentials.
+    pub authentication: Option<bool>,
+    /// `/livez` and `/readyz` need neither.
+    pub has_open_probes: bool,
+}
+
+impl Config {
+    /// Tells whether the HTTP port at `address` demands credentials.
+    pub fn http_authenticates(&self, address: SocketAddr) -> bool {
+        let by_default = || !is_local(&address) && self.remote_clients_need(ListenerConfig::authenticates);
+        self.security.http.authentication.unwrap_or_else(by_default)
+    }
+
+    /// Tells whether the HTTP port at `address` demands TLS.
+    pub fn http_has_tls(&self, address: SocketAddr) -> bool {
+        let is_needed =
+            self.http_authenticates(address) || self.remote_clients_need(|listener| listener.protocol.has_tls());
+        self.security.http.tls.unwrap_or(is_needed && !is_local(&address) && self.http_tls().is_some())
+    }
+
+    /// Returns the files of `[tls]`, or else of the first listener that has some, and whether HTTP asks for certificates.
+    pub fn http_tls(&self) -> Option<(TlsFiles, ClientCertificates)> {
+        let listeners = self.listeners();
+        let files = listeners.iter().find_map(|listener| listener.tls.clone())?;
+        let asks = listeners.iter().any(|listener| verifies_like(listener, &files));
+        Some((files, if asks { ClientCertificates::Requested } else { ClientCertificates::None }))
+    }
+
+    /// Tells whether a listener has the property, and only listeners on loopback lack it.
+    fn remote_clients_need(&self, property: fn(&ListenerConfig) -> bool) -> bool {
+        let listeners = self.listeners();
+        listeners.iter().any(property)
+            && listeners.iter().all(|listener| property(listener) || listener.listen.iter().all(is_local))
+    }
+}
+
+fn is_local(address: &SocketAddr) -> bool {
+    address.ip().to_canonical().is_loopback()
+}
+
+/// Tells whether the listener accepts the client certificates that these files accept.
+pub fn verifies_like(listener: &ListenerConfig, files: &TlsFiles) -> bool {
+    let has_same_trust = |own: &TlsFiles| (&own.ca_file, &own.crl_file) == (&files.ca_file, &files.crl_file);
+    listener.protocol.has_tls()
+        && listener.client_certificates != ClientCertificates::None
+        && listener.tls.as_ref().is_some_and(has_same_trust)
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_security::Protocol;
+    use chronik_security::sasl::Mechanism;
+
+    use super::*;
+    use crate::config::security::SecurityConfig;
+
+    fn config(protocol: Protocol, client_certificates: ClientCertificates) -> Config {
+        let files = TlsFiles {
+            cert_file: "crt".into(),
+            key_file: "key".into(),
+            ca_file: Some("ca".into()),
+            ..Default::default()
+        };
+        let (tls, mechanisms) = (protocol.has_tls().then_some(files), Mechanism::ALL.to_vec());
+        let security = SecurityConfig { protocol, tls, client_certificates, mechanisms, ..SecurityConfig::default() };
+        Config { security, ..Config::default() }
+    }
+
+    #[test]
+    fn beyond_loopback_http_demands_what_the_listeners_demand() {
+        let (remote, local) = (([0, 0, 0, 0], 6092).into(), ([127, 0, 0, 1], 6092).into());
+        for (protocol, certificates, expected) in [
+            (Protocol::Plaintext, ClientCertificates::None, (false, false)),
+            (Protocol::Ssl, ClientCertificates::Requested, (true, false)),
+            (Protocol::Ssl, ClientCertificates::Required, (true, true)),
+            (Protocol::SaslPlaintext, ClientCertificates::None, (false, true)),
+            (Protocol::SaslSsl, ClientCertificates::None, (true, true)),
+        ] {
+            let mut config = config(protocol, certificates);
+            assert_eq!((config.http_has_tls(remote), config.http_authenticates(remote)), expected, "{protocol:?}");
+            assert!(!config.http_has_tls(local) && !config.http_authenticates(local));
+            config.security.http.ports = vec![("http", remote), ("metrics", local)];
+            let open: Vec<_> = config.open_ports().into_iter().map(|port| port.name).collect();
+            assert_eq!(open.join(" "), if expected.1 { "" } else { "kafka http" });
+        }
+    }
+}

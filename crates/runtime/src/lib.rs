@@ -1,0 +1,33 @@
+//! Owns a node's threads, clocks, random ids, stop signal, counters, settings, and the wait for a commit.
+//!
+//! Every other part of the server runs on these. This crate knows no partition, request or other node.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `harness`, `socket`, `task`, `text`
+//! - `blocking`, `clock`, `config`, `ids`, `metrics`, `settings`, `turn`
+//! - `dynamic`, `live`, `maintenance`
+//! - `shutdown`
+//! - `thread`
+//! - `commit`
+//! - `reactor`
+
+pub mod blocking;
+pub mod clock;
+pub mod commit;
+pub mod config;
+pub mod dynamic;
+#[cfg(feature = "harness")]
+pub mod harness;
+pub mod ids;
+pub mod live;
+pub mod maintenance;
+pub mod metrics;
+pub mod reactor;
+pub mod settings;
+pub mod shutdown;
+pub mod socket;
+pub mod task;
+pub mod text;
+pub mod thread;
+pub mod turn;

@@ -1,0 +1,121 @@
+//! A thread that appends, syncs and answers without handing a request on.
+//!
+//! Appends of one turn share one sync. A task that has appended waits here by log position. The commit task, which queues behind
+//! all that the same turn made ready, writes and syncs inline, and releases exactly what the sync covers. When another reactor is
+//! committing, this one is woken as soon as that ends and looks again. Appends that need their segment wait apart, for the
+//! segment writer, and hold up no others.
+
+mod commit_queue;
+mod waiting;
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use chronik_log::{Appended, Lsn};
+use tokio::sync::Notify;
+
+pub use self::commit_queue::{Appends, CommitQueue, Confirm};
+use self::waiting::Waiting;
+use crate::commit::{GroupCommit, Signal};
+use crate::metrics::ThreadMetrics;
+
+/// How far the log must have come before something may be told.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The log position behind the append.
+    pub lsn: Lsn,
+    /// Whether it must be on disk, or only written.
+    pub durable: bool,
+    /// Whether the large batches before it must have come as far, in their segments.
+    pub needs_segments: bool,
+}
+
+impl Position {
+    pub fn of(appended: &Appended, durable: bool) -> Self {
+        Position { lsn: appended.lsn, durable, needs_segments: appended.needs_segments }
+    }
+
+    /// A position that is not reached before both are.
+    pub fn and(self, other: Position) -> Self {
+        Position {
+            lsn: self.lsn.max(other.lsn),
+            durable: self.durable || other.durable,
+            needs_segments: self.needs_segments || other.needs_segments,
+        }
+    }
+}
+
+/// The node can no longer keep its promises and goes down.
+#[derive(Debug)]
+pub struct NodeFailed;
+
+/// Lets the tasks of one thread wait for the write-ahead log. It is never shared, so never locked. A [`CommitQueue`] creates it.
+pub struct Reactor {
+    commit: Arc<GroupCommit>,
+    index: usize,
+    waiters: Waiting<Rc<Notify>>,
+    /// Only the segment writer will wake this thread, so a new append has to ask for its commit.
+    rests: Cell<bool>,
+}
+
+impl Reactor {
+    /// Returns the index of this thread among the node's reactors.
+    pub fn index(&self) -> usize {
+        self.index
+    }
+
+    /// Returns the counters of this thread.
+    #[inline]
+    pub fn metrics(&self) -> &ThreadMetrics {
+        self.commit.metrics.thread(self.index)
+    }
+
+    /// Wakes `waiter` once the log has come to `position`.
+    pub fn wake_at(&self, position: Position, waiter: &Rc<Notify>) {
+        self.waiters.push(position, Rc::clone(waiter));
+        self.ask_for_commit();
+    }
+
+    /// True once the log has come to `position`.
+    #[inline]
+    pub fn reached(&self, position: Position) -> bool {
+        position.lsn <= self.commit.reached(position.durable, position.needs_segments)
+    }
+
+    /// Returns once the log has come to `position`.
+    ///
+    /// # Errors
+    /// If the node failed: it never will.
+    pub async fn until(&self, position: Position) -> Result<(), NodeFailed> {
+        let waiter = Rc::new(Notify::new());
+        let mut stopping = self.commit.shutdown.stopping();
+        while !self.reached(position) {
+            // Before waiting for a change: the failure may be older than the receiver of changes.
+            if self.commit.shutdown.has_failed() {
+                return Err(NodeFailed);
+            }
+            self.wake_at(position, &waiter);
+            tokio::select! {
+                () = waiter.notified() => {}
+                _ = stopping.changed() => {}
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn signal(&self) -> &Signal {
+        &self.commit.signals()[self.index]
+    }
+
+    #[inline]
+    fn ask_for_commit(&self) {
+        let signal = self.signal();
+        // Set before the commit task tries the lock: the thread that holds it looks here after letting go.
+        if !signal.waiting.swap(true, Ordering::SeqCst) || self.rests.take() {
+            signal.wake.notify_one();
+        }
+    }
+}

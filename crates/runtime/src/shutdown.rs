@@ -1,0 +1,67 @@
+//! The stop signal of a node.
+
+use std::fmt::Display;
+use std::sync::{Arc, OnceLock};
+
+use tokio::sync::watch;
+use tracing::error;
+
+use crate::maintenance::MaintenanceWaker;
+
+/// Tells all tasks and threads that the node stops, and keeps the reason if it failed.
+pub struct Shutdown {
+    stopping: watch::Sender<bool>,
+    failure: OnceLock<String>,
+    /// The maintenance thread does not wait on a channel.
+    maintenance: Arc<MaintenanceWaker>,
+}
+
+impl Shutdown {
+    /// Creates the signal of a node that runs.
+    pub fn new(maintenance: Arc<MaintenanceWaker>) -> Self {
+        Shutdown { stopping: watch::Sender::new(false), failure: OnceLock::new(), maintenance }
+    }
+
+    /// Returns a receiver that changes to true once the node stops.
+    pub fn stopping(&self) -> watch::Receiver<bool> {
+        self.stopping.subscribe()
+    }
+
+    /// Returns whether the node stops.
+    pub fn is_stopping(&self) -> bool {
+        *self.stopping.borrow()
+    }
+
+    /// Asks the node to stop in good order.
+    pub fn stop(&self) {
+        self.stopping.send_replace(true);
+        self.maintenance.wake();
+    }
+
+    /// Stops the node because it cannot keep its promises. Nothing is acknowledged from here on.
+    pub fn fail(&self, why: &dyn Display) {
+        error!("the node stops because of an error: {why}");
+        // Later reasons follow from the first.
+        let _ = self.failure.set(why.to_string());
+        self.stop();
+    }
+
+    /// Returns once [`Shutdown::fail`] was called.
+    pub async fn failed(&self) {
+        let mut stopping = self.stopping();
+        while !self.has_failed() {
+            // The sender lives as long as `self`.
+            let _ = stopping.changed().await;
+        }
+    }
+
+    /// Returns whether [`Shutdown::fail`] was called.
+    pub fn has_failed(&self) -> bool {
+        self.failure.get().is_some()
+    }
+
+    /// Returns the first reason given to [`Shutdown::fail`].
+    pub fn failure(&self) -> Option<&str> {
+        self.failure.get().map(String::as_str)
+    }
+}

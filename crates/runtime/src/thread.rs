@@ -1,0 +1,59 @@
+//! Starts the threads of a node.
+
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
+
+use crate::shutdown::Shutdown;
+
+/// Creates an event loop for the current thread. Its tasks never move to another thread.
+pub fn event_loop() -> io::Result<LocalRuntime> {
+    Builder::new_current_thread().enable_all().build_local(LocalOptions::default())
+}
+
+/// Starts a thread whose panic stops the node. `subject` names it in that error, as in "the maintenance thread".
+pub fn spawn(
+    name: String,
+    subject: &str,
+    shutdown: &Arc<Shutdown>,
+    run: Box<dyn FnOnce() + Send>,
+) -> io::Result<JoinHandle<()>> {
+    let (subject, shutdown) = (subject.to_owned(), Arc::clone(shutdown));
+    std::thread::Builder::new().name(name).spawn(move || {
+        if catch_unwind(AssertUnwindSafe(run)).is_err() {
+            shutdown.fail(&format_args!("{subject} panicked; this is a bug, and the lines above show where"));
+        }
+    })
+}
+
+/// As [`spawn`], for a thread that runs the future of `run` in an event loop of its own.
+pub fn spawn_event_loop(
+    name: String,
+    subject: &str,
+    shutdown: &Arc<Shutdown>,
+    run: impl AsyncFnOnce() + Send + 'static,
+) -> io::Result<JoinHandle<()>> {
+    let failing = Arc::clone(shutdown);
+    let run = move || match event_loop() {
+        Ok(event_loop) => event_loop.block_on(crate::task::boxed(run())),
+        Err(error) => failing.fail(&format_args!("a thread could not create its event queue: {error}")),
+    };
+    spawn(name, subject, shutdown, Box::new(run))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_panic_of_a_thread_stops_the_node() {
+        let shutdown = Arc::new(Shutdown::new(Arc::default()));
+        let thread = spawn_event_loop("test".to_owned(), "the test thread", &shutdown, async || panic!("on purpose"));
+        thread.unwrap().join().unwrap();
+        assert!(shutdown.is_stopping());
+        assert!(shutdown.failure().unwrap().starts_with("the test thread panicked"));
+    }
+}
