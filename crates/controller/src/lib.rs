@@ -4,4 +4,6 @@ pub(crate) mod cluster;
 pub(crate) mod dns;
 pub(crate) mod metadata;
 pub(crate) mod recover;
+#[cfg(test)]
+pub(crate) mod testing;
 pub(crate) mod versions;

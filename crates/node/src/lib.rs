@@ -29,6 +29,7 @@ mod observe;
 mod start;
 #[cfg(test)]
 mod testing;
+mod wiring;
 
 pub use chronik_runtime::{config, settings};
 pub use kafka::audit::AUDIT_TARGET;

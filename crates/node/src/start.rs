@@ -31,7 +31,7 @@ use tracing::{info, warn};
 
 use crate::controller::cluster::bootstrap::{self, Bootstrapped};
 use crate::controller::cluster::{Cluster, control, disk};
-use crate::controller::metadata::{self, Metadata, directory_id};
+use crate::controller::metadata::{self, Metadata, MetadataHandles, directory_id};
 use crate::coordinator::groups::Coordinator;
 use crate::kafka::api::fetch::sessions::FetchSessions;
 use crate::kafka::net::guests::Guests;
@@ -416,10 +416,7 @@ impl Prepared {
 
     fn bring_up(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
         let (node, listeners, ready) = self.assemble(founded)?;
-        match &node.cluster {
-            None => node.metadata.take_lead(&node)?,
-            Some(cluster) => node.metadata.introduce_brokers(cluster),
-        }
+        node.metadata.start()?;
         Ok((node, listeners, ready))
     }
 
@@ -441,7 +438,13 @@ impl Prepared {
             Some(founded) => (founded.cluster_id, founded.members),
             None => (identity.cluster_id.clone(), BTreeMap::new()),
         };
-        let metadata = Metadata::load(&storage, &config, &settings, &identity, &cluster_id, outbox)?;
+        let tier = crate::replica::tier::Tier::of(&config.tier).map(Arc::new);
+        // Every thread that appends: those that serve connections, then replication and tiering, last the one that keeps the metadata.
+        let threads = config.reactor_count() + usize::from(replication.has_thread()) + usize::from(tier.is_some()) + usize::from(peers.is_some());
+        let (upkeep, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(threads)));
+        let shutdown = Arc::new(Shutdown::new(Arc::clone(&upkeep)));
+        let handles = MetadataHandles { config: &config, settings: &settings, storage: &storage, shutdown: &shutdown, metrics: &metrics, maintenance: &upkeep };
+        let metadata = Metadata::load(handles, &identity, &cluster_id, outbox)?;
         let addresses = config.cluster.iter().flat_map(|cluster| &cluster.peers);
         let addresses = addresses.map(|peer| (peer.id, peer.raft.clone())).collect();
         let cluster = match peers {
@@ -454,7 +457,7 @@ impl Prepared {
                     found => found.map_err(StartError::Mark)?,
                 };
                 let last_run = LastRun { stopped_epoch, metadata_end_offset: Some(found_end) };
-                Some(Cluster::new(directory_id(&identity.directory_id), last_run, first_offset, addresses, members, sent, listener))
+                Some(Arc::new(Cluster::new(directory_id(&identity.directory_id), last_run, first_offset, addresses, members, sent, listener)))
             }
             None => None,
         };
@@ -465,11 +468,6 @@ impl Prepared {
             recovered_entries: recovered.entries,
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
-        let tier = crate::replica::tier::Tier::of(&config.tier).map(Arc::new);
-        // Every thread that appends: those that serve connections, then replication and tiering, last the one that keeps the metadata.
-        let threads = config.reactor_count() + usize::from(replication.has_thread()) + usize::from(tier.is_some()) + usize::from(cluster.is_some());
-        let (upkeep, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(threads)));
-        let shutdown = Arc::new(Shutdown::new(Arc::clone(&upkeep)));
         let node = Arc::new(Node {
             partitions: Arc::default(),
             replication: Arc::new(replication),
@@ -502,11 +500,12 @@ impl Prepared {
             security,
             transport,
             storage,
-            metadata: Arc::new(metadata),
+            metadata: Arc::new(metadata.in_cluster(cluster.clone())),
             directory_id: directory_id(&identity.directory_id),
             cluster_id,
-            cluster: cluster.map(Arc::new),
+            cluster,
         });
+        node.metadata.set_publisher(Arc::<Node>::downgrade(&node));
         crate::kafka::dispatch::authorize::follow_stored_acls(&node, &node.metadata.image());
         Ok((node, listeners, ready))
     }

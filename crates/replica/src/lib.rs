@@ -5,5 +5,6 @@ pub(crate) mod compact;
 pub(crate) mod partition;
 pub(crate) mod repair;
 pub(crate) mod replication;
+pub(crate) mod roles;
 pub(crate) mod tier;
 pub(crate) mod upkeep;

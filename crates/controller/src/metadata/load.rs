@@ -2,8 +2,8 @@
 
 use std::path::Path;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -21,7 +21,10 @@ use chronik_metadata_raft::{
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::{Advertise, ClusterConfig, Config, SyncPolicy};
 use chronik_runtime::ids::random_id;
+use chronik_runtime::maintenance::MaintenanceWaker;
+use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::record::{BrokerRecord, Endpoint, Record};
 use chronik_state::metadata::succession::TakenOver;
@@ -34,7 +37,7 @@ use tracing::{info, warn};
 
 use super::snapshot::Snapshots;
 use super::{Metadata, raft_id};
-use crate::controller::cluster::RAFT_ENDPOINT;
+use crate::controller::cluster::{Cluster, RAFT_ENDPOINT};
 use crate::controller::cluster::bootstrap::peer_endpoints;
 use crate::replica::replication::wal_address;
 
@@ -79,17 +82,31 @@ pub enum LoadError {
     Upkeep(#[from] UpkeepError),
 }
 
+/// The handles that [`Metadata::load`] takes.
+pub(crate) struct MetadataHandles<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) settings: &'a Settings,
+    pub(crate) storage: &'a Arc<Storage>,
+    pub(crate) shutdown: &'a Arc<Shutdown>,
+    pub(crate) metrics: &'a Arc<Metrics>,
+    pub(crate) maintenance: &'a Arc<MaintenanceWaker>,
+}
+
 impl Metadata {
-    /// Takes this node's options in the metadata's Raft group. A node that is the whole group reads what it knew, and registers this
-    /// process anew; one of several hears what it missed once it runs.
+    /// Makes this the metadata of a member of `cluster`, which follows every event of the Raft group from here on.
+    pub(crate) fn in_cluster(self, cluster: Option<Arc<Cluster>>) -> Self {
+        Metadata { cluster, ..self }
+    }
+
+    /// Opens the metadata log and this node's Raft member, which sends its messages to `outbox`. A single node replays the log and
+    /// registers this process; a member of a cluster catches up once its control thread runs.
     pub(crate) fn load(
-        storage: &Arc<Storage>,
-        config: &Config,
-        settings: &Settings,
+        handles: MetadataHandles<'_>,
         identity: &Identity,
         cluster_id: &str,
         outbox: mpsc::UnboundedSender<Message>,
     ) -> Result<Self, LoadError> {
+        let MetadataHandles { config, settings, storage, shutdown, metrics, maintenance } = handles;
         let disk = storage.shared_disk();
         let log = storage.create(LogId::METADATA, log_config())?;
         let own_id = raft_id(directory_id(&identity.directory_id));
@@ -153,6 +170,14 @@ impl Metadata {
         });
         let commit_timeout = config.cluster.as_ref().map_or(5000, |cluster| cluster.rpc_timeout_ms);
         Ok(Metadata {
+            node_id: config.node_id,
+            directory_id: directory_id(&identity.directory_id),
+            storage: Arc::clone(storage),
+            shutdown: Arc::clone(shutdown),
+            metrics: Arc::clone(metrics),
+            maintenance: Arc::clone(maintenance),
+            cluster: None,
+            publisher: OnceLock::new(),
             // Before the node has caught up, what it knows may be old: nobody is to see it.
             image: ArcSwap::from_pointee(if alone { raft.applied().clone() } else { Image::default() }),
             log,

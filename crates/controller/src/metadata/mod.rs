@@ -8,20 +8,21 @@ mod load;
 mod producer_ids;
 mod publish;
 mod snapshot;
-#[cfg(test)]
-mod tests;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use chronik_consensus::NotTaken;
 use chronik_log::disk::DiskCalls;
-use chronik_log::{Lsn, PartitionLog};
+use chronik_log::{Lsn, PartitionLog, Storage};
 use chronik_metadata_raft::{Applied, Change, MetadataRaft, MetadataRaftError};
 use chronik_runtime::clock::now_ms;
-use chronik_runtime::reactor::Position;
+use chronik_runtime::maintenance::MaintenanceWaker;
+use chronik_runtime::metrics::{Metrics, SnapshotMetrics};
+use chronik_runtime::reactor::{Position, Reactor};
+use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::succession::NotFollowed;
@@ -31,17 +32,25 @@ use tokio::sync::{MutexGuard, oneshot, watch};
 use tracing::info;
 
 use crate::controller::cluster::Cluster;
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
 pub(crate) use chronik_metadata_raft::offset_of;
 pub(crate) use chronik_state::metadata::members::raft_id;
 
 pub use load::LoadError;
-pub(crate) use load::{TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched, log_config};
+pub(crate) use load::{MetadataHandles, TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched, log_config};
 pub(crate) use producer_ids::NoProducerId;
+pub(crate) use publish::MetadataPublisher;
 
-/// The node's view of the cluster's metadata.
+/// Holds this node's copy of the metadata log and its current image, and commits changes on the metadata leader.
 pub(crate) struct Metadata {
+    node_id: BrokerId,
+    directory_id: [u8; 16],
+    storage: Arc<Storage>,
+    shutdown: Arc<Shutdown>,
+    metrics: Arc<Metrics>,
+    maintenance: Arc<MaintenanceWaker>,
+    /// `None` unless the node is a member of a cluster.
+    cluster: Option<Arc<Cluster>>,
+    publisher: OnceLock<Weak<dyn MetadataPublisher>>,
     image: ArcSwap<Image>,
     log: Arc<PartitionLog>,
     /// Copies of what the Raft member says, for those who do not wait for it.
@@ -144,13 +153,6 @@ impl Metadata {
         self.published.subscribe()
     }
 
-    /// At a start, before anything runs: where the brokers are that this node knows of.
-    pub(crate) fn introduce_brokers(&self, cluster: &Cluster) {
-        let raft = self.raft.try_lock().expect("nothing runs yet");
-        cluster.set_quorum(raft.member.membership());
-        cluster.on_image(raft.applied(), true);
-    }
-
     /// Nothing happens in the Raft group on this node while this is held.
     pub(crate) async fn quiet(&self) -> MutexGuard<'_, MetadataRaft> {
         self.raft.lock().await
@@ -238,8 +240,7 @@ impl Metadata {
 
     /// On a follower: what it knows becomes what its leader knows. On its disk when this returns, and its partitions are in their roles.
     pub(crate) async fn copy(&self, reactor: &Reactor, leader: &Image) -> Result<Result<(), NotFollowed>, SubmitError> {
-        let (own, directory_id) = (reactor.node.config.node_id, reactor.node.directory_id);
-        let copied = self.decide(reactor, |controller, _| controller.copy(own, directory_id, leader)).await?;
+        let copied = self.decide(reactor, |controller, _| controller.copy(self.node_id, self.directory_id, leader)).await?;
         Ok(copied.map(|()| self.set_current()))
     }
 
@@ -264,7 +265,7 @@ impl Metadata {
         records: &[Record],
     ) -> Result<(), SubmitError> {
         // What a follower copies is decided already, and makes room as often as not.
-        if !self.follows && reactor.node.storage.is_scarce() && records.iter().any(Record::can_wait_for_space) {
+        if !self.follows && self.storage.is_scarce() && records.iter().any(Record::can_wait_for_space) {
             return Err(SubmitError::Full);
         }
         let (tell, committed) = oneshot::channel();
@@ -281,7 +282,7 @@ impl Metadata {
         drop(raft);
         match tokio::time::timeout(self.commit_timeout, committed).await {
             Ok(Ok(true)) => {
-                reactor.node.metrics.metadata_commit.observe(proposed.elapsed());
+                self.metrics.metadata_commit.observe(proposed.elapsed());
                 Ok(())
             }
             Ok(Ok(false)) => Err(SubmitError::Lost),
@@ -304,19 +305,18 @@ impl Metadata {
     }
 
     async fn settle(&self, raft: &mut MetadataRaft, reactor: &Reactor) -> Result<(), SubmitError> {
-        let node = &reactor.node;
-        let unfinished = Unfinished { node };
+        let unfinished = Unfinished { shutdown: &self.shutdown };
         let sync = async |lsn: Lsn| {
             reactor.until(Position { lsn, durable: true, needs_segments: false }).await.map_err(|_| MetadataRaftError::NodeStops)
         };
-        let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(node, applied).await).await;
+        let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(applied).await).await;
         std::mem::forget(unfinished);
         if self.alone {
             raft.forget_entries();
         }
         let has_applied = raft.applied_index() != self.applied_index();
         self.copy_from(raft);
-        if let Some(cluster) = &node.cluster {
+        if let Some(cluster) = &self.cluster {
             if has_applied {
                 cluster.set_quorum(raft.member.membership());
             }
@@ -327,57 +327,57 @@ impl Metadata {
             Ok(()) => Ok(()),
             Err(MetadataRaftError::NodeStops) => Err(SubmitError::NodeStops),
             Err(error) => {
-                node.shutdown.fail(&error);
+                self.shutdown.fail(&error);
                 Err(SubmitError::NodeStops)
             }
         }
     }
 
-    async fn take_in(&self, node: &Node, applied: Applied) {
+    async fn take_in(&self, applied: Applied) {
         let Applied { image, change, .. } = applied;
-        let _taking = matches!(change, Change::Whole).then(|| Installing { node, began: Instant::now() });
+        let _taking = matches!(change, Change::Whole).then(|| Installing { snapshots: &self.metrics.snapshots, began: Instant::now() });
         if let Change::Records(records) = &change {
-            self.look_at_level(node, records);
+            self.look_at_level(records);
         }
-        if let Some(cluster) = &node.cluster {
+        if let Some(cluster) = &self.cluster {
             let has_brokers = |record: &Record| matches!(record, Record::Broker(_) | Record::UnregisterBroker(_));
             let is_changed = match &change {
                 Change::Records(records) => records.iter().any(has_brokers),
                 Change::Whole => true,
             };
             cluster.on_image(&image, is_changed);
-            if image.broker(node.config.node_id).is_some_and(|own| own.directory_id != node.directory_id) {
+            if image.broker(self.node_id).is_some_and(|own| own.directory_id != self.directory_id) {
                 // This directory is retired, and the node stops. It must not take the roles and the epoch of its successor.
                 return;
             }
             if !self.is_published.load(Ordering::Acquire) {
-                return self.take_in_first(node, cluster, image);
+                return self.take_in_first(cluster, image);
             }
         }
         match change {
             // A copy may lead anywhere, back as well.
-            Change::Records(records) if !self.follows => self.publish(node, image, &records).await,
-            _ => self.publish_whole(node, image),
+            Change::Records(records) if !self.follows => self.publish(image, &records).await,
+            _ => self.publish_whole(image),
         }
     }
 
-    fn look_at_level(&self, node: &Node, records: &[Record]) {
+    fn look_at_level(&self, records: &[Record]) {
         let Some(level) = records.iter().rev().find_map(Record::finalizes) else { return };
         info!("{CHRONIK_VERSION} is finalized at level {level}");
         if level < LevelRange::OURS.max {
             self.snapshots.want();
-            node.upkeep.wake();
+            self.maintenance.wake();
         }
     }
 
     /// Before this process has been registered the node shows nothing of what it knows, and leads nothing: an old image could
     /// make it lead, or delete partitions that were created since.
-    fn take_in_first(&self, node: &Node, cluster: &Cluster, image: Image) {
-        let own = image.broker(node.config.node_id).filter(|broker| broker.incarnation_id == cluster.incarnation_id);
+    fn take_in_first(&self, cluster: &Cluster, image: Image) {
+        let own = image.broker(self.node_id).filter(|broker| broker.incarnation_id == cluster.incarnation_id);
         let Some(epoch) = own.map(|broker| broker.epoch) else { return };
         self.broker_epoch.store(epoch, Ordering::Release);
         self.is_published.store(true, Ordering::Release);
-        self.publish_whole(node, image);
+        self.publish_whole(image);
         self.set_current();
         cluster.has_joined();
     }
@@ -391,26 +391,25 @@ impl Metadata {
 
 /// A leader's snapshot is being taken in.
 struct Installing<'a> {
-    node: &'a Node,
+    snapshots: &'a SnapshotMetrics,
     began: Instant,
 }
 
 impl Drop for Installing<'_> {
     fn drop(&mut self) {
-        let snapshots = &self.node.metrics.snapshots;
-        snapshots.installed.add(1);
-        snapshots.apply.observe(self.began.elapsed());
+        self.snapshots.installed.add(1);
+        self.snapshots.apply.observe(self.began.elapsed());
     }
 }
 
 /// A round of the Raft group that has begun and not ended. Whoever gives up here, by a panic or otherwise, leaves a node that
 /// knows something else than its log says: it must not go on.
 struct Unfinished<'a> {
-    node: &'a Node,
+    shutdown: &'a Shutdown,
 }
 
 impl Drop for Unfinished<'_> {
     fn drop(&mut self) {
-        self.node.shutdown.fail(&"a metadata change was written to the log but could not be applied; the next start applies it");
+        self.shutdown.fail(&"a metadata change was written to the log but could not be applied; the next start applies it");
     }
 }

@@ -1,13 +1,13 @@
 //! Producer ids that this node may hand out: a block at a time, so that the metadata log hears of one producer in a thousand
 //! (KIP-730).
 
+use chronik_runtime::reactor::Reactor;
 use chronik_state::ids::ProducerId;
 use chronik_state::metadata::ProducerIdBlock;
 use parking_lot::Mutex;
 use thiserror::Error;
 
 use super::{Metadata, SubmitError};
-use crate::kafka::net::reactor::Reactor;
 
 /// The rest of the block at hand. A restart forgets it: no id twice, some never.
 #[derive(Default)]
@@ -31,12 +31,12 @@ impl Metadata {
             if let Some(id) = self.producer_ids.take() {
                 return Ok(id);
             }
-            if let Some(cluster) = &reactor.node.cluster {
+            if let Some(cluster) = &self.cluster {
                 let block = cluster.allocate_producer_ids().await.map_err(|_| SubmitError::TimedOut)?;
                 *self.producer_ids.block.lock() = Some(block);
                 continue;
             }
-            let (broker, epoch) = (reactor.node.config.node_id, self.broker_epoch());
+            let (broker, epoch) = (self.node_id, self.broker_epoch());
             let block = self.submit(reactor, |controller| controller.allocate_producer_ids(broker, epoch)).await??;
             // Whoever asked at the same time may have brought a block too; what is left of it is forgotten.
             *self.producer_ids.block.lock() = Some(block);

@@ -1,295 +1,122 @@
-//! What the rest of the node does when the metadata has changed, in a fixed order: replicas, then the image, then who waits.
+//! Publishes a new image in a fixed order: replicas, then the image, then the tasks that wait for it.
 //!
-//! Replicas come first: whoever sees a partition in the image finds its log, and who leads it by the image leads it. When a topic
-//! goes, the image goes first for the same reason.
+//! Replicas come first, so that a reader that sees a partition in the image finds its log, in the role that the image says. When a
+//! topic is deleted, the image comes first for the same reason.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use chronik_runtime::config::Config;
-use chronik_runtime::ids::format_id;
+use chronik_runtime::metrics::Metrics;
 use chronik_runtime::turn::Turns;
-use chronik_state::ids::{LeaderEpoch, LogId, PartitionIndex, TopicId};
-use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
-use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, NO_LEADER, Record};
-use chronik_state::metadata::{self as state, Image, Topic, topic_name};
-use chronik_state::partition::leader::AgreedPartition;
-use chronik_state::tier::TierRecord;
-use tracing::{error, info};
+use chronik_state::ids::BrokerId;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::record::Record;
+use futures_util::future::LocalBoxFuture;
 
 use super::{LoadError, Metadata, changes};
-use crate::coordinator::groups;
-use crate::node::Node;
-use crate::replica::cleaner;
-use crate::replica::partition::append::log_config;
-use crate::replica::partition::{Assignment, Partition};
-use crate::replica::tier::Tiered;
+
+/// Applies committed metadata to the rest of the node, as Kafka's `MetadataPublisher` does.
+///
+/// The metadata's Raft member waits during each call, so no call may submit a change. An error stops the node.
+pub(crate) trait MetadataPublisher: Send + Sync {
+    /// Applies `records` before readers see `image`, their result. Long work calls `turns`, which serves other tasks.
+    fn before_delta<'a>(
+        &'a self,
+        image: &'a Image,
+        records: &'a [Record],
+        turns: &'a mut Turns,
+    ) -> LocalBoxFuture<'a, Result<(), LoadError>>;
+
+    /// Removes what `records` have deleted from the image `before`, once readers see the new image.
+    fn after_delta<'a>(
+        &'a self,
+        before: &'a Image,
+        records: &'a [Record],
+        turns: &'a mut Turns,
+    ) -> LocalBoxFuture<'a, ()>;
+
+    /// Is called before readers see `image`, which replaces the whole metadata.
+    fn before_snapshot(&self, image: &Image);
+
+    /// Applies the whole of `image`, which readers see already: at the start, and for each snapshot.
+    fn load(&self, image: &Image) -> Result<(), LoadError>;
+
+    /// Is called after [`MetadataPublisher::load`] for a snapshot, with the image that it replaced.
+    fn after_snapshot(&self, before: &Image, image: &Image);
+}
 
 impl Metadata {
-    /// At a start, once this process is registered: opens what this node holds, each in its role, and lets go of what the metadata no
-    /// longer knows.
-    pub(crate) fn take_lead(&self, node: &Node) -> Result<(), LoadError> {
-        let image = self.image();
-        node.storage.allow_references(image.allows_references());
-        node.replication.on_brokers(node.config.node_id, &image);
-        node.replication.on_configs(&node.config, &image);
-        crate::kafka::quota::on_image(node, &image);
-        apply_broker_configs(node, &image);
-        let is_held = |id: &LogId| image.partition(id.topic, id.partition).is_some_and(|partition| partition.replicas.contains(&node.config.node_id));
-        node.partitions.ids().iter().filter(|id| !is_held(id)).for_each(|id| remove_partition(node, id.topic, id.partition));
-        // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
-        node.storage.retain(|id| id == LogId::METADATA || is_held(&id))?;
-        for topic in image.topics() {
-            let settings = Arc::new(topic_settings(node, &image, &topic.configs));
-            for (index, partition) in topic.partitions.iter() {
-                if partition.replicas.contains(&node.config.node_id) {
-                    let id = LogId { topic: topic.id, partition: *index };
-                    // Held already, where a snapshot took the place of what was known: its settings may be others now.
-                    node.partitions.partition(id).into_iter().for_each(|held| held.configure(Arc::clone(&settings)));
-                    assign(node, &image, id, partition, &settings)?;
-                    if topic_name::is_internal(&topic.name) {
-                        groups::on_role(node, id);
-                    }
-                }
-            }
-        }
-        cleaner::on_change(node);
+    /// Sets the publisher, once, before the first change. It is weak because the parts behind it hold the metadata.
+    pub(crate) fn set_publisher(&self, publisher: Weak<dyn MetadataPublisher>) {
+        assert!(self.publisher.set(publisher).is_ok(), "the metadata has one publisher");
+    }
+
+    fn publisher(&self) -> Option<Arc<dyn MetadataPublisher>> {
+        self.publisher.get()?.upgrade()
+    }
+
+    /// Ends the start, before any thread runs. A single node publishes its image. A member of a cluster only notes the
+    /// addresses of the other members: it publishes nothing before it has registered.
+    pub(crate) fn start(&self) -> Result<(), LoadError> {
+        let Some(cluster) = &self.cluster else { return self.load_publisher(&self.image()) };
+        let raft = self.raft.try_lock().expect("nothing runs yet");
+        cluster.set_quorum(raft.member.membership());
+        cluster.on_image(raft.applied(), true);
         Ok(())
     }
 
-    /// A snapshot took the place of all that was known.
-    pub(super) fn publish_whole(&self, node: &Node, image: Image) {
-        crate::kafka::dispatch::authorize::follow_stored_acls(node, &image);
-        let image = Arc::new(image);
-        let before = self.image.swap(Arc::clone(&image));
-        self.published.send_replace(());
-        if let Err(error) = self.take_lead(node) {
-            return node.shutdown.fail(&error);
-        }
-        let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
-        gone.for_each(|topic| node.coordinator.on_topic_deleted(node, &image, topic));
+    fn load_publisher(&self, image: &Image) -> Result<(), LoadError> {
+        self.storage.allow_references(image.allows_references());
+        self.publisher().map_or(Ok(()), |publisher| publisher.load(image))
     }
 
-    /// Takes over the defaults of topics from a changed configuration file, while no change of the metadata is under way.
-    pub(crate) async fn reconfigure(&self, node: &Node, config: &Config) {
-        let _no_change = self.quiet().await;
-        if node.live.replace(config) {
-            let image = self.image();
-            image.topics().for_each(|topic| configure_topic(node, &image, &topic.name));
-            cleaner::on_change(node);
-        }
-    }
-
-    /// Other connections of the thread are served meanwhile: one decision may create or delete thousands of partitions.
-    pub(crate) async fn publish(&self, node: &Node, image: Image, records: &[Record]) {
-        let (mut settings, mut turns) = (LastSettings::default(), Turns::default());
-        for record in records {
-            if let Err(fatal) = replica_changed(node, &image, record, &mut settings) {
-                return node.shutdown.fail(&fatal);
-            }
-            turns.step().await;
-        }
-        crate::kafka::quota::on_records(node, &image, records);
-        crate::kafka::dispatch::authorize::follow_stored_acls(node, &image);
-        if records.iter().any(|record| matches!(record, Record::Config(config) if config.resource.kind == ConfigResourceKind::Broker)) {
-            apply_broker_configs(node, &image);
+    /// Publishes an image that replaces the whole metadata.
+    pub(super) fn publish_whole(&self, image: Image) {
+        let publisher = self.publisher();
+        if let Some(publisher) = &publisher {
+            publisher.before_snapshot(&image);
         }
         let image = Arc::new(image);
         let before = self.image.swap(Arc::clone(&image));
         self.published.send_replace(());
-        node.storage.allow_references(image.allows_references());
-        count_changes(node, &before, records);
+        if let Err(error) = self.load_publisher(&image) {
+            return self.shutdown.fail(&error);
+        }
+        if let Some(publisher) = &publisher {
+            publisher.after_snapshot(&before, &image);
+        }
+    }
+
+    /// Publishes `image`, the result of `records`. The thread serves other connections meanwhile: one decision may create or
+    /// delete thousands of partitions.
+    pub(crate) async fn publish(&self, image: Image, records: &[Record]) {
+        let (publisher, mut turns) = (self.publisher(), Turns::default());
+        if let Some(publisher) = &publisher
+            && let Err(fatal) = publisher.before_delta(&image, records, &mut turns).await
+        {
+            return self.shutdown.fail(&fatal);
+        }
+        let image = Arc::new(image);
+        let before = self.image.swap(Arc::clone(&image));
+        self.published.send_replace(());
+        self.storage.allow_references(image.allows_references());
+        count_changes(&self.metrics, self.node_id, &before, records);
         changes::tell(&before, &image, records);
-        for record in records {
-            if let Record::RemoveTopic(removed) = record
-                && let Some(topic) = before.topic_by_id(removed.topic_id)
-            {
-                remove_topic(node, &before, topic, &mut turns).await;
-            }
+        if let Some(publisher) = &publisher {
+            publisher.after_delta(&before, records, &mut turns).await;
         }
-        cleaner::on_change(node);
     }
-}
-
-fn apply_broker_configs(node: &Node, image: &Image) {
-    node.dynamic.replace(node.live.load().layers(image, &node.config.node_id.to_string()));
 }
 
 /// What became of partitions that this node leads by now.
-fn count_changes(node: &Node, before: &Image, records: &[Record]) {
+fn count_changes(metrics: &Metrics, node_id: BrokerId, before: &Image, records: &[Record]) {
     for record in records {
         let Record::PartitionChange(change) = record else { continue };
         let Some(known) = before.partition(change.topic_id, change.partition) else { continue };
-        if change.leader != node.config.node_id {
+        if change.leader != node_id {
             continue;
         }
-        let metrics = &node.metrics;
         metrics.leader_changes.add(u64::from(known.leader_epoch != change.leader_epoch));
         metrics.isr_shrinks.add(u64::from(change.in_sync.len() < known.in_sync.len()));
         metrics.isr_expands.add(u64::from(change.in_sync.len() > known.in_sync.len()));
     }
-}
-
-/// The settings of the topic that was asked for last: all partitions of a new topic share them.
-#[derive(Default)]
-struct LastSettings(Option<(TopicId, Arc<TopicSettings>)>);
-
-impl LastSettings {
-    fn of(&mut self, topic: &Topic, resolve: impl FnOnce() -> TopicSettings) -> &Arc<TopicSettings> {
-        if self.0.as_ref().is_none_or(|(id, _)| *id != topic.id) {
-            self.0 = Some((topic.id, Arc::new(resolve())));
-        }
-        &self.0.as_ref().expect("just set").1
-    }
-}
-
-fn replica_changed(
-    node: &Node,
-    image: &Image,
-    record: &Record,
-    last: &mut LastSettings,
-) -> Result<(), LoadError> {
-    let (topic_id, index) = match record {
-        Record::Partition(record) => (record.topic_id, record.partition),
-        Record::PartitionChange(record) => (record.topic_id, record.partition),
-        Record::Config(record) => {
-            configure(node, image, &record.resource);
-            return Ok(());
-        }
-        Record::Tier(record) => {
-            tier_changed(node, image, record);
-            return Ok(());
-        }
-        Record::Rebalance(_) => {
-            node.replication.on_configs(&node.config, image);
-            return Ok(());
-        }
-        Record::Broker(_) | Record::UnregisterBroker(_) | Record::Succession(_) => {
-            node.replication.on_configs(&node.config, image);
-            node.replication.on_brokers(node.config.node_id, image);
-            return Ok(());
-        }
-        _ => return Ok(()),
-    };
-    let Some((topic, partition)) = image.topic_by_id(topic_id).zip(image.partition(topic_id, index)) else {
-        // Created and removed in one decision.
-        return Ok(());
-    };
-    if partition.replicas.contains(&node.config.node_id) {
-        let settings = last.of(topic, || topic_settings(node, image, &topic.configs));
-        let id = LogId { topic: topic_id, partition: index };
-        assign(node, image, id, partition, settings)?;
-        if topic_name::is_internal(&topic.name) {
-            groups::on_role(node, id);
-        }
-    } else if node.partitions.partition(LogId { topic: topic_id, partition: index }).is_some() {
-        info!(topic = %topic.name, partition = index, "replica removed from this node: the partition was reassigned");
-        remove_partition(node, topic_id, index);
-    }
-    Ok(())
-}
-
-fn tier_changed(node: &Node, image: &Image, record: &TierRecord) {
-    let update = |id| node.partitions.partition(id).into_iter().for_each(|held| held.set_tiered(Tiered::of(node, image, id)));
-    match *record {
-        TierRecord::Segment { log, .. } | TierRecord::Start { log, .. } => update(log),
-        TierRecord::Topic { topic, .. } => {
-            let partitions = image.topic_by_id(topic).into_iter().flat_map(|topic| topic.partitions.iter());
-            partitions.for_each(|(index, _)| update(LogId { topic, partition: *index }));
-        }
-        TierRecord::Root(_) => {}
-    }
-}
-
-/// Takes the role that the metadata says, or goes on in it by what is agreed now.
-fn assign(
-    node: &Node,
-    image: &Image,
-    id: LogId,
-    partition: &state::Partition,
-    settings: &Arc<TopicSettings>,
-) -> Result<(), LoadError> {
-    let held = match node.partitions.partition(id) {
-        Some(held) => held,
-        None => {
-            let log = node.storage.create(id, log_config(settings))?;
-            let held = Partition::open(id, log, Arc::clone(settings));
-            node.partitions.insert(Arc::clone(&held));
-            held
-        }
-    };
-    if partition.replicas.len() > 1 {
-        node.replication.add(&held);
-    }
-    let broker_id = node.config.node_id;
-    // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
-    let leader = if node.config.follows() && partition.leader == broker_id { NO_LEADER } else { partition.leader };
-    // Before the role, which depends on it.
-    held.set_tiered(Tiered::of(node, image, id));
-    let was_replicated = held.is_replicated();
-    // A configured leader is chosen by an operator, who gives up the records that it lacks.
-    let notes_losses = image.is_level_6() && node.cluster.is_some();
-    held.assign(Assignment {
-        broker_id,
-        broker_epoch: image.broker(broker_id).map_or(-1, |broker| broker.epoch),
-        leader,
-        agreed: AgreedPartition::of(partition, image),
-        unclean_epoch: if notes_losses { partition.unclean_epoch } else { LeaderEpoch::MAX },
-        shared: &node.replication.shared,
-    });
-    // Below the minimum, producers wait for the new replica.
-    let is_throttled = || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
-    held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
-    if held.is_replicated() && !was_replicated {
-        // How long a follower may lag is known only now.
-        held.configure(Arc::clone(settings));
-    }
-    Ok(())
-}
-
-/// What a broker's configs say holds for every topic that does not say otherwise.
-fn configure(node: &Node, image: &Image, resource: &ConfigResource) {
-    match resource.kind {
-        ConfigResourceKind::Topic => configure_topic(node, image, &resource.name),
-        ConfigResourceKind::Broker => {
-            node.replication.on_configs(&node.config, image);
-            image.topics().for_each(|topic| configure_topic(node, image, &topic.name));
-        }
-        // Read from the image with each request.
-        ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => {}
-    }
-}
-
-fn configure_topic(node: &Node, image: &Image, name: &str) {
-    let Some(topic) = image.topic(name) else { return };
-    let settings = Arc::new(topic_settings(node, image, &topic.configs));
-    for index in topic.partitions.iter().map(|(index, _)| *index) {
-        if let Some(partition) = node.partitions.partition(LogId { topic: topic.id, partition: index }) {
-            partition.configure(Arc::clone(&settings));
-        }
-    }
-}
-
-async fn remove_topic(node: &Node, image: &Image, topic: &Topic, turns: &mut Turns) {
-    for (index, _) in topic.partitions.iter() {
-        remove_partition(node, topic.id, *index);
-        turns.step().await;
-    }
-    node.coordinator.on_topic_deleted(node, image, topic);
-    info!(name = %topic.name, id = format_id(topic.id.0), "topic deleted");
-}
-
-/// This node holds no replica of the partition any more.
-fn remove_partition(node: &Node, topic: TopicId, partition: PartitionIndex) {
-    let Some(partition) = node.partitions.remove(LogId { topic, partition }) else { return };
-    node.replication.remove(partition.id);
-    partition.retire();
-    groups::on_role(node, partition.id);
-    if let Err(error) = node.storage.delete(partition.id) {
-        error!(partition = %partition.id, "the files of a removed replica could not be deleted: {error}");
-    }
-}
-
-/// What holds for a topic: its own configs, then the brokers' dynamic ones, then the node's, then the defaults.
-fn topic_settings(node: &Node, image: &Image, configs: &ConfigMap) -> TopicSettings {
-    TopicSettings::resolve(configs, node.live.load().layers(image, &node.config.node_id.to_string()))
 }

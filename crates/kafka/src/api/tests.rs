@@ -45,7 +45,7 @@ fn others_are_served_during_a_request_over_many_partitions() {
         // No request after this one waits for a commit: others would have their turns by that.
         assert!(reactor.until(position.unwrap()).await.is_ok());
         let (image, node) = (reactor.node.metadata.image(), &reactor.node);
-        let turns = turns_of_others(node.metadata.publish(node, (*image).clone(), &image.to_records())).await;
+        let turns = turns_of_others(node.metadata.publish((*image).clone(), &image.to_records())).await;
         assert!(turns >= TURNS, "CreateTopics");
         OFFSETS.ensure(reactor).await.unwrap();
         // Reads the groups, which also gives way to others.

@@ -155,7 +155,7 @@ impl Observer {
     pub async fn reconfigure(&self, config: &Config) -> bool {
         let Some(node) = self.node() else { return false };
         node.security.reconfigure(config);
-        node.metadata.reconfigure(&node, config).await;
+        crate::wiring::publisher::reconfigure(&node, config).await;
         // Before that, the node may not have its ACLs, and its start is about to review the protections.
         if *self.shared.phase.lock() == Phase::Serving {
             crate::kafka::security::protections::review(&node);

@@ -404,6 +404,6 @@ impl Drop for Running {
 
 /// No other task runs on this thread.
 fn publish(node: &Node, image: Image, records: &[Record]) {
-    let mut publishing = pin!(node.metadata.publish(node, image, records));
+    let mut publishing = pin!(node.metadata.publish(image, records));
     while publishing.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {}
 }

@@ -1,0 +1,148 @@
+//! Builds the metadata of a single node on the runtime alone, for the tests of this layer and of those above it.
+
+use std::convert::Infallible;
+use std::path::Path;
+use std::sync::Arc;
+
+use chronik_consensus::Message;
+use chronik_log::disk::RealDisk;
+use chronik_log::{Identity, Storage, StorageOptions};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::ids::{random_id, readable_id};
+use chronik_runtime::live::Live;
+use chronik_runtime::maintenance::MaintenanceWaker;
+use chronik_runtime::metrics::Metrics;
+use chronik_runtime::reactor::{CommitQueue, Reactor};
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::thread::event_loop;
+use chronik_state::ids::TopicId;
+use chronik_state::metadata::{CreatableTopic, CreateTopics};
+use tokio::sync::mpsc;
+
+use crate::controller::cluster::Cluster;
+use crate::controller::metadata::{LoadError, Metadata, MetadataHandles, directory_id};
+
+/// The storage, the runtime's handles and the metadata of one node.
+///
+/// A test of a higher layer builds its parts from these, then calls [`Metadata::set_publisher`] and [`Metadata::start`].
+pub(crate) struct MetadataFixture {
+    pub(crate) config: Arc<Config>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) live: Arc<Live>,
+    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) maintenance: Arc<MaintenanceWaker>,
+    pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) cluster_id: String,
+    pub(crate) directory_id: [u8; 16],
+}
+
+/// Returns the configuration of a single node with one reactor.
+pub(crate) fn config(data_dir: &Path) -> Config {
+    let listen = vec![([127, 0, 0, 1], 0).into()];
+    Config { data_dir: data_dir.to_owned(), listen, reactors: 1, ..Config::default() }
+}
+
+impl MetadataFixture {
+    /// Opens a single node with one reactor on `data_dir`, which is empty or was opened before.
+    pub(crate) fn open(data_dir: &Path) -> Self {
+        Self::with_config(config(data_dir), 1).expect("the metadata loads")
+    }
+
+    /// Opens the data directory of `config`, with commit signals for `threads` reactors.
+    pub(crate) fn with_config(config: Config, threads: usize) -> Result<Self, LoadError> {
+        let (identity, storage) = open_directory(&config);
+        Self::load(config, threads, storage, &identity, mpsc::unbounded_channel().0, |_| None)
+    }
+
+    pub(super) fn load(
+        config: Config,
+        threads: usize,
+        storage: Arc<Storage>,
+        identity: &Identity,
+        outbox: mpsc::UnboundedSender<Message>,
+        cluster: impl FnOnce(&Metadata) -> Option<Arc<Cluster>>,
+    ) -> Result<Self, LoadError> {
+        let settings = Settings::parse(&config.kafka).expect("the settings are valid");
+        let (maintenance, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(threads)));
+        let shutdown = Arc::new(Shutdown::new(Arc::clone(&maintenance)));
+        let handles = MetadataHandles {
+            config: &config,
+            settings: &settings,
+            storage: &storage,
+            shutdown: &shutdown,
+            metrics: &metrics,
+            maintenance: &maintenance,
+        };
+        let metadata = Metadata::load(handles, identity, &identity.cluster_id, outbox)?;
+        let cluster = cluster(&metadata);
+        Ok(MetadataFixture {
+            commit: GroupCommit::new(
+                Arc::clone(&storage),
+                Arc::clone(&shutdown),
+                Arc::clone(&metrics),
+                Arc::clone(&maintenance),
+            ),
+            live: Arc::new(Live::new(&config)),
+            dynamic: Arc::new(Dynamic::new(&config)),
+            config: Arc::new(config),
+            settings: Arc::new(settings),
+            storage,
+            shutdown,
+            metrics,
+            maintenance,
+            metadata: Arc::new(metadata.in_cluster(cluster)),
+            cluster_id: identity.cluster_id.clone(),
+            directory_id: directory_id(&identity.directory_id),
+        })
+    }
+
+    /// Runs `test` on the first reactor, which appends to no partition.
+    pub(crate) fn run(&self, test: impl AsyncFnOnce(&Reactor)) {
+        event_loop().expect("an event loop").block_on(async {
+            let queue = CommitQueue::<Infallible>::new(Arc::clone(&self.commit), 0);
+            queue.spawn_commit_task();
+            test(&queue).await;
+        });
+    }
+}
+
+/// Formats a new data directory, and opens its storage.
+pub(super) fn open_directory(config: &Config) -> (Identity, Arc<Storage>) {
+    let found = Identity::read(&RealDisk, &config.data_dir, config.node_id).expect("node.properties can be read");
+    let options =
+        StorageOptions { disk_reserve_bytes: config.disk_reserve_bytes, ..StorageOptions::new(&config.data_dir) };
+    let (storage, _) = Storage::open(Arc::new(RealDisk), options, now_ms()).expect("the storage opens");
+    let identity = found.unwrap_or_else(|| {
+        let founded_alone = config.cluster.is_none();
+        let cluster_id = if founded_alone { readable_id() } else { String::new() };
+        let fresh = Identity { cluster_id, node_id: config.node_id, directory_id: readable_id(), founded_alone };
+        fresh.format(storage.disk(), &config.data_dir, true).expect("the directory is empty");
+        fresh
+    });
+    (identity, storage)
+}
+
+/// Creates a topic with one replica of each partition.
+pub(crate) async fn create_topic(metadata: &Metadata, reactor: &Reactor, name: &str, partitions: i32) -> TopicId {
+    let topic_id = TopicId(random_id());
+    let topic = CreatableTopic {
+        name: name.to_owned(),
+        topic_id,
+        partitions,
+        replication_factor: 1,
+        assignments: Vec::new(),
+        configs: Vec::new(),
+    };
+    let command = CreateTopics { topics: vec![topic], validate_only: false };
+    let created = metadata.submit(reactor, |controller| controller.create_topics(&command)).await;
+    assert!(matches!(created.as_deref(), Ok([Ok(_)])), "{created:?}");
+    topic_id
+}

@@ -1,0 +1,3 @@
+//! Implements the traits through which a lower layer calls a higher one.
+
+pub(crate) mod publisher;

@@ -1,0 +1,88 @@
+//! Applies committed metadata to the replicas, coordinators, quotas and ACLs, in a fixed order.
+
+use chronik_runtime::config::Config;
+use chronik_runtime::ids::format_id;
+use chronik_runtime::turn::Turns;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::record::{ConfigResourceKind, Record};
+use futures_util::future::LocalBoxFuture;
+use tracing::info;
+
+use crate::controller::metadata::{LoadError, MetadataPublisher};
+use crate::node::Node;
+use crate::replica::{cleaner, roles};
+
+impl MetadataPublisher for Node {
+    fn before_delta<'a>(
+        &'a self,
+        image: &'a Image,
+        records: &'a [Record],
+        turns: &'a mut Turns,
+    ) -> LocalBoxFuture<'a, Result<(), LoadError>> {
+        Box::pin(async move {
+            roles::apply(self, image, records, turns).await?;
+            crate::kafka::quota::on_records(self, image, records);
+            crate::kafka::dispatch::authorize::follow_stored_acls(self, image);
+            if records.iter().any(is_broker_config) {
+                apply_broker_configs(self, image);
+            }
+            Ok(())
+        })
+    }
+
+    fn after_delta<'a>(
+        &'a self,
+        before: &'a Image,
+        records: &'a [Record],
+        turns: &'a mut Turns,
+    ) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            for record in records {
+                if let Record::RemoveTopic(removed) = record
+                    && let Some(topic) = before.topic_by_id(removed.topic_id)
+                {
+                    roles::remove_topic(self, topic, turns).await;
+                    self.coordinator.on_topic_deleted(self, before, topic);
+                    info!(name = %topic.name, id = format_id(topic.id.0), "topic deleted");
+                }
+            }
+            cleaner::on_change(self);
+        })
+    }
+
+    fn before_snapshot(&self, image: &Image) {
+        crate::kafka::dispatch::authorize::follow_stored_acls(self, image);
+    }
+
+    fn load(&self, image: &Image) -> Result<(), LoadError> {
+        self.replication.on_brokers(self.config.node_id, image);
+        self.replication.on_configs(&self.config, image);
+        crate::kafka::quota::on_image(self, image);
+        apply_broker_configs(self, image);
+        roles::load(self, image)?;
+        cleaner::on_change(self);
+        Ok(())
+    }
+
+    fn after_snapshot(&self, before: &Image, image: &Image) {
+        let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
+        gone.for_each(|topic| self.coordinator.on_topic_deleted(self, image, topic));
+    }
+}
+
+/// Takes over the defaults of topics from a changed configuration file, while no change of the metadata is under way.
+pub(crate) async fn reconfigure(node: &Node, config: &Config) {
+    let _no_change = node.metadata.quiet().await;
+    if node.live.replace(config) {
+        roles::configure_all(node, &node.metadata.image());
+        cleaner::on_change(node);
+    }
+}
+
+fn is_broker_config(record: &Record) -> bool {
+    matches!(record, Record::Config(config) if config.resource.kind == ConfigResourceKind::Broker)
+}
+
+fn apply_broker_configs(node: &Node, image: &Image) {
+    node.dynamic.replace(node.live.load().layers(image, &node.config.node_id.to_string()));
+}
