@@ -9,12 +9,11 @@ from harness import checker
 from harness.context import equal, eventually
 from harness.flow import read_all, verdict
 from harness.outside import FranzGo, Java, JavaReader
-from harness.registry import breadth, case
+from harness.registry import case
 
 PARTITIONS = 3
 
 
-@breadth
 @case(nodes=3, timeout_s=400)
 def java_franz_go_and_kafka_python(cx):
     """Each fills a topic of its own while a node is killed and another one is restarted; Java reads while it writes."""

@@ -84,7 +84,6 @@ def partitions_move_under_load(cx):
         verdict(disk.compare(logs))
 
 
-@breadth
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def a_move_is_called_off(cx):
     """It waits for a node that is down, and another client's tool calls it off."""

@@ -68,7 +68,6 @@ def tiering_on_one_node(cx):
     equal(store.in_flight_max, CONCURRENCY)
 
 
-@breadth
 @case(fresh=True, only_chronik=True, timeout_s=240)
 def backups_of_small_partitions(cx):
     store, topic = S3(cx), cx.topic(PARTITIONS)
