@@ -153,13 +153,12 @@ fn rounds(arguments: &[String]) -> Result<(RoundsOptions, Vec<String>)> {
 
 /// Runs the selected parts, and ends with their seconds and the summary of the cases, also after a failure.
 fn execute(options: &Options, environment: Environment) -> Result<()> {
-    let began = Instant::now();
-    let parts = options.parts();
-    if parts.conformance { toolchain::require_for_suites()? } else { toolchain::require()? }
     if options.list {
         print!("{}", ask_runner(options, &environment, "--list")?);
         return Ok(());
     }
+    let (began, parts) = (Instant::now(), options.parts());
+    if parts.conformance { toolchain::require_for_suites()? } else { toolchain::require()? }
     // One for each process, since runs may share the cache.
     let summary = cache().join(format!("summary-{}.txt", std::process::id()));
     let outcome = run_parts(options, &parts, environment, &summary);
@@ -175,17 +174,19 @@ fn execute(options: &Options, environment: Environment) -> Result<()> {
 }
 
 fn run_parts(options: &Options, parts: &Parts, mut environment: Environment, summary: &Path) -> Result<()> {
-    let (server, clients) = thread::scope(|scope| {
+    let (compiled, clients) = thread::scope(|scope| {
         let clients = scope.spawn(|| if parts.cases { prepare::clients() } else { Ok(Environment::new()) });
         (compile(options, parts), clients.join().expect("preparing the clients does not panic"))
     });
-    let server = server?;
+    compiled?;
     environment.extend(clients?);
     if parts.unit {
         let seeds = options.has_breadth().then_some((ALL_SEEDS, "1"));
         process::run("unit tests", cargo_test().envs(seeds))?;
     }
-    if let Some(server) = server {
+    if parts.cases {
+        // After the unit tests, since `cargo test` may put a program of its own at the same path.
+        let server = server(options)?;
         for tool in ask_runner(options, &environment, "--needs")?.split_whitespace() {
             environment.push(prepare::tool(tool, &server)?);
         }
@@ -197,15 +198,21 @@ fn run_parts(options: &Options, parts: &Parts, mut environment: Environment, sum
     if parts.conformance { conformance::subset() } else { Ok(()) }
 }
 
-/// Runs the static checks, which are the quickest to fail, and compiles. Returns the server if cases need one.
-fn compile(options: &Options, parts: &Parts) -> Result<Option<PathBuf>> {
+/// Runs the static checks, which are the quickest to fail, and compiles.
+fn compile(options: &Options, parts: &Parts) -> Result<()> {
     if parts.unit {
         process::timed("tidy", tidy::run)?;
         lint::format(&[])?;
         conformance::check()?;
         process::run("compiling the tests with clippy", cargo_test().arg("--no-run"))?;
+    } else if parts.cases {
+        server(options)?;
     }
-    parts.cases.then(if options.shipped { prepare::shipped_server } else { prepare::server }).transpose()
+    Ok(())
+}
+
+fn server(options: &Options) -> Result<PathBuf> {
+    if options.shipped { prepare::shipped_server() } else { prepare::server() }
 }
 
 fn cargo_test() -> Command {
