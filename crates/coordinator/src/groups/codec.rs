@@ -9,29 +9,17 @@
 //! group coordinator.
 
 mod consumer;
-pub(crate) mod fields;
 mod share;
 mod streams;
 
 use chronik_state::group::{GroupRecord, GroupValue, MemberValue, OffsetValue};
 use chronik_state::ids::TopicId;
-use fields::{Reader, Writer};
-use thiserror::Error;
+
+use crate::coordinator::fields::{CodecError, Reader, Writer};
 
 const OFFSET_KEY_VERSIONS: std::ops::RangeInclusive<i16> = 0..=1;
 const GROUP_KEY_VERSION: i16 = 2;
 const FLEXIBLE_VERSION: i16 = 4;
-
-/// Why a record of the topic cannot be read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub(crate) enum CodecError {
-    #[error("the record has no key")]
-    NoKey,
-    #[error("the value has the unknown version {0}")]
-    ValueVersion(i16),
-    #[error("the record ends within a field, or contains an invalid value")]
-    Malformed,
-}
 
 /// What a record of the topic says.
 #[derive(Debug, PartialEq, Eq)]

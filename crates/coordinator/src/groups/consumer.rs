@@ -11,8 +11,8 @@ use chronik_state::group::{GroupError, Groups, Refusal};
 use chronik_state::metadata::{GROUP_VERSION, Image};
 use tokio::sync::Semaphore;
 
-use super::Shard;
 use crate::coordinator::pattern::Pattern;
+use crate::coordinator::runtime::Shard;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 

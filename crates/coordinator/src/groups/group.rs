@@ -14,7 +14,8 @@ use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Image;
 
 use super::codec::{self, Found};
-use super::{InternalTopic, LoadError, Machine, OFFSETS, Output, Runtime, Shard};
+use crate::coordinator::internal_topic::{InternalTopic, OFFSETS};
+use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime, Shard};
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::replica::partition::append::Refused;

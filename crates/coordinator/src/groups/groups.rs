@@ -12,7 +12,8 @@ use chronik_state::metadata::{Image, Topic};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{OFFSETS, Runtime, Shard};
+use crate::coordinator::internal_topic::OFFSETS;
+use crate::coordinator::runtime::{Runtime, Shard};
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 

@@ -4,13 +4,8 @@
 
 pub(crate) mod codec;
 pub(crate) mod consumer;
-mod fresh;
 mod group;
 pub(crate) mod groups;
-mod internal_topic;
-mod machine;
-pub(crate) mod runtime;
-mod shard;
 #[cfg(test)]
 mod tests;
 mod transactional;
@@ -22,10 +17,6 @@ use chronik_state::ids::LogId;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 pub(crate) use groups::Coordinator;
-pub(crate) use internal_topic::*;
-pub(crate) use machine::{LoadError, Machine};
-pub(crate) use runtime::Runtime;
-pub(crate) use shard::{Output, Shard};
 
 /// Runs the background work of all coordinators for as long as the node runs.
 pub(crate) async fn run(reactor: Rc<Reactor>) {

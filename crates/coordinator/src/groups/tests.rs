@@ -17,8 +17,8 @@ use chronik_state::metadata::{
 use chronik_state::partition::leader::AgreedPartition;
 use chronik_wire::ErrorCode;
 
-use super::runtime::partition_of;
-use super::{OFFSETS, Shard};
+use crate::coordinator::internal_topic::{OFFSETS, partition_of};
+use crate::coordinator::runtime::Shard;
 use crate::kafka::net::reactor::Reactor;
 use crate::replica::partition::{Assignment, Partition};
 use crate::{metrics, testing};

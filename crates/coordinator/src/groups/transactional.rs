@@ -10,7 +10,8 @@ use chronik_state::partition::producers::Marker;
 use chronik_state::transaction::Producer;
 use chronik_wire::ErrorCode;
 
-use super::{Coordinator, OFFSETS, group};
+use crate::coordinator::groups::{Coordinator, group};
+use crate::coordinator::internal_topic::OFFSETS;
 use crate::coordinator::transaction::verify::add_or_verify;
 use crate::kafka::dispatch::errors::{self, Failure};
 use crate::kafka::net::reactor::Reactor;

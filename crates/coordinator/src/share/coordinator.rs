@@ -18,7 +18,8 @@ use chronik_wire::ErrorCode;
 
 use super::codec;
 use crate::controller::cluster::share_state;
-use crate::coordinator::groups::{InternalTopic, LoadError, Machine, Output, Runtime, SHARE_STATE, Shard};
+use crate::coordinator::internal_topic::{InternalTopic, SHARE_STATE};
+use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime, Shard};
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 

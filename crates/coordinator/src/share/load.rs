@@ -17,7 +17,7 @@ use super::coordinator::{self, Query};
 use super::find_led;
 use super::group::{LedShare, LocalGroup};
 use crate::controller::cluster::peer_request;
-use crate::coordinator::groups::OFFSETS;
+use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::replica::partition::Partition;

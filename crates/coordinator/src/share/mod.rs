@@ -20,7 +20,7 @@ use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::coordinator::groups::Runtime;
+use crate::coordinator::runtime::Runtime;
 use crate::kafka::dispatch::errors::Failure;
 use crate::node::Node;
 use crate::replica::partition::Partition;

@@ -16,7 +16,8 @@ use chronik_state::transaction::{
 use tokio::sync::watch;
 
 use super::{codec, markers};
-use crate::coordinator::groups::{InternalTopic, LoadError, Machine, Output, Runtime, TRANSACTIONS};
+use crate::coordinator::internal_topic::{InternalTopic, TRANSACTIONS};
+use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime};
 use crate::node::Node;
 use crate::replica::partition::append::Refused;
 

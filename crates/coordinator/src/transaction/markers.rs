@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 
 use super::TransactionMachine;
 use crate::controller::cluster::peer_request;
-use crate::coordinator::groups::Shard;
+use crate::coordinator::runtime::Shard;
 use crate::kafka::net::reactor::Reactor;
 
 /// The version of WriteTxnMarkers that names the transaction version (KIP-1228).

@@ -9,7 +9,7 @@ use chronik_wire::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTo
 use chronik_wire::{ErrorCode, message};
 
 use crate::controller::cluster::peer_request;
-use crate::coordinator::groups::TRANSACTIONS;
+use crate::coordinator::internal_topic::TRANSACTIONS;
 use crate::kafka::net::reactor::Reactor;
 
 const VERSION: i16 = 5;

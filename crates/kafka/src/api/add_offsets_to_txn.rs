@@ -5,7 +5,7 @@ use chronik_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use chronik_wire::{ErrorCode, message};
 
 use super::txn_offset_commit::check_access;
-use crate::coordinator::groups::OFFSETS;
+use crate::coordinator::internal_topic::OFFSETS;
 use crate::coordinator::transaction;
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request};

@@ -15,7 +15,7 @@ use chronik_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers;
-use crate::coordinator::groups::InternalTopic;
+use crate::coordinator::internal_topic::InternalTopic;
 use crate::kafka::dispatch::authorize::{Operation, Resource};
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};

@@ -23,7 +23,7 @@ use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
 use crate::controller::cluster::forward::create_topics;
-use crate::coordinator::groups::InternalTopic;
+use crate::coordinator::internal_topic::InternalTopic;
 use crate::kafka::dispatch::authorize::{Access, NOT_ASKED, Operation, Resource};
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request};

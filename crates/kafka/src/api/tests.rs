@@ -17,7 +17,7 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{encode_request, message};
 
-use crate::coordinator::groups::OFFSETS;
+use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::api::produce::{self, Produced};
 use crate::kafka::dispatch;
 use crate::kafka::net::reactor::Reactor;

@@ -15,7 +15,7 @@ use chronik_wire::messages::{ListGroupsRequest, UpdateFeaturesRequest, UpdateFea
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::controller::cluster::peer_request;
-use crate::coordinator::groups::OFFSETS;
+use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::dispatch::errors::Failure;
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request};

@@ -8,8 +8,7 @@ use chronik_state::group::consumer::{
 use chronik_state::group::{GroupRecord, Protocol};
 use chronik_state::ids::LogId;
 
-use super::CodecError;
-use super::fields::{Reader, Writer};
+use crate::coordinator::fields::{CodecError, Reader, Writer};
 
 const EPOCH: i16 = 3;
 const MEMBER: i16 = 5;

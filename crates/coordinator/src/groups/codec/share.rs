@@ -5,8 +5,7 @@ use std::ops::RangeInclusive;
 use chronik_state::group::GroupRecord;
 use chronik_state::group::share::{CurrentAssignment, GroupEpoch, ShareMember, ShareRecord, TargetEpoch};
 
-use super::CodecError;
-use super::fields::{Reader, Writer};
+use crate::coordinator::fields::{CodecError, Reader, Writer};
 
 const MEMBER: i16 = 10;
 const EPOCH: i16 = 11;

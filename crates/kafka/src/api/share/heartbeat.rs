@@ -7,7 +7,7 @@ use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResp
 use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields};
-use crate::coordinator::groups::SHARE_STATE;
+use crate::coordinator::internal_topic::SHARE_STATE;
 use crate::kafka::dispatch::authorize::{Operation, Resource};
 use crate::kafka::dispatch::errors::Failure;
 use crate::kafka::dispatch::table::serves;

@@ -6,8 +6,18 @@
 use bytes::{Buf, BufMut};
 use chronik_state::group::topics::Assignment;
 use chronik_state::ids::TopicId;
+use thiserror::Error;
 
-use super::CodecError;
+/// Why a record of an internal topic cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
+pub(crate) enum CodecError {
+    #[error("the record has no key")]
+    NoKey,
+    #[error("the value has the unknown version {0}")]
+    ValueVersion(i16),
+    #[error("the record ends within a field, or contains an invalid value")]
+    Malformed,
+}
 
 /// Writes a key, a value or a tagged field.
 pub(crate) struct Writer {

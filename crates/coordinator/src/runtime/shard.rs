@@ -59,8 +59,8 @@ struct Requests<R> {
 }
 
 /// A reply, and how far the log must be committed before it is sent.
-pub(super) struct Answer<R> {
-    pub(super) reply: R,
+pub(crate) struct Answer<R> {
+    pub(crate) reply: R,
     pub(super) end_offset: Offset,
 }
 
@@ -112,13 +112,13 @@ impl<M: Machine> Output<'_, M> {
 }
 
 impl<M: Machine> Shard<M> {
-    pub(super) fn new(partition: Arc<Partition>, leader_epoch: LeaderEpoch) -> Arc<Self> {
+    pub(crate) fn new(partition: Arc<Partition>, leader_epoch: LeaderEpoch) -> Arc<Self> {
         let state = Mutex::new(State::Not(NotActive::Unloaded));
         Arc::new(Shard { partition, leader_epoch, state, next_deadline: AtomicI64::new(NEVER) })
     }
 
     /// Feeds the event of a request to the machine. The receiver gets the reply.
-    pub(super) fn ask(
+    pub(crate) fn ask(
         self: &Arc<Self>,
         reactor: &Rc<Reactor>,
         now: TimestampMs,
@@ -175,7 +175,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Returns the next deadline of the machine, or [`NEVER`].
-    pub(super) fn next_deadline(&self) -> TimestampMs {
+    pub(crate) fn next_deadline(&self) -> TimestampMs {
         self.next_deadline.load(Ordering::SeqCst)
     }
 
@@ -191,7 +191,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Replays the log to its end, not only to the high watermark: the records in between will be committed too.
-    pub(super) async fn load(
+    pub(crate) async fn load(
         self: &Arc<Self>,
         reactor: &Rc<Reactor>,
         clock: impl Fn() -> TimestampMs,
@@ -217,7 +217,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Ends the shard. Waiting clients have to find the coordinator again.
-    pub(super) fn resign(&self) {
+    pub(crate) fn resign(&self) {
         let before = std::mem::replace(&mut *self.state.lock(), State::Not(NotActive::Resigned));
         let State::Active(mut active) = before else { return };
         self.next_deadline.store(NEVER, Ordering::SeqCst);

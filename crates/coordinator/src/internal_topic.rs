@@ -4,11 +4,10 @@ use std::rc::Rc;
 
 use chronik_runtime::ids::random_id;
 use chronik_runtime::settings::Settings;
-use chronik_state::ids::{BrokerId, LogId, TopicId};
+use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, topic_name};
 use chronik_wire::ErrorCode;
 
-use super::runtime::partition_of;
 use crate::controller::cluster::forward::create_topics;
 use crate::kafka::dispatch::errors::Failure;
 use crate::kafka::net::reactor::Reactor;
@@ -96,6 +95,32 @@ impl InternalTopic {
             replication_factor: -1,
             assignments: Vec::new(),
             configs,
+        }
+    }
+}
+
+/// Returns the partition of a key in an internal topic: `abs(String.hashCode()) % partitions`, as Kafka has it.
+pub(crate) fn partition_of(key: &str, partitions: i32) -> PartitionIndex {
+    let hash = key.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
+    hash.checked_abs().unwrap_or(0) % partitions.max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::partition_of;
+
+    /// Computed by `Utils.abs(groupId.hashCode()) % 50` of Apache Kafka; the last one's hash is `Integer.MIN_VALUE`.
+    #[test]
+    fn groups_live_where_kafka_would_put_them() {
+        for (key, partition) in [
+            ("", 0),
+            ("a", 47),
+            ("my-group", 12),
+            ("console-consumer-12345", 6),
+            ("grüße", 23),
+            ("polygenelubricants", 0),
+        ] {
+            assert_eq!(partition_of(key, 50), partition, "{key}");
         }
     }
 }

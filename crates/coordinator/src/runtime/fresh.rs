@@ -9,7 +9,7 @@ use chronik_state::ids::Offset;
 use chronik_state::partition::leader::Proof;
 use chronik_wire::ErrorCode;
 
-use super::runtime::COMMIT_TIMEOUT;
+use super::COMMIT_TIMEOUT;
 use super::{Machine, Shard};
 use crate::kafka::net::reactor::Reactor;
 use crate::replica::partition::probe::Probing;

@@ -3,6 +3,10 @@
 //! The leader of a key's partition coordinates the key. An idle node has no timer: one task sleeps until the earliest
 //! deadline of any shard, or until there is one.
 
+mod fresh;
+mod machine;
+pub(crate) mod shard;
+
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -10,7 +14,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::task::spawn_local;
 use chronik_state::group::Ticket;
-use chronik_state::ids::{LogId, PartitionIndex, TimestampMs};
+use chronik_state::ids::{LogId, TimestampMs};
 use chronik_state::partition::leader::Proof;
 use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
@@ -18,8 +22,9 @@ use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 use tokio::time::{Duration, Instant};
 
-use super::shard::{Answer, NEVER, NotActive};
-use super::{LoadError, Machine, Shard};
+pub(crate) use self::machine::{LoadError, Machine};
+use self::shard::{Answer, NEVER, NotActive};
+pub(crate) use self::shard::{Output, Shard};
 use crate::kafka::dispatch::Request;
 use crate::kafka::net::reactor::Reactor;
 
@@ -196,7 +201,7 @@ impl<M: Machine> Runtime<M> {
     }
 
     /// Returns false if a shard is not loaded afterwards.
-    pub(super) async fn read_all(&self, reactor: &Rc<Reactor>) -> bool {
+    pub(crate) async fn read_all(&self, reactor: &Rc<Reactor>) -> bool {
         let mut all = true;
         for shard in self.shards_with_records(reactor) {
             all &= self.load(reactor, &shard).await.is_ok();
@@ -205,7 +210,7 @@ impl<M: Machine> Runtime<M> {
     }
 
     /// The node leads this partition no longer.
-    pub(super) fn resign(&self, id: LogId) {
+    pub(crate) fn resign(&self, id: LogId) {
         let resigned = self.shards.lock().remove(&id);
         if let Some(shard) = resigned {
             shard.resign();
@@ -257,7 +262,7 @@ impl<M: Machine> Runtime<M> {
 
     /// The shard of a partition that this node leads. Led anew, in another epoch, it is another shard: what the old
     /// one knew may have been decided otherwise in between.
-    pub(super) fn shard(&self, reactor: &Rc<Reactor>, id: LogId) -> Option<Arc<Shard<M>>> {
+    pub(crate) fn shard(&self, reactor: &Rc<Reactor>, id: LogId) -> Option<Arc<Shard<M>>> {
         let partition = reactor.node.partitions.partition(id)?;
         let Some(leader_epoch) = partition.leads_in() else {
             self.resign(id);
@@ -277,7 +282,7 @@ impl<M: Machine> Runtime<M> {
         Some(shard)
     }
 
-    pub(super) async fn load(&self, reactor: &Rc<Reactor>, shard: &Arc<Shard<M>>) -> Result<(), ErrorCode> {
+    pub(crate) async fn load(&self, reactor: &Rc<Reactor>, shard: &Arc<Shard<M>>) -> Result<(), ErrorCode> {
         match shard.look(|_| ()) {
             Ok(_) => return Ok(()),
             Err(NotActive::Unloaded) => {}
@@ -321,12 +326,6 @@ impl<M: Machine> Runtime<M> {
     }
 }
 
-/// Returns the partition of a key in an internal topic: `abs(String.hashCode()) % partitions`, as Kafka has it.
-pub(crate) fn partition_of(key: &str, partitions: i32) -> PartitionIndex {
-    let hash = key.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
-    hash.checked_abs().unwrap_or(0) % partitions.max(1)
-}
-
 /// The wall clock as it stood when the node started, moving steadily since: a clock that is set forward must not end
 /// every member's session at once, nor one set back keep dead members for hours.
 struct Clock {
@@ -345,25 +344,5 @@ impl Clock {
 
     fn instant(&self, timestamp_ms: TimestampMs) -> Instant {
         self.started_at + Duration::from_millis(timestamp_ms.saturating_sub(self.started_at_ms).max(0).unsigned_abs())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::partition_of;
-
-    /// Computed by `Utils.abs(groupId.hashCode()) % 50` of Apache Kafka; the last one's hash is `Integer.MIN_VALUE`.
-    #[test]
-    fn groups_live_where_kafka_would_put_them() {
-        for (key, partition) in [
-            ("", 0),
-            ("a", 47),
-            ("my-group", 12),
-            ("console-consumer-12345", 6),
-            ("grüße", 23),
-            ("polygenelubricants", 0),
-        ] {
-            assert_eq!(partition_of(key, 50), partition, "{key}");
-        }
     }
 }

@@ -10,7 +10,8 @@ use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::metadata::Image;
 use thiserror::Error;
 
-use super::{InternalTopic, Output, Runtime, Shard};
+use super::{Output, Runtime, Shard};
+use crate::coordinator::internal_topic::InternalTopic;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 
