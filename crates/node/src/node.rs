@@ -34,7 +34,7 @@ use crate::kafka::net::tally::Tallies;
 use crate::kafka::quota::QuotaManager;
 use crate::kafka::security::Security;
 use crate::replica::cleaner::Cleaner;
-use crate::replica::partition::registry::Registry;
+use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::replication::Replication;
 use crate::replica::tier::Tier;
 
@@ -53,7 +53,7 @@ pub(crate) struct Node {
     pub(crate) cluster_id: String,
     /// What it is as one of several nodes.
     pub(crate) cluster: Option<Arc<Cluster>>,
-    pub(crate) partitions: Arc<Registry>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
     pub(crate) replication: Arc<Replication>,
     /// Makes and admits the connections to other nodes.
     pub(crate) transport: Arc<Transport>,

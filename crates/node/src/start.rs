@@ -44,6 +44,7 @@ use crate::kafka::security::Security;
 use crate::local;
 use crate::node::Node;
 use crate::observe::{Observer, Phase};
+use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::replication::{self, Replication};
 use crate::replica::{repair, upkeep};
 #[cfg(test)]
@@ -469,7 +470,7 @@ impl Prepared {
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
         let node = Arc::new(Node {
-            partitions: Arc::default(),
+            partitions: Arc::new(PartitionRegistry::new(config.follows())),
             replication: Arc::new(replication),
             versions: Arc::default(),
             coordinator: Coordinator::default(),

@@ -1,6 +1,5 @@
 //! A node without sockets, for tests of what its threads do.
 
-use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +15,6 @@ use crate::kafka::dispatch::Connection;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::start;
-
-thread_local! {
-    /// How often this thread has looked into a partition on behalf of a reader.
-    pub(crate) static READS: Cell<usize> = const { Cell::new(0) };
-}
 
 /// Runs `test` on the first thread of a node that is brought up on `data_dir`, and takes the node down again.
 pub(crate) fn on_node(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&Rc<Reactor>)) {

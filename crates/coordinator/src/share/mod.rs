@@ -24,7 +24,6 @@ use crate::coordinator::runtime::Runtime;
 use crate::kafka::dispatch::errors::Failure;
 use crate::node::Node;
 use crate::replica::partition::Partition;
-use crate::replica::partition::find::led_here;
 use group::LocalGroup;
 
 /// The state of all share groups on one node.
@@ -71,8 +70,11 @@ fn find_led(node: &Node, id: LogId) -> Result<Arc<Partition>, Failure> {
     if topic.configs.contains_key(chronik_state::backup::RESTORE_CONFIG) {
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
-    led_here(node, &image, &topic.name, id.partition).map_err(|code| {
-        let why = "This node is a read-only follower. Connect share consumers to its leader.";
-        Failure { code, message: (code == ErrorCode::PolicyViolation).then(|| why.into()) }
-    })
+    node.partitions
+        .find_leader(&image, &topic.name, id.partition)
+        .map_err(crate::kafka::dispatch::errors::lookup)
+        .map_err(|code| {
+            let why = "This node is a read-only follower. Connect share consumers to its leader.";
+            Failure { code, message: (code == ErrorCode::PolicyViolation).then(|| why.into()) }
+        })
 }

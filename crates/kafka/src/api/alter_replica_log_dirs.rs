@@ -18,9 +18,8 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use super::describe_log_dirs::directory;
 use crate::kafka::dispatch::authorize::{Operation, Resource};
 use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
 use crate::node::Node;
-use crate::replica::partition::find::led_here;
 
 serves!(AlterReplicaLogDirs, InHandler);
 
@@ -63,7 +62,7 @@ fn moved(node: &Node, image: &Image, to_own: bool, topic: &StrBytes, index: i32)
         _ if format!("{}-{index}", topic.as_str()).len() + FUTURE_BYTES > FILE_NAME_BYTES_MAX => {
             ErrorCode::InvalidTopicException
         }
-        true => led_here(node, image, topic, index).err().unwrap_or_default(),
+        true => node.partitions.find_leader(image, topic, index).err().map(errors::lookup).unwrap_or_default(),
         false => ErrorCode::LogDirNotFound,
     }
 }

@@ -26,7 +26,6 @@ use crate::kafka::dispatch::authorize::{Operation, Resource};
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
 use crate::kafka::net::reactor::Reactor;
-use crate::replica::partition::find::led_here;
 use crate::replica::partition::probe::{NotLeader, Probing};
 
 serves!(DeleteRecords, InHandler);
@@ -95,7 +94,7 @@ impl Deletion {
 }
 
 async fn delete(reactor: &Reactor, image: &Image, topic: &str, index: i32, offset: i64) -> Result<Deletion, ErrorCode> {
-    let partition = led_here(&reactor.node, image, topic, index)?;
+    let partition = reactor.node.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     let leader_epoch = partition.leads_in().ok_or(ErrorCode::NotLeaderOrFollower)?;
     if topic_name::is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);

@@ -17,10 +17,9 @@ use chronik_wire::{StrBytes, message};
 use rustc_hash::FxHashSet;
 
 use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::errors::{self, Failure};
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request};
-use crate::replica::partition::find::held_here;
 
 serves!(DescribeProducers, InHandler);
 
@@ -47,7 +46,7 @@ fn producers_of(request: &Request<'_>, image: &Image, topic: &str, index: i32) -
     if image.topic(topic).is_none() {
         return Err(MetadataError::unknown_topic().into());
     }
-    let partition = held_here(request.node(), image, topic, index)?;
+    let partition = request.node().partitions.find_replica(image, topic, index).map_err(errors::lookup)?;
     Ok(partition.log.with_producers(|producers| producers.iter().map(described).collect()))
 }
 

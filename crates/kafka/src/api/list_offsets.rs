@@ -31,9 +31,8 @@ use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
 use crate::node::Node;
-use crate::replica::cleaner::CLEAN_OFFSET;
+use crate::replica::cleaner::{ANY_REPLICA, CLEAN_OFFSET};
 use crate::replica::partition::Partition;
-use crate::replica::partition::find::{held_here, read_here};
 use crate::replica::tier::{self, Search};
 
 serves!(ListOffsets, InHandler);
@@ -45,9 +44,6 @@ const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
-/// Who asks for the end of a replica, readable or not, whoever leads: for those who look how far followers are (Kafka's
-/// `ListOffsetsRequest.DEBUGGING_REPLICA_ID`).
-pub(crate) const ANY_REPLICA: i32 = -2;
 
 const TAGGED_FIELDS_VERSION: i16 = 6;
 
@@ -144,7 +140,7 @@ impl Lookup<'_> {
             return Err(ErrorCode::InvalidRequest);
         }
         if self.any_replica && asked.timestamp == CLEAN_OFFSET {
-            let partition = held_here(self.node, self.image, topic, asked.partition_index)?;
+            let partition = self.node.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
             partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
             let offset = partition.log.clean_offset().map_err(|_| ErrorCode::KafkaStorageError)?;
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch: partition.leader_epoch(), ..Found::default() }));
@@ -156,7 +152,7 @@ impl Lookup<'_> {
             return Err(ErrorCode::UnknownServerError);
         }
         if self.any_replica && asked.timestamp == LATEST {
-            let partition = held_here(self.node, self.image, topic, asked.partition_index)?;
+            let partition = self.node.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
             let (offset, leader_epoch) = (partition.log.log_end_offset(), partition.leader_epoch());
             let (is_damaged, transaction_age_ms) = (partition.log.has_damage(), partition.transaction_age_ms());
             // A failure names the object store and quotes its answer.
@@ -164,7 +160,7 @@ impl Lookup<'_> {
             let tier = tier.filter(|_| self.access.allows(Operation::Describe, Resource::Cluster));
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier }));
         }
-        let partition = read_here(self.node, self.image, topic, asked.partition_index)?;
+        let partition = self.node.partitions.find_readable(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
         partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
         if self.read_committed && partition.rebuilds_transactions() {
             return Err(ErrorCode::LeaderNotAvailable);

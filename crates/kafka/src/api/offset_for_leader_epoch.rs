@@ -18,7 +18,6 @@ use crate::kafka::dispatch::authorize::{Operation, Resource};
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
 use crate::node::Node;
-use crate::replica::partition::find::read_here;
 
 serves!(OffsetForLeaderEpoch, InHandler);
 
@@ -46,7 +45,7 @@ fn end(
     topic: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ErrorCode> {
-    let partition = read_here(node, image, topic, asked.partition)?;
+    let partition = node.partitions.find_readable(image, topic, asked.partition).map_err(errors::lookup)?;
     partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
     if let Some(end) = partition.epoch_end_offset(asked.leader_epoch) {
         return Ok(Some((end.epoch, end.end_offset)));

@@ -22,12 +22,11 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::dispatch::errors::{self, Failure};
 use crate::kafka::dispatch::table::serves;
 use crate::kafka::dispatch::{BadRequest, Reply, Request};
 use crate::kafka::net::reactor::Reactor;
 use crate::replica::partition::append::Taken;
-use crate::replica::partition::find::led_here;
 use crate::replica::partition::{Partition, Waiting};
 
 serves!(WriteTxnMarkers, InHandler);
@@ -105,7 +104,7 @@ fn marker(sent: &WritableTxnMarker) -> Marker {
 }
 
 fn begin(reactor: &Rc<Reactor>, image: &Image, marker: Marker, topic: &str, index: i32) -> Result<Pending, ErrorCode> {
-    let partition = led_here(&reactor.node, image, topic, index)?;
+    let partition = reactor.node.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     if topic == topic_name::CONSUMER_OFFSETS {
         let reactor = Rc::clone(reactor);
         let write = async move { reactor.node.coordinator.write_marker(&reactor, partition.id, marker).await };

@@ -17,6 +17,7 @@ use crate::replica::partition::append::Refused;
 use crate::replica::partition::examine;
 use crate::replica::partition::lead::NotCommitted;
 use crate::replica::partition::read::NotGiven;
+use crate::replica::partition::registry::LookupError;
 
 /// A code, and the words that go with it where the response has room for them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -208,6 +209,15 @@ pub(crate) fn read(error: &ReadError) -> ErrorCode {
         ReadError::Corrupt { .. } => ErrorCode::CorruptMessage,
         ReadError::Deleted => ErrorCode::UnknownTopicOrPartition,
         ReadError::Io { .. } => ErrorCode::KafkaStorageError,
+    }
+}
+
+/// Returns the code for a partition that this node does not serve.
+pub(crate) fn lookup(error: LookupError) -> ErrorCode {
+    match error {
+        LookupError::UnknownPartition => ErrorCode::UnknownTopicOrPartition,
+        LookupError::NotLeaderOrFollower => ErrorCode::NotLeaderOrFollower,
+        LookupError::ReadOnlyFollower => ErrorCode::PolicyViolation,
     }
 }
 

@@ -25,7 +25,7 @@ use crate::node::Node;
 use crate::replica::compact::TopicsCompacted;
 use crate::replica::partition::Partition;
 
-pub(crate) use replicas::CLEAN_OFFSET;
+pub(crate) use replicas::{ANY_REPLICA, CLEAN_OFFSET};
 pub(crate) use reports::Reports;
 
 /// A shorter `log.cleaner.backoff.ms` would keep a core busy.

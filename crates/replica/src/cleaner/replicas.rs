@@ -10,9 +10,10 @@ use chronik_wire::{StrBytes, decode_response, encode_request, message};
 use tokio::runtime::LocalRuntime;
 
 use crate::controller::cluster::peer_request;
-use crate::kafka::api::list_offsets::ANY_REPLICA;
 use crate::node::Node;
 
+/// The replica id of a ListOffsets request that any replica answers, with its log end (Kafka's `DEBUGGING_REPLICA_ID`).
+pub(crate) const ANY_REPLICA: i32 = -2;
 /// The timestamp of a ListOffsets request that asks a replica for its clean offset. Kafka does not use it.
 pub(crate) const CLEAN_OFFSET: i64 = -10_010;
 const VERSION: i16 = 4;

@@ -8,7 +8,6 @@ pub(crate) mod append;
 pub(crate) mod appender;
 mod copy_source;
 pub(crate) mod examine;
-pub(crate) mod find;
 pub(crate) mod follow;
 mod gaps;
 pub(crate) mod lead;

@@ -13,6 +13,12 @@ use super::Partition;
 use super::role::Role;
 use crate::replica::tier::read::Purpose;
 
+#[cfg(any(test, feature = "harness"))]
+thread_local! {
+    /// Counts the reads of partitions on this thread.
+    pub(crate) static READS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 /// What a reader wants of one partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
@@ -103,8 +109,8 @@ impl Partition {
     }
 
     fn read_for(&self, purpose: Purpose, wanted: Wanted, offset: Offset, must_advance: bool, now_ms: i64) -> Result<Given, NotGiven> {
-        #[cfg(test)]
-        crate::testing::READS.set(crate::testing::READS.get() + 1);
+        #[cfg(any(test, feature = "harness"))]
+        READS.set(READS.get() + 1);
         let leads = self.check_reader(wanted)?;
         // Before the read: a reader must not learn of a high watermark that its records do not go up to.
         let high_watermark = self.high_watermark();

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use chronik_state::ids::LogId;
+use chronik_state::ids::{LogId, PartitionIndex};
+use chronik_state::metadata::Image;
 use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
 
@@ -11,13 +12,72 @@ use super::Partition;
 /// Power of two; so that lookups of different partitions seldom meet.
 const SHARDS: usize = 16;
 
-/// All partitions of this node.
-#[derive(Default)]
-pub(crate) struct Registry {
+/// The partitions of which this node has a replica.
+pub(crate) struct PartitionRegistry {
+    is_read_only_follower: bool,
     shards: [RwLock<FxHashMap<LogId, Arc<Partition>>>; SHARDS],
 }
 
-impl Registry {
+/// The reason why this node cannot serve a request for a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LookupError {
+    /// The metadata has no such topic or partition.
+    UnknownPartition,
+    /// This node has no replica, or the request needs the leader.
+    NotLeaderOrFollower,
+    /// The request needs the leader, and this node is a read-only follower. Its clients take it for the leader, so they must
+    /// not retry.
+    ReadOnlyFollower,
+}
+
+impl PartitionRegistry {
+    /// Creates an empty registry. A read-only follower copies all partitions of a configured leader.
+    pub(crate) fn new(is_read_only_follower: bool) -> Self {
+        PartitionRegistry { is_read_only_follower, shards: Default::default() }
+    }
+
+    /// Returns the partition if this node leads it.
+    pub(crate) fn find_leader(
+        &self,
+        image: &Image,
+        topic: &str,
+        index: PartitionIndex,
+    ) -> Result<Arc<Partition>, LookupError> {
+        let replica = self.find_replica(image, topic, index)?;
+        match replica.leads_in() {
+            Some(_) => Ok(replica),
+            None if self.is_read_only_follower => Err(LookupError::ReadOnlyFollower),
+            None => Err(LookupError::NotLeaderOrFollower),
+        }
+    }
+
+    /// Returns the partition if clients take this node for its leader: it leads, or it is a read-only follower.
+    pub(crate) fn find_readable(
+        &self,
+        image: &Image,
+        topic: &str,
+        index: PartitionIndex,
+    ) -> Result<Arc<Partition>, LookupError> {
+        match self.is_read_only_follower {
+            true => self.find_replica(image, topic, index),
+            false => self.find_leader(image, topic, index),
+        }
+    }
+
+    /// Returns this node's replica of the partition, in any role.
+    pub(crate) fn find_replica(
+        &self,
+        image: &Image,
+        topic: &str,
+        index: PartitionIndex,
+    ) -> Result<Arc<Partition>, LookupError> {
+        let topic = image.topic(topic).ok_or(LookupError::UnknownPartition)?;
+        if !topic.partitions.contains_key(&index) {
+            return Err(LookupError::UnknownPartition);
+        }
+        self.partition(LogId { topic: topic.id, partition: index }).ok_or(LookupError::NotLeaderOrFollower)
+    }
+
     /// The partition, if this node holds it.
     pub(crate) fn partition(&self, id: LogId) -> Option<Arc<Partition>> {
         self.shard(&id).read().get(&id).map(Arc::clone)

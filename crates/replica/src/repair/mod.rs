@@ -39,6 +39,7 @@ use crate::node::Node;
 use copy::Transfer;
 use inventory::Inventory;
 use peer::Answer;
+pub(crate) use peer::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 use scrub::Scrub;
 
 /// How often known damage is looked at. Without any, the thread sleeps until damage is found, or the inventory or the scrub is due.

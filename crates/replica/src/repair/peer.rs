@@ -17,17 +17,19 @@ use tokio::time::timeout;
 
 use crate::controller::cluster::client_port;
 use crate::controller::dns;
-use crate::kafka::api::fetch::sessions::REPAIRING_REPLICA;
 use crate::kafka::dispatch::origin::Origin;
 use crate::node::Node;
 use crate::replica::replication::requests::{self, LeaderLink};
 use crate::replica::replication::wal_address;
 
+/// The replica id of a node that repairs its log. Kafka does not use it, and versions before 0.8 take it for a consumer.
+pub(crate) const REPAIRING_REPLICA: i32 = -10_010;
+/// The client id of a node that repairs its log, which needs the empty batches. Earlier versions are known by nothing else.
+pub(crate) const REPAIR_CLIENT_ID: &str = "chronik-repair";
 /// Topics have ids from this version on: a topic that was created anew under the same name is another one.
 const FETCH_VERSION: i16 = 13;
 /// Bytes of the length before a frame.
 const LENGTH_BYTES: usize = 4;
-const CLIENT_ID: &str = crate::kafka::api::fetch::sessions::REPAIR_CLIENT_ID;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The first batch comes whole, however large it is.
 const BYTES: i32 = 1 << 20;
@@ -140,7 +142,7 @@ async fn ask(node: &Node, route: &Route, log: LogId, wanted: FetchPartition) -> 
 
 async fn exchange(node: &Node, route: &Route, request: &FetchRequest) -> io::Result<Bytes> {
     let mut buffer = BytesMut::new();
-    encode_request(&mut buffer, 1, Some(CLIENT_ID), request, FETCH_VERSION).map_err(io::Error::other)?;
+    encode_request(&mut buffer, 1, Some(REPAIR_CLIENT_ID), request, FETCH_VERSION).map_err(io::Error::other)?;
     let frame = buffer.freeze().slice(LENGTH_BYTES..);
     let response = match route {
         Route::WalPort(id, address) => requests::ask_at(node, *id, address, frame).await?,

@@ -28,6 +28,7 @@ use crate::kafka::dispatch::{Request, errors};
 use crate::node::Node;
 use crate::replica::partition::Partition;
 use crate::replica::partition::read::{Given, Wanted};
+use crate::replica::repair::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 
 /// The version from which a request names topics by id.
 const TOPIC_IDS_VERSION: i16 = 13;
@@ -58,9 +59,6 @@ impl FetchSessions {
         FetchSessions { sessions, seed: AtomicU32::new(seed), owners: RandomState::new() }
     }
 }
-
-/// The replica id of a node that repairs its log. Kafka does not use it, and versions before 0.8 take it for a consumer.
-pub(crate) const REPAIRING_REPLICA: i32 = -10_010;
 
 /// One partition that is to be read.
 pub(crate) struct Target {
@@ -266,8 +264,6 @@ fn find(node: &Node, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorC
 
 /// Kafka's replica id of a tool that inspects a log. `backup create` recognizes its last batch by the checksum.
 const DEBUGGING_CONSUMER_ID: i32 = -2;
-/// The client id of a node that repairs its log, which needs the empty batches. Earlier versions are known by nothing else.
-pub(crate) const REPAIR_CLIENT_ID: &str = "chronik-repair";
 
 /// `reads_copies`: of a node that its clients take for the leader.
 fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool, as_stored: bool) -> Wanted {

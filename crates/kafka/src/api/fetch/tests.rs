@@ -16,7 +16,8 @@ use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 use crate::kafka::dispatch::{self, Reply};
 use crate::kafka::net::output::Run;
 use crate::kafka::net::reactor::Reactor;
-use crate::testing::{READS, connection, create_topic, on_node};
+use crate::replica::partition::read::READS;
+use crate::testing::{connection, create_topic, on_node};
 
 /// Far longer than an answer takes, and than any of these requests is ready to wait.
 const FOR_EVER: Duration = Duration::from_secs(20);
