@@ -18,7 +18,7 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::kafka::dispatch::table;
+use crate::kafka::api::table;
 use crate::kafka::net::reactor::{Accepted, Reactor};
 use crate::node::Node;
 use crate::start;

@@ -44,7 +44,7 @@ pub use metrics::{Detail, Kind, METRICS, Metric, ProcessUsage, Stability};
 pub use observe::{ClusterReport, NodeReport, Observer, OwnReport, Reason};
 pub use controller::recover::{PreparedRecovery, RecoverError};
 pub use config::security::{DEFAULT_LISTENER, ListenerConfig, OpenPort, SecurityConfig};
-pub use kafka::security::http::{HttpClient, HttpLogin, HttpRefusal};
+pub use kafka::authentication::http::{HttpClient, HttpLogin, HttpRefusal};
 pub use config::http::HttpSecurity;
 pub use start::{ListenerKind, Ready, RunError, StartError, run};
 pub use chronik_runtime::text::is_unprintable;

@@ -25,14 +25,14 @@ use crate::coordinator::groups::Coordinator;
 use crate::coordinator::runtime::Runtime;
 use crate::coordinator::share::Shares;
 use crate::coordinator::transaction::TransactionMachine;
-use crate::kafka::api::fetch::sessions::FetchSessions;
-use crate::kafka::dispatch::Connection;
-use crate::kafka::net::guests::Guests;
+use crate::kafka::authentication::Security;
+use crate::kafka::context::Connection;
+use crate::kafka::fetch_sessions::FetchSessions;
+use crate::kafka::log_limiter::Tallies;
+use crate::kafka::net::advertised_check::Guests;
 use crate::kafka::net::memory::RequestMemory;
-use crate::kafka::net::sockets::Sockets;
-use crate::kafka::net::tally::Tallies;
 use crate::kafka::quota::QuotaManager;
-use crate::kafka::security::Security;
+use crate::kafka::sockets::Sockets;
 use crate::replica::cleaner::Cleaner;
 use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::replication::Replication;
@@ -64,7 +64,7 @@ pub(crate) struct Node {
     pub(crate) fetch_sessions: FetchSessions,
     pub(crate) shares: Shares,
     pub(crate) request_memory: RequestMemory,
-    pub(crate) denials: crate::kafka::dispatch::authorize::Denials,
+    pub(crate) denials: crate::kafka::authorizer::Denials,
     pub(crate) audit: Arc<crate::kafka::audit::Audit>,
     pub(crate) quotas: QuotaManager,
     pub(crate) dynamic: Arc<chronik_runtime::dynamic::Dynamic>,

@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::AtomicUsize;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::thread::JoinHandle;
 
 use chronik_log::disk::{Disk, RealDisk, is_full};
 use chronik_log::{Identity, Recovered, Storage, StorageOptions, UpkeepError, mark};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
-use chronik_runtime::maintenance::MaintenanceWaker;
-use chronik_runtime::shutdown::Shutdown;
-use chronik_runtime::thread::event_loop;
 use chronik_runtime::config::{Advertise, Config, SyncPolicy};
 use chronik_runtime::ids::{random_id, readable_id};
 use chronik_runtime::live::Live;
+use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::{InvalidSetting, Settings};
+use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::boxed;
+use chronik_runtime::thread::event_loop;
 use chronik_security::nodes::Transport;
 use chronik_state::metadata::LastRun;
 use thiserror::Error;
@@ -33,14 +33,14 @@ use crate::controller::cluster::bootstrap::{self, Bootstrapped};
 use crate::controller::cluster::{Cluster, control, disk};
 use crate::controller::metadata::{self, Metadata, MetadataHandles, directory_id};
 use crate::coordinator::groups::Coordinator;
-use crate::kafka::api::fetch::sessions::FetchSessions;
-use crate::kafka::net::guests::Guests;
+use crate::kafka::authentication::Security;
+use crate::kafka::fetch_sessions::FetchSessions;
+use crate::kafka::log_limiter::Tallies;
+use crate::kafka::net::advertised_check::Guests;
 use crate::kafka::net::listener;
 use crate::kafka::net::memory::RequestMemory;
 use crate::kafka::net::reactor::{Accepted, Reactor};
-use crate::kafka::net::sockets::Sockets;
-use crate::kafka::net::tally::Tallies;
-use crate::kafka::security::Security;
+use crate::kafka::sockets::Sockets;
 use crate::local;
 use crate::node::Node;
 use crate::observe::{Observer, Phase};
@@ -170,7 +170,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let control = control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
-    runtime.spawn_local(boxed(crate::kafka::security::admitted::end_withdrawn(Arc::clone(&node))));
+    runtime.spawn_local(boxed(crate::kafka::authentication::admitted::end_withdrawn(Arc::clone(&node))));
     runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
     let audit = Arc::clone(&node.audit);
     runtime.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
@@ -190,7 +190,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
         .collect();
     drop(dealt);
     observer.enter(Phase::Serving);
-    crate::kafka::security::protections::review(&node);
+    crate::kafka::protections::review(&node);
     crate::coordinator::groups::begin(&node);
     // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
     runtime.block_on(async {
@@ -507,7 +507,7 @@ impl Prepared {
             cluster,
         });
         node.metadata.set_publisher(Arc::<Node>::downgrade(&node));
-        crate::kafka::dispatch::authorize::follow_stored_acls(&node, &node.metadata.image());
+        crate::kafka::authorizer::follow_stored_acls(&node, &node.metadata.image());
         Ok((node, listeners, ready))
     }
 }

@@ -11,7 +11,7 @@ use chronik_state::metadata::{CreatableTopic, CreateTopics};
 use tokio::sync::mpsc;
 
 use crate::controller::cluster::control;
-use crate::kafka::dispatch::Connection;
+use crate::kafka::context::Connection;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::start;

@@ -7,8 +7,9 @@ use chronik_wire::{ErrorCode, message};
 use super::txn_offset_commit::check_access;
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::coordinator::transaction;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(AddOffsetsToTxn, InHandler);
 

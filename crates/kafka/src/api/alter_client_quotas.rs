@@ -11,9 +11,9 @@ use chronik_wire::messages::alter_client_quotas_response::{EntityData, EntryData
 use chronik_wire::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(AlterClientQuotas, Cluster(AlterConfigs));
 

@@ -19,9 +19,9 @@ use chronik_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionR
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::controller::cluster::members::commands;
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(AlterPartitionReassignments, Cluster(Alter));
 

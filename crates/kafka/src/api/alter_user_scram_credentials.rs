@@ -16,9 +16,9 @@ use chronik_wire::messages::alter_user_scram_credentials_response::AlterUserScra
 use chronik_wire::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use chronik_wire::stored_users::StoredUsers;
 
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(AlterUserScramCredentials, Cluster(Alter));
 

@@ -14,8 +14,10 @@ use chronik_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use chronik_wire::{ErrorCode, advertise, api_versions_response, api_versions_unsupported, message};
 
 use super::telemetry;
-use crate::kafka::dispatch::table::{self, serves};
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::api::table;
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ApiVersions, Open);
 

@@ -9,7 +9,8 @@ use chronik_state::metadata::record::BrokerRecord;
 use chronik_wire::{ErrorCode, StrBytes};
 
 use crate::controller::metadata::UNTOLD_HOST;
-use crate::kafka::dispatch::{Connection, Request};
+use crate::kafka::context::Connection;
+use crate::kafka::request::Request;
 use crate::node::Node;
 
 /// One broker and where it is.

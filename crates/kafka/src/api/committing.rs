@@ -15,8 +15,8 @@ use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
 use tokio::time::Instant;
 
 use super::leaders::Leaders;
-use crate::kafka::dispatch::Connection;
-use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::context::Connection;
+use crate::kafka::errors::Failure;
 use crate::node::Node;
 use crate::replica::partition::lead::NotCommitted;
 use crate::replica::partition::{Partition, Waiter};

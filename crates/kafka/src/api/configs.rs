@@ -11,9 +11,9 @@ use tracing::warn;
 use super::matching::on_pattern_thread;
 use crate::controller::metadata::SubmitError;
 use crate::coordinator::pattern::Pattern;
-use crate::kafka::dispatch::Request;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::Failure;
+use crate::kafka::request::Request;
 use crate::node::Node;
 
 /// Kafka's numbers of resources that carry configs (`ConfigResource.Type`).

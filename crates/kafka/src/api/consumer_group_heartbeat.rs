@@ -14,10 +14,10 @@ use chronik_wire::messages::{
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use crate::coordinator::groups::consumer;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ConsumerGroupHeartbeat, InHandler);
 

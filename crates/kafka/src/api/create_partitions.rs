@@ -13,11 +13,11 @@ use chronik_wire::messages::create_partitions_response::CreatePartitionsTopicRes
 use chronik_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::dispatch::authorize::Operation;
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::Operation;
+use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::quota::mutations::Mutations;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(CreatePartitions, InHandler);
 

@@ -7,9 +7,10 @@ use chronik_wire::messages::delete_groups_response::DeletableGroupResult;
 use chronik_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(DeleteGroups, InHandler);
 

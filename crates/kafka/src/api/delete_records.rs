@@ -22,10 +22,11 @@ use chronik_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use chronik_wire::{ErrorCode, message};
 use tokio::time::{Instant, timeout_at};
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::net::reactor::Reactor;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::replica::partition::probe::{NotLeader, Probing};
 
 serves!(DeleteRecords, InHandler);

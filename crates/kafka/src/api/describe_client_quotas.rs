@@ -9,9 +9,9 @@ use chronik_wire::messages::describe_client_quotas_response::{EntityData, EntryD
 use chronik_wire::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(DescribeClientQuotas, Cluster(DescribeConfigs));
 

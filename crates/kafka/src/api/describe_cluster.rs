@@ -17,9 +17,10 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers::{self, Reachable};
 use crate::controller::cluster::members::report;
-use crate::kafka::dispatch::authorize::{NOT_ASKED, Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{NOT_ASKED, Operation, Resource};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::observe::hidden;
 
 serves!(DescribeCluster, InHandler);

@@ -25,10 +25,10 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
 use super::configs::{acl_resource, resource, topic_configs};
-use crate::kafka::dispatch::authorize::Operation;
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::Operation;
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::node::Node;
 
 serves!(DescribeConfigs, InHandler);

@@ -12,9 +12,10 @@ use chronik_wire::messages::describe_groups_response::{DescribedGroup, Described
 use chronik_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(DescribeGroups, InHandler);
 

@@ -14,8 +14,9 @@ use chronik_wire::messages::describe_log_dirs_response::{
 use chronik_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::node::Node;
 
 serves!(DescribeLogDirs, Cluster(Describe));

@@ -4,7 +4,7 @@ use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigTy
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::configs::resource;
-use crate::kafka::security::protections;
+use crate::kafka::protections;
 use crate::node::Node;
 
 pub(super) fn configs(node: &Node, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {

@@ -16,10 +16,10 @@ use chronik_wire::messages::{DescribeProducersRequest, DescribeProducersResponse
 use chronik_wire::{StrBytes, message};
 use rustc_hash::FxHashSet;
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::{self, Failure};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(DescribeProducers, InHandler);
 

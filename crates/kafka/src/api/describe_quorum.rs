@@ -20,8 +20,9 @@ use chronik_wire::{ErrorCode, StrBytes, Uuid, message, of_disk_silence, of_leade
 
 use super::brokers::{leader_of_all, own, reachable};
 use crate::controller::cluster::members::commands;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::observe::report;
 
 serves!(DescribeQuorum, Cluster(Describe));

@@ -19,9 +19,10 @@ use chronik_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartit
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
-use crate::kafka::dispatch::authorize::{Access, NOT_ASKED, Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Access, NOT_ASKED, Operation, Resource};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(DescribeTopicPartitions, InHandler);
 

@@ -20,9 +20,9 @@ use chronik_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::controller::cluster::log_reports;
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ElectLeaders, Cluster(Alter));
 

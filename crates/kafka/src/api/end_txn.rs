@@ -7,9 +7,10 @@ use chronik_wire::message;
 use chronik_wire::messages::{EndTxnRequest, EndTxnResponse};
 
 use crate::coordinator::transaction;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(EndTxn, InHandler);
 

@@ -16,9 +16,9 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::configs::{alterable, merge, tell_without_effect};
 use super::store_reload::Stores;
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(IncrementalAlterConfigs, InHandler);
 

@@ -11,10 +11,10 @@ use chronik_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use chronik_wire::{ErrorCode, message};
 
 use crate::coordinator::transaction;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(InitProducerId, InHandler);
 

@@ -7,7 +7,7 @@ use chronik_state::metadata::Image;
 use chronik_wire::produce::{NodeEndpoint, TopicKey};
 
 use super::brokers;
-use crate::kafka::dispatch::Connection;
+use crate::kafka::context::Connection;
 use crate::node::Node;
 
 /// The leaders that one response names.

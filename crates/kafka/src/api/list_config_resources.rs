@@ -9,8 +9,9 @@ use chronik_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResp
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::configs::resource::{self, KINDS};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ListConfigResources, Cluster(DescribeConfigs));
 

@@ -7,9 +7,10 @@ use chronik_wire::message;
 use chronik_wire::messages::list_groups_response::ListedGroup;
 use chronik_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ListGroups, InHandler);
 

@@ -27,9 +27,10 @@ use futures_util::stream::FuturesOrdered;
 use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
-use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Access, Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::node::Node;
 use crate::replica::cleaner::{ANY_REPLICA, CLEAN_OFFSET};
 use crate::replica::partition::Partition;

@@ -13,9 +13,10 @@ use chronik_wire::{ErrorCode, message};
 use super::matching::on_pattern_thread;
 use crate::coordinator::pattern::Pattern;
 use crate::coordinator::transaction::TransactionMachine;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ListTransactions, InHandler);
 

@@ -24,10 +24,11 @@ use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 use super::brokers;
 use crate::controller::cluster::forward::create_topics;
 use crate::coordinator::internal_topic::InternalTopic;
-use crate::kafka::dispatch::authorize::{Access, NOT_ASKED, Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Access, NOT_ASKED, Operation, Resource};
+use crate::kafka::errors::BadRequest;
 use crate::kafka::quota::mutations::Mutations;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(Metadata, InHandler);
 

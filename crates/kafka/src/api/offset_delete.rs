@@ -10,9 +10,10 @@ use chronik_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use chronik_wire::{ErrorCode, message};
 use rustc_hash::FxHashMap;
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(OffsetDelete, InHandler);
 

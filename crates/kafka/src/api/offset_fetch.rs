@@ -23,9 +23,10 @@ use chronik_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
 use rustc_hash::FxHashSet;
 
-use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Access, Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(OffsetFetch, InHandler);
 

@@ -14,9 +14,10 @@ use chronik_wire::messages::offset_for_leader_epoch_response::{EpochEndOffset, O
 use chronik_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::node::Node;
 
 serves!(OffsetForLeaderEpoch, InHandler);

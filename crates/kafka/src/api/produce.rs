@@ -29,20 +29,20 @@ use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{self, Image, topic_name};
 use chronik_wire::produce::{PartitionResponse, ProduceRequest, RecordError, Topic, TopicRef};
-use chronik_wire::{DecodeError, ErrorCode, Request, RequestHeader};
+use chronik_wire::{ErrorCode, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::committing::{self, Committing, Open, Waits};
 use crate::controller::metadata::SubmitError;
-use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
-use crate::kafka::dispatch::{BadRequest, Connection, errors};
-use crate::kafka::net::connection::Closed;
+use crate::kafka::authorizer::{Access, Operation, Resource};
+use crate::kafka::context::Connection;
+use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::net::reactor::Reactor;
-use crate::replica::partition::appender::Appends;
 use crate::kafka::quota::requests::charge_produce;
 use crate::node::Node;
 use crate::replica::partition::Waiter;
 use crate::replica::partition::append::{Refused, Taken};
+use crate::replica::partition::appender::Appends;
 use crate::replica::partition::examine::{self, Effort, Origin, SHORT_BYTES, Sound};
 use verify::Verified;
 
@@ -129,16 +129,15 @@ pub(crate) async fn serve(
     answers: &mut BytesMut,
     waiter: &mut Option<Arc<Waiter>>,
     begun: Option<Box<Begun>>,
-) -> Result<Produced, Closed> {
-    let (header, body) = Request::split(frame).map_err(BadRequest::from)?;
+) -> Result<Produced, BadRequest> {
+    let (header, body) = Request::split(frame)?;
     if !header.is_supported() {
         return Err(BadRequest::from(chronik_wire::FrameError::UnsupportedVersion {
             api_key: header.api_key,
             api_version: header.api_version,
-        })
-        .into());
+        }));
     }
-    let request = ProduceRequest::parse(body, header.api_version).map_err(|error: DecodeError| BadRequest::from(error))?;
+    let request = ProduceRequest::parse(body, header.api_version)?;
     if !reactor.node.storage.has_room(frame.len()) {
         return Ok(Produced::NoRoom(begun));
     }
@@ -387,11 +386,11 @@ impl Work<'_> {
         throttle_time_ms: i32,
         answers: &mut BytesMut,
         waiter: &mut Option<Arc<Waiter>>,
-    ) -> Result<Produced, Closed> {
+    ) -> Result<Produced, BadRequest> {
         if request.acks() == 0 {
             let failed = self.partitions.iter().find(|partition| partition.error != ErrorCode::None);
             return match failed {
-                Some(partition) => Err(Closed::ProduceWithoutAcks(partition.error.name().to_owned())),
+                Some(partition) => Err(BadRequest::ProduceWithoutAcks(partition.error.name().to_owned())),
                 None => Ok(Produced::NoAnswer),
             };
         }
@@ -410,7 +409,7 @@ impl Work<'_> {
             };
             return Ok(Produced::Committing(Committing::begin(response, header.clone(), waits)));
         }
-        committing::encode(response, header, &self.reactor.node, connection, answers).map_err(BadRequest::from)?;
+        committing::encode(response, header, &self.reactor.node, connection, answers)?;
         Ok(Produced::Answered { position: self.position })
     }
 }

@@ -10,10 +10,12 @@ pub(crate) mod handshake {
     use chronik_wire::{ErrorCode, message};
     use tracing::warn;
 
-    use crate::kafka::dispatch::table::serves;
-    use crate::kafka::dispatch::{BadRequest, Reply, Request};
-    use crate::kafka::net::tally::{self, Event};
-    use crate::kafka::security::sasl;
+    use crate::kafka::authentication::sasl;
+    use crate::kafka::errors::BadRequest;
+    use crate::kafka::log_limiter::{self, Event};
+    use crate::kafka::reply::Reply;
+    use crate::kafka::request::Request;
+    use crate::kafka::request::serves;
 
     serves!(SaslHandshake, Open);
 
@@ -23,7 +25,7 @@ pub(crate) mod handshake {
         let listener = node.security.listener_of(request.connection);
         // The command line asks with an empty name whether a listener has SASL.
         if request.connection.sasl.is_none() && !body.mechanism.is_empty() {
-            tally::count(node, Event::Sasl, || {
+            log_limiter::count(node, Event::Sasl, || {
                 let mechanism: String = body.mechanism.chars().take(32).collect();
                 warn!(peer = %request.connection.peer, client = request.client_id(), mechanism,
                     "a client requests SASL, but this listener has no SASL. Fix: set `security.protocol={}` in the client",
@@ -43,9 +45,11 @@ pub(crate) mod authenticate {
     use chronik_wire::message;
     use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
-    use crate::kafka::dispatch::table::serves;
-    use crate::kafka::dispatch::{BadRequest, Reply, Request};
-    use crate::kafka::security::sasl;
+    use crate::kafka::authentication::sasl;
+    use crate::kafka::errors::BadRequest;
+    use crate::kafka::reply::Reply;
+    use crate::kafka::request::Request;
+    use crate::kafka::request::serves;
 
     serves!(SaslAuthenticate, Open);
 

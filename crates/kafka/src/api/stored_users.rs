@@ -9,8 +9,11 @@ use chronik_wire::messages::{AlterUserScramCredentialsResponse, DescribeUserScra
 use chronik_wire::stored_users::{StoredCredential, StoredUsers};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::{BadRequest, Caller, Reply, Request, authorize};
+use crate::kafka::authorizer;
+use crate::kafka::context::Caller;
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::Request;
 
 pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
     let image = request.node().metadata.image();
@@ -68,7 +71,7 @@ async fn create(request: &Request<'_>, users: StoredUsers) -> Result<(), Failure
 
 fn check_super_user(request: &Request<'_>, action: &str) -> Result<(), Failure> {
     match &request.connection.caller {
-        Caller::Client(principal) if authorize::is_super_user(request.node(), principal) => {
+        Caller::Client(principal) if authorizer::is_super_user(request.node(), principal) => {
             tracing::info!(principal = principal.as_str(), peer = %request.connection.peer, "{action} of the stored SCRAM credentials");
             Ok(())
         }

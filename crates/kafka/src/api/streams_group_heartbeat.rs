@@ -22,11 +22,11 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::create_topics::hide_collision;
 use crate::controller::cluster::forward::create_topics;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::quota::mutations::Mutations;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(StreamsGroupHeartbeat, InHandler);
 

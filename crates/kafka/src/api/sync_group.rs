@@ -9,9 +9,10 @@ use chronik_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::coordinator::groups::consumer::mixed_context;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(SyncGroup, InHandler);
 

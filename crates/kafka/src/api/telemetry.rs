@@ -19,8 +19,9 @@ use tracing::debug;
 
 use super::matching::on_pattern_thread;
 use crate::coordinator::pattern::Pattern;
-use crate::kafka::dispatch::table::{Api, Rule};
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Api, Request, Rule};
 
 pub(crate) const SUBSCRIBE: Api =
     Api { key: ApiKey::GetTelemetrySubscriptions, rule: Rule::Open, serve: |request| Box::pin(subscribe(request)) };

@@ -11,9 +11,10 @@ use chronik_wire::messages::txn_offset_commit_response::{
 use chronik_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(TxnOffsetCommit, InHandler);
 

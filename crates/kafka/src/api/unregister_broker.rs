@@ -10,8 +10,9 @@ use chronik_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use chronik_wire::{ErrorCode, message};
 
 use crate::controller::cluster::members::commands;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::BadRequest;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(UnregisterBroker, Cluster(Alter));
 

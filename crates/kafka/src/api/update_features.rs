@@ -16,9 +16,9 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::controller::cluster::peer_request;
 use crate::coordinator::internal_topic::OFFSETS;
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(UpdateFeatures, Cluster(Alter));
 

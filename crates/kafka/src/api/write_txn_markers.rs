@@ -21,11 +21,11 @@ use chronik_wire::{ErrorCode, message};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::{self, Failure};
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{self, BadRequest, Failure};
 use crate::kafka::net::reactor::Reactor;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 use crate::replica::partition::append::Taken;
 use crate::replica::partition::{Partition, Waiting};
 

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use chronik_wire::ApiKey;
 use tokio::time::timeout;
 
-use super::Connection;
-use super::origin::Origin;
 use crate::controller::cluster::client_port;
 use crate::kafka::api::brokers;
+use crate::kafka::context::Connection;
+use crate::kafka::dispatch::origin::Origin;
 use crate::node::Node;
 use crate::replica::replication::requests::LeaderLink;
 

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use chronik_state::access::Principal;
 use chronik_state::access::acl::AclSettings;
 
-use super::{Caller, Connection, authorize};
+use crate::kafka::authorizer;
+use crate::kafka::context::{Caller, Connection};
 use crate::node::Node;
 
 /// The default is an anonymous client: nodes before version 0.7 have no others, and send no origin.
@@ -38,7 +39,7 @@ impl Origin {
             is_node: false,
             user: Some(principal.name().to_owned()),
             address: connection.peer.to_string(),
-            enforces_acls: authorize::is_enforced(node) && !authorize::is_super_user(node, principal),
+            enforces_acls: authorizer::is_enforced(node) && !authorizer::is_super_user(node, principal),
             allow_everyone_if_no_acl_found: node.live.load().acl.allow_everyone_if_no_acl_found,
         }
     }

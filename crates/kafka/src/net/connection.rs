@@ -28,19 +28,20 @@ use tracing::{debug, info, warn};
 
 use super::buffer::{BUFFER_BYTES, Front, ReadBuffer};
 use super::examiner;
-use super::guests::Visit;
 use super::login::Login;
 use super::memory::Share;
-use super::output::{Output, Run};
+use super::output::Output;
 use super::reactor::{Accepted, Reactor};
-use super::tally::{self, Event};
 use super::tls::{self, NonBlocking};
 use crate::kafka::api::committing::Committing;
 use crate::kafka::api::produce::{self, Begun, Produced};
-use crate::kafka::dispatch::{self, Reply};
-use crate::kafka::net::sockets::Listed;
+use crate::kafka::errors::BadRequest;
+use crate::kafka::log_limiter::{self, Event};
+use crate::kafka::net::advertised_check::Visit;
 use crate::kafka::quota::connections::AddressPermit;
-use crate::kafka::{quota, security};
+use crate::kafka::reply::{Reply, Run};
+use crate::kafka::sockets::Listed;
+use crate::kafka::{authentication, context, dispatch, quota};
 use crate::node::Node;
 use crate::replica::partition::Waiter;
 
@@ -104,9 +105,7 @@ pub(crate) enum Closed {
     #[error("the client did not read its responses for {OUTPUT_PATIENCE:?}, and there is no memory to buffer more")]
     NoMemoryForAnswers,
     #[error("{0}")]
-    BadRequest(#[from] dispatch::BadRequest),
-    #[error("a produce request with acks=0 failed, which the client can learn only from a closed connection: {0}")]
-    ProduceWithoutAcks(String),
+    BadRequest(#[from] BadRequest),
     #[error("{0}")]
     Io(#[from] io::Error),
 }
@@ -114,7 +113,7 @@ pub(crate) enum Closed {
 impl Closed {
     /// True if it is a request that ends the connection, and its peer may still listen.
     fn leaves_answers(&self) -> bool {
-        matches!(self, Closed::FrameLength { .. } | Closed::NoMemory | Closed::BadRequest(_) | Closed::ProduceWithoutAcks(_) | Closed::Session(_))
+        matches!(self, Closed::FrameLength { .. } | Closed::NoMemory | Closed::BadRequest(_) | Closed::Session(_))
     }
 }
 
@@ -125,13 +124,13 @@ pub(crate) async fn serve(reactor: Rc<Reactor>, accepted: Accepted) {
     let listener = &node.security.listeners[accepted.listener];
     let limit = node.dynamic.connections_max_of(&listener.config);
     let Some(_counted) = listener.count_connection(limit) else {
-        return tally::count(&node, Event::Refused, || {
+        return log_limiter::count(&node, Event::Refused, || {
             let listener = &listener.config.name;
             warn!(%peer, listener, limit, "connection refused: the limit of connections is reached");
         });
     };
     let closed = match Connection::new(reactor, &node, accepted) {
-        Ok(mut connection) => Rc::clone(&connection.context.throttle).measure(&node.quotas, pin!(connection.run())).await,
+        Ok(mut connection) => Rc::clone(&connection.context.throttle).measure(|| node.quotas.limits_clients(), pin!(connection.run())).await,
         Err(error) => Closed::Io(error),
     };
     match closed {
@@ -148,7 +147,7 @@ struct Connection<'a> {
     _permit: Option<AddressPermit>,
     stream: TcpStream,
     tls: Option<Box<TlsSession>>,
-    context: dispatch::Connection,
+    context: context::Connection,
     visit: Visit<'a>,
     buffer: Option<ReadBuffer>,
     share: Share<'a>,
@@ -210,7 +209,7 @@ enum Blocked {
 impl<'a> Connection<'a> {
     fn new(reactor: Rc<Reactor>, node: &'a Node, accepted: Accepted) -> io::Result<Self> {
         let stream = TcpStream::from_std(accepted.stream)?;
-        let mut context = dispatch::Connection::new(accepted.peer, accepted.local);
+        let mut context = context::Connection::new(accepted.peer, accepted.local);
         context.listener = accepted.listener;
         Ok(Connection {
             context,
@@ -251,7 +250,7 @@ impl<'a> Connection<'a> {
             let _ = self.answer_what_was_taken().await;
         }
         if matches!(closed, Closed::Unauthenticated(_) | Closed::Session(_)) {
-            security::report_failure(&self.reactor.node, &self.context, None, &closed);
+            authentication::report_failure(&self.reactor.node, &self.context, None, &closed);
         }
         if let Some(tls) = &mut self.tls {
             tls.close(&mut NonBlocking(&self.stream));
@@ -273,7 +272,7 @@ impl<'a> Connection<'a> {
 
     /// Closes without an answer, as Kafka does. After an alert a Java client would report failed authentication, and not retry.
     async fn refuse_tls(&mut self) {
-        tally::count(&self.reactor.node, Event::Tls, || {
+        log_limiter::count(&self.reactor.node, Event::Tls, || {
             warn!(peer = %self.context.peer,
                 "this looks like TLS, but this port does not support TLS. Fix: set `security.protocol={}` in the client", self.protocol().name());
         });
@@ -432,9 +431,9 @@ impl<'a> Connection<'a> {
                 self.begun = begun;
                 return Ok(Step::Blocked(Blocked::Room { bytes: length }));
             }
-            Err(closed) => {
+            Err(error) => {
                 self.reactor.metrics().served(ApiKey::Produce, outcome, taken.elapsed());
-                return Err(closed);
+                return Err(error.into());
             }
         }
         buffer.consume(length);
@@ -531,7 +530,7 @@ impl<'a> Connection<'a> {
                 Parked::Committing { committing, taken } => {
                     self.push_parked(std::mem::take(&mut answer_bytes));
                     let mut answer = BytesMut::new();
-                    committing.encode(&self.reactor.node, &self.context, &mut answer).map_err(dispatch::BadRequest::from)?;
+                    committing.encode(&self.reactor.node, &self.context, &mut answer).map_err(BadRequest::from)?;
                     self.output.push(Run::Bytes(answer.freeze()));
                     self.reactor.metrics().served(ApiKey::Produce, self.context.outcome(), now.duration_since(taken));
                 }
@@ -597,7 +596,7 @@ impl<'a> Connection<'a> {
         };
         tokio::select! {
             closed = watching => Err(closed),
-            () = self.context.throttle.unmuted(&self.reactor.node.quotas) => Ok(()),
+            () = self.reactor.node.quotas.unmuted(&self.context.throttle) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
             () = tokio::time::sleep(self.idle_max) => Err(Closed::Idle),
             () = wanted_back(&self.share, self.now) => Err(Closed::Standstill),
@@ -885,7 +884,7 @@ fn api_key(body: &Bytes) -> Option<ApiKey> {
 }
 
 /// What became of a request that was served just now.
-fn outcome<T, E>(context: &dispatch::Connection, served: &Result<T, E>) -> Outcome {
+fn outcome<T, E>(context: &context::Connection, served: &Result<T, E>) -> Outcome {
     let answered = context.outcome();
     if served.is_ok() { answered } else { Outcome::Closed }
 }

@@ -12,7 +12,7 @@ use tracing::{debug, warn};
 
 use super::reactor::Accepted;
 use super::spare::Spare;
-use super::tally::{self, Event};
+use crate::kafka::log_limiter::{self, Event};
 use crate::kafka::quota::connections::{AddressPermit, pace};
 use crate::node::Node;
 
@@ -73,7 +73,7 @@ fn next_reactor(node: &Node, turn: usize, count: usize) -> Option<usize> {
 
 fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {
     if !node.connection_begins() {
-        tally::count(node, Event::Refused, || {
+        log_limiter::count(node, Event::Refused, || {
             warn!(%peer, limit = node.connections_max(), "connection refused: the limit of connections is reached");
         });
         return;

@@ -16,12 +16,15 @@ use tokio::net::TcpStream;
 use tokio::task::yield_now;
 
 use super::connection::{Closed, TLS_HANDSHAKE};
-use super::output::{Output, Run};
+use super::output::Output;
 use super::reactor::Reactor;
 use super::tls::{self, unless_blocked};
-use crate::kafka::dispatch::{self, Caller, Reply};
-use crate::kafka::security::admitted::{self, Admission, Certified, Grounds};
-use crate::kafka::security::{self, sasl};
+use crate::kafka::authentication::admitted::{self, Admission, Certified, Grounds};
+use crate::kafka::authentication::{self, sasl};
+use crate::kafka::context::{self, Caller};
+use crate::kafka::dispatch;
+use crate::kafka::listeners::Listener;
+use crate::kafka::reply::{Reply, Run};
 use crate::node::Node;
 
 /// For the TLS handshake and the SASL exchange together.
@@ -37,7 +40,7 @@ pub(super) struct Login<'a> {
     pub(super) reactor: &'a Rc<Reactor>,
     pub(super) stream: &'a TcpStream,
     pub(super) tls: &'a mut Option<Box<TlsSession>>,
-    pub(super) context: &'a mut dispatch::Connection,
+    pub(super) context: &'a mut context::Connection,
 }
 
 impl Login<'_> {
@@ -68,22 +71,22 @@ impl Login<'_> {
         Grounds::of(self.context, certified).map(admit).transpose()
     }
 
-    async fn authenticate(&mut self, listener: &security::Listener) -> Result<Option<Certified>, Closed> {
+    async fn authenticate(&mut self, listener: &Listener) -> Result<Option<Certified>, Closed> {
         let certified = match &listener.certificates {
             Some(certificates) => self.shake_hands(certificates).await?,
             None => None,
         };
         if listener.config.protocol.has_sasl() {
             // A new follower accepts connections before its first copy of the metadata.
-            if !security::has_users(&self.reactor.node) {
+            if !authentication::has_users(&self.reactor.node) {
                 self.reactor.node.metadata.until_current().await;
             }
             return self.exchange().await.map(|()| certified);
         }
         if let Some([certificate, ..]) = self.tls.as_ref().and_then(|tls| tls.connection().peer_certificates()) {
-            let principal = security::principal_of_certificate(&self.reactor.node, certificate);
+            let principal = authentication::principal_of_certificate(&self.reactor.node, certificate);
             self.context.caller = Caller::Client(principal.map_err(Closed::Unauthenticated)?);
-            security::report_login(&self.reactor.node, self.context, "certificate");
+            authentication::report_login(&self.reactor.node, self.context, "certificate");
         }
         Ok(certified)
     }

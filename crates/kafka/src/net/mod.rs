@@ -1,15 +1,13 @@
 //! The socket: who listens, which thread owns a connection, and how bytes come in and go out.
 
+pub(crate) mod advertised_check;
 pub(crate) mod buffer;
 pub(crate) mod examiner;
 pub(crate) mod connection;
-pub(crate) mod guests;
 pub(crate) mod listener;
 mod login;
 pub(crate) mod memory;
 pub(crate) mod output;
 pub(crate) mod reactor;
-pub(crate) mod sockets;
 mod spare;
-pub(crate) mod tally;
 pub(crate) mod tls;

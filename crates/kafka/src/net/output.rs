@@ -1,12 +1,13 @@
 //! The bytes that leave on one connection: from memory by vectored writes, from segments by `sendfile` unless they
 //! have to be encrypted.
 
+pub(crate) use crate::kafka::reply::Run;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 
-use bytes::{Buf, Bytes};
-use chronik_log::{ChunkSlice, FileRange, Piece};
+use bytes::Bytes;
+use chronik_log::FileRange;
 use chronik_security::tls::TlsSession;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
@@ -21,15 +22,6 @@ const SENDFILE_BYTES: usize = 1 << 20;
 const COPY_BYTES: usize = 64 << 10;
 /// Bytes that one connection writes before others of its thread get their turn, however fast its peer reads.
 const WRITE_BYTES: u64 = 4 << 20;
-
-/// One run of bytes, wherever it lies.
-pub(crate) enum Run {
-    Bytes(Bytes),
-    Memory(ChunkSlice),
-    /// Holds its place in the cache of tiered records.
-    Cached(Bytes),
-    File(FileRange),
-}
 
 /// What is to leave, in order.
 #[derive(Default)]
@@ -104,46 +96,6 @@ impl Output {
             if front.len() == 0 {
                 self.runs.pop_front();
             }
-        }
-    }
-}
-
-impl Run {
-    fn len(&self) -> u64 {
-        match self {
-            Run::Bytes(bytes) | Run::Cached(bytes) => bytes.len() as u64,
-            Run::Memory(slice) => slice.len() as u64,
-            Run::File(range) => range.length as u64,
-        }
-    }
-
-    pub(crate) fn memory(&self) -> Option<&[u8]> {
-        match self {
-            Run::Bytes(bytes) | Run::Cached(bytes) => Some(bytes),
-            Run::Memory(slice) => Some(slice),
-            Run::File(_) => None,
-        }
-    }
-
-    fn skip(&mut self, count: u64) {
-        match self {
-            Run::Bytes(bytes) | Run::Cached(bytes) => bytes.advance(count as usize),
-            Run::Memory(slice) => *slice = slice.slice(count as usize..slice.len()),
-            Run::File(range) => {
-                range.position += count;
-                range.length -= count as usize;
-            }
-        }
-    }
-}
-
-impl From<Piece> for Run {
-    fn from(piece: Piece) -> Self {
-        match piece {
-            Piece::Memory(slice) => Run::Memory(slice),
-            Piece::Cached(bytes) => Run::Cached(bytes),
-            Piece::Copied(bytes) => Run::Bytes(bytes),
-            Piece::File(range) => Run::File(range),
         }
     }
 }

@@ -8,8 +8,8 @@ use chronik_runtime::clock::steady_ms;
 use chronik_state::access::quota::{Bucket, QuotaKind};
 use tracing::warn;
 
-use crate::kafka::net::tally::{self, Event};
-use crate::kafka::security::Listener;
+use crate::kafka::listeners::Listener;
+use crate::kafka::log_limiter::{self, Event};
 use crate::node::Node;
 
 /// Counts a connection for its address until it is dropped.
@@ -26,7 +26,7 @@ impl AddressPermit {
         let opened = manager.addresses.lock().open(address, &rules.quotas, &rules.settings, steady_ms());
         let Err(refusal) = opened else { return Some(AddressPermit { node: Arc::clone(node), address }) };
         manager.metrics.refused(refusal);
-        tally::count(node, Event::AddressRefused, || {
+        log_limiter::count(node, Event::AddressRefused, || {
             warn!(%address, limit = refusal.name(), "connection refused: its address has reached a limit. \
                 Fix: let the clients reuse their connections, or raise the limit with chronik-server setting set or quota set");
         });

@@ -5,7 +5,6 @@
 pub(crate) mod connections;
 pub(crate) mod mutations;
 pub(crate) mod requests;
-mod throttle;
 
 use std::hash::RandomState;
 use std::sync::Arc;
@@ -21,10 +20,10 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::info;
 
-use crate::kafka::dispatch::{Caller, Connection};
+use crate::kafka::context::throttle::Throttle;
+use crate::kafka::context::{Caller, Connection};
 use crate::metrics::quotas::QuotaMetrics;
 use crate::node::Node;
-pub(crate) use throttle::Throttle;
 
 /// The log names one throttled client in this time.
 const LOG_INTERVAL_MS: i64 = 10_000;
@@ -60,7 +59,13 @@ impl QuotaManager {
         self.usage.lock().bucket_count()
     }
 
-    fn limits_clients(&self) -> bool {
+    /// Returns when the throttle time of a connection has passed or the quotas have changed.
+    pub(crate) async fn unmuted(&self, throttle: &Throttle) {
+        throttle.unmuted(&self.generation).await;
+    }
+
+    /// Tells whether any client quota is set.
+    pub(crate) fn limits_clients(&self) -> bool {
         self.limits_clients.load(Ordering::Relaxed)
     }
 }

@@ -6,7 +6,7 @@ use chronik_state::metadata::{Controller, Decision, MetadataError};
 use chronik_wire::ApiKey;
 
 use super::Client;
-use crate::kafka::dispatch::Request;
+use crate::kafka::request::Request;
 
 /// The mutations of one request.
 pub(crate) struct Mutations<'a> {

@@ -7,8 +7,9 @@ use chronik_state::access::quota::QuotaKind;
 use chronik_wire::{ApiKey, RequestHeader, throttle_time_position};
 
 use super::Client;
-use crate::kafka::dispatch::{Connection, Reply, Request};
-use crate::kafka::net::output::Run;
+use crate::kafka::context::Connection;
+use crate::kafka::reply::{Reply, Run};
+use crate::kafka::request::Request;
 use crate::node::Node;
 
 /// Returns the header that [`charge`] needs, unless there are no client quotas. A first login does not come here.

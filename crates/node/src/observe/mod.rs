@@ -10,7 +10,7 @@ use chronik_runtime::config::Config;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::kafka::security::http::{self, HttpClient, HttpRefusal};
+use crate::kafka::authentication::http::{self, HttpClient, HttpRefusal};
 use crate::metrics::{self, ProcessUsage};
 use crate::node::Node;
 pub use report::{ClusterReport, NodeReport, OwnReport};
@@ -158,7 +158,7 @@ impl Observer {
         crate::wiring::publisher::reconfigure(&node, config).await;
         // Before that, the node may not have its ACLs, and its start is about to review the protections.
         if *self.shared.phase.lock() == Phase::Serving {
-            crate::kafka::security::protections::review(&node);
+            crate::kafka::protections::review(&node);
         }
         true
     }

@@ -22,7 +22,7 @@ impl MetadataPublisher for Node {
         Box::pin(async move {
             roles::apply(self, image, records, turns).await?;
             crate::kafka::quota::on_records(self, image, records);
-            crate::kafka::dispatch::authorize::follow_stored_acls(self, image);
+            crate::kafka::authorizer::follow_stored_acls(self, image);
             if records.iter().any(is_broker_config) {
                 apply_broker_configs(self, image);
             }
@@ -51,7 +51,7 @@ impl MetadataPublisher for Node {
     }
 
     fn before_snapshot(&self, image: &Image) {
-        crate::kafka::dispatch::authorize::follow_stored_acls(self, image);
+        crate::kafka::authorizer::follow_stored_acls(self, image);
     }
 
     fn load(&self, image: &Image) -> Result<(), LoadError> {

@@ -7,9 +7,9 @@ use chronik_wire::messages::{CreateAclsRequest, CreateAclsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::{check_enabled, known};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(CreateAcls, Cluster(Alter));
 

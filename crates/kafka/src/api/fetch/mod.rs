@@ -28,10 +28,10 @@ use chronik_wire::{ErrorCode, StrBytes};
 use tokio::time::Instant;
 
 use crate::kafka::api::leaders::Leaders;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request, errors};
-use crate::kafka::net::output::Run;
+use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::quota::requests::fetch_bytes_max;
+use crate::kafka::reply::{Reply, Run};
+use crate::kafka::request::{Request, serves};
 use crate::node::Node;
 use crate::replica::partition::Partition;
 use crate::replica::partition::read::{Given, NotGiven, Wanted};

@@ -3,13 +3,10 @@
 //! The rules of sessions are a machine, [`chronik_state::fetch_session`]; here names become partitions, anew for each
 //! request: a topic may have come or gone while the session lasted.
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 
 use chronik_log::Piece;
 use chronik_runtime::clock::now_ms;
-use chronik_runtime::ids::random_id;
 use chronik_runtime::turn::Turns;
 use chronik_state::fetch_session::{
     self as state, FetchContext, FetchOutcome, FetchPosition, FetchSessionError, FetchSessionRequest, FetchTopic,
@@ -20,11 +17,11 @@ use chronik_state::metadata::{Image, Topic};
 use chronik_wire::ErrorCode;
 use chronik_wire::fetch::{FetchResponse, TopicKey};
 use chronik_wire::messages::FetchRequest;
-use parking_lot::Mutex;
 
 use super::{Round, partition_response};
-use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
-use crate::kafka::dispatch::{Request, errors};
+use crate::kafka::authorizer::{Access, Operation, Resource};
+use crate::kafka::errors;
+use crate::kafka::request::Request;
 use crate::node::Node;
 use crate::replica::partition::Partition;
 use crate::replica::partition::read::{Given, Wanted};
@@ -38,27 +35,6 @@ const SESSIONS_VERSION: i16 = 7;
 pub(super) const FOLLOWERS_VERSION: i16 = 11;
 /// What a request without sessions amounts to: one full fetch.
 const WITHOUT_SESSION: i32 = -1;
-
-/// The sessions of all clients.
-pub(crate) struct FetchSessions {
-    sessions: Mutex<state::FetchSessions>,
-    /// Where the next session id is looked for.
-    seed: AtomicU32,
-    /// Turns a principal into the owner of a session.
-    owners: RandomState,
-}
-
-/// An odd number near 2³² divided by the golden ratio: its multiples visit every value before one comes again.
-const SEED_STEP: u32 = 0x9e37_79b9;
-
-impl FetchSessions {
-    /// At most `slots` at a time.
-    pub(crate) fn new(slots: usize) -> Self {
-        let seed = u32::from_be_bytes(*random_id().first_chunk().expect("an id has 16 bytes"));
-        let sessions = Mutex::new(state::FetchSessions::new(slots));
-        FetchSessions { sessions, seed: AtomicU32::new(seed), owners: RandomState::new() }
-    }
-}
 
 /// One partition that is to be read.
 pub(crate) struct Target {
@@ -96,9 +72,9 @@ impl<'a> Exchange<'a> {
         let (node, access) = (request.node(), request.access());
         let is_of_replica = body.replica_id >= 0 || body.replica_state.replica_id >= 0;
         let is_repair = body.replica_id == REPAIRING_REPLICA;
-        let owner = access.principal().map_or(0, |principal| node.fetch_sessions.owners.hash_one(principal));
+        let owner = access.principal().map_or(0, |principal| node.fetch_sessions.owner(principal));
         let asked = session_request(request.version(), owner, body, turns).await;
-        let begun = node.fetch_sessions.sessions.lock().begin(asked, now_ms());
+        let begun = node.fetch_sessions.lock().begin(asked, now_ms());
         let context = begun.map_err(|error: FetchSessionError| errors::fetch_session(&error))?;
         let image = node.metadata.image();
         // From here on a request that is given up takes its session with it.
@@ -170,8 +146,8 @@ impl<'a> Exchange<'a> {
             records.push(result.map_or_else(|_| Vec::new(), |given| given.pieces));
         }
         let context = self.context.take().expect("a request is finished once");
-        let seed = self.node.fetch_sessions.seed.fetch_add(SEED_STEP, Ordering::Relaxed);
-        response.session_id = self.node.fetch_sessions.sessions.lock().complete(context, now_ms(), seed);
+        let seed = self.node.fetch_sessions.next_seed();
+        response.session_id = self.node.fetch_sessions.lock().complete(context, now_ms(), seed);
         (response, records)
     }
 }
@@ -180,7 +156,7 @@ impl<'a> Exchange<'a> {
 impl Drop for Exchange<'_> {
     fn drop(&mut self) {
         if let Some(context) = self.context.take() {
-            self.node.fetch_sessions.sessions.lock().abandon(context);
+            self.node.fetch_sessions.lock().abandon(context);
         }
     }
 }

@@ -13,9 +13,9 @@ use chronik_state::metadata::TopicKey;
 use chronik_wire::messages::{FetchRequest, FetchResponse, fetch_request};
 use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 
-use crate::kafka::dispatch::{self, Reply};
-use crate::kafka::net::output::Run;
+use crate::kafka::dispatch;
 use crate::kafka::net::reactor::Reactor;
+use crate::kafka::reply::{Reply, Run};
 use crate::replica::partition::read::READS;
 use crate::testing::{connection, create_topic, on_node};
 

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::sessions::Target;
 use super::{Reading, Round};
-use crate::kafka::dispatch::Request;
+use crate::kafka::request::Request;
 use crate::replica::partition::Waiter;
 use crate::replica::partition::read::Wanted;
 

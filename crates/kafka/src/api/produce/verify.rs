@@ -15,8 +15,8 @@ use rustc_hash::FxHashMap;
 
 use super::topic_id;
 use crate::coordinator::transaction::verify::add_or_verify;
-use crate::kafka::dispatch::authorize::{Access, Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::authorizer::{Access, Operation, Resource};
+use crate::kafka::errors::Failure;
 use crate::kafka::net::reactor::Reactor;
 
 /// Clients know TRANSACTION_ABORTABLE from this version of Produce on.

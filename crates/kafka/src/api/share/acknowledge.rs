@@ -14,10 +14,10 @@ use chronik_wire::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use super::{acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key, take_denied};
 use crate::coordinator::share::session::{Acknowledgements, Outcomes, Session};
 use crate::kafka::api::leaders::Leaders;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ShareAcknowledge, InHandler);
 

@@ -10,10 +10,10 @@ use chronik_wire::messages::{ShareGroupDescribeRequest, ShareGroupDescribeRespon
 use chronik_wire::{StrBytes, Uuid, message};
 
 use super::{check_enabled, error_fields};
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ShareGroupDescribe, InHandler);
 

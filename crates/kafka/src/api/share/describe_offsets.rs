@@ -20,10 +20,10 @@ use chronik_wire::{Uuid, message};
 use super::{by_topic, check_enabled, error_fields, log_id};
 use crate::coordinator::share::coordinator::{self, Entries, Query};
 use crate::coordinator::share::offsets;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(DescribeShareGroupOffsets, InHandler);
 

@@ -23,11 +23,11 @@ use super::{
 use crate::coordinator::share::fetch::{Budget, Deliveries, Delivery, Fetch};
 use crate::coordinator::share::session::{Acknowledgements, Outcomes, Session};
 use crate::kafka::api::leaders::Leaders;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::quota::requests::fetch_bytes_max;
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ShareFetch, InHandler);
 

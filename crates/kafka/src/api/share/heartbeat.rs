@@ -8,10 +8,10 @@ use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields};
 use crate::coordinator::internal_topic::SHARE_STATE;
-use crate::kafka::dispatch::authorize::{Operation, Resource};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::table::serves;
-use crate::kafka::dispatch::{BadRequest, Reply, Request};
+use crate::kafka::authorizer::{Operation, Resource};
+use crate::kafka::errors::{BadRequest, Failure};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::{Request, serves};
 
 serves!(ShareGroupHeartbeat, InHandler);
 

@@ -16,9 +16,9 @@ use chronik_wire::{ErrorCode, StrBytes, Uuid};
 
 use super::leaders::Leaders;
 use crate::coordinator::share::session::{Acknowledgements, Outcomes};
-use crate::kafka::dispatch::Request;
-use crate::kafka::dispatch::authorize::Operation;
-use crate::kafka::dispatch::errors::Failure;
+use crate::kafka::authorizer::Operation;
+use crate::kafka::errors::Failure;
+use crate::kafka::request::Request;
 
 /// The length of a UUID as text.
 const MEMBER_ID_BYTES_MAX: usize = 36;

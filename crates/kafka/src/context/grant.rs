@@ -29,7 +29,7 @@ struct Grant {
 
 impl LastGrant {
     /// Returns the same verdict as `AclSettings::evaluate`.
-    pub(super) fn evaluate(
+    pub(crate) fn evaluate(
         &self,
         (settings, image): (&Arc<LiveSettings>, &Arc<Image>),
         client: Client<'_>,

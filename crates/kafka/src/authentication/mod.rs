@@ -4,14 +4,11 @@ pub(crate) mod admitted;
 mod guesses;
 pub(crate) mod http;
 mod passwords;
-pub(crate) mod pending;
-pub(crate) mod protections;
 pub(crate) mod sasl;
 
 use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
 
 use arc_swap::ArcSwapOption;
 use chronik_runtime::config::Config;
@@ -25,8 +22,10 @@ use chronik_state::access::Principal;
 use tracing::{debug, warn};
 
 use crate::kafka::audit::Login;
-use crate::kafka::dispatch::{Caller, Connection};
-use crate::kafka::net::tally::{self, Event};
+use crate::kafka::context::{Caller, Connection};
+use crate::kafka::listeners::{Listener, pending};
+use crate::kafka::log_limiter::{self, Event};
+use crate::kafka::protections;
 use crate::node::Node;
 pub(crate) use passwords::{check_password, has_users};
 
@@ -40,29 +39,13 @@ pub(crate) struct Security {
     pub(crate) listeners: Vec<Listener>,
     pub(crate) failed_http_logins: Counter,
     http_guesses: parking_lot::Mutex<guesses::Guesses>,
-    protections: protections::Protections,
+    pub(crate) protections: protections::Protections,
     passwords: passwords::Passwords,
     tokens: Option<TokenVerifier>,
     admitted: admitted::Admitted,
     /// The current [`config::SecurityConfig::reserved_user`].
     reserved_user: ArcSwapOption<String>,
 }
-
-/// A listener of a running node.
-pub(crate) struct Listener {
-    pub(crate) config: chronik_runtime::config::security::ListenerConfig,
-    pub(crate) certificates: Option<Arc<Certificates>>,
-    pub(crate) mechanisms: Vec<Mechanism>,
-    pub(crate) connections: AtomicUsize,
-    /// The usage of `connection_rate_max`.
-    pub(crate) accepted: parking_lot::Mutex<chronik_state::access::quota::Bucket>,
-    pub(crate) pending: pending::PendingLogins,
-    pub(crate) logins: Counter,
-    pub(crate) failed_logins: Counter,
-}
-
-/// Counts a connection of a listener while it lives.
-pub(crate) struct Counted<'a>(&'a Listener);
 
 impl Security {
     /// Reads the files of TLS and OAUTHBEARER.
@@ -115,20 +98,6 @@ impl Security {
     }
 }
 
-impl Listener {
-    /// Returns none at the listener's limit.
-    pub(crate) fn count_connection(&self, connections_max: Option<usize>) -> Option<Counted<'_>> {
-        let before = self.connections.fetch_add(1, Relaxed);
-        Some(Counted(self)).filter(|_| connections_max.is_none_or(|max| before < max))
-    }
-}
-
-impl Drop for Counted<'_> {
-    fn drop(&mut self) {
-        self.0.connections.fetch_sub(1, Relaxed);
-    }
-}
-
 /// Returns the principal of a verified client certificate, or the reason why it has none.
 pub(crate) fn principal_of_certificate(node: &Node, certificate: &CertificateDer<'_>) -> Result<Principal, String> {
     let subject = tls::subject(certificate).ok_or("the subject of the client's certificate is unreadable")?;
@@ -159,5 +128,9 @@ pub(crate) fn report_failure(node: &Arc<Node>, connection: &Connection, user: Op
     let mechanism = connection.sasl.as_ref().and_then(|sasl| sasl.mechanism).map(Mechanism::name);
     node.audit.failed_login(&Login { peer, listener, mechanism }, user, why);
     debug!(%peer, listener, user, reason = %why, "login refused");
-    tally::count(node, Event::FailedLogin, || warn!(%peer, listener, protocol, user, "authentication failed: {why}"));
+    log_limiter::count(
+        node,
+        Event::FailedLogin,
+        || warn!(%peer, listener, protocol, user, "authentication failed: {why}"),
+    );
 }

@@ -18,8 +18,8 @@ use tracing::warn;
 use super::sasl::REFUSAL_DELAY;
 use super::{check_password, has_users, principal_of_certificate};
 use crate::kafka::audit::Login;
-use crate::kafka::dispatch::authorize::{self, Operation, Resource};
-use crate::kafka::net::tally::{self, Event};
+use crate::kafka::authorizer::{self, Operation, Resource};
+use crate::kafka::log_limiter::{self, Event};
 use crate::node::Node;
 
 /// The sender of a request, as far as the request shows.
@@ -61,7 +61,7 @@ pub(crate) async fn admit(node: &Arc<Node>, client: &HttpClient) -> Result<(), H
         return Err(HttpRefusal::Starting);
     }
     let Some(principal) = log_in(node, client).await? else { return Err(HttpRefusal::Unauthenticated) };
-    if authorize::principal_may(node, &principal, client.peer.ip(), Operation::Describe, Resource::Cluster) {
+    if authorizer::principal_may(node, &principal, client.peer.ip(), Operation::Describe, Resource::Cluster) {
         return Ok(());
     }
     Err(match node.metadata.is_current() {
@@ -92,7 +92,7 @@ async fn log_in(node: &Arc<Node>, client: &HttpClient) -> Result<Option<Principa
             node.security.failed_http_logins.add(1);
             node.audit.failed_login(&login, user, &why);
             let log = || warn!(%peer, protocol = "HTTP", user, "authentication failed: {why}");
-            tally::count(node, Event::FailedLogin, log);
+            log_limiter::count(node, Event::FailedLogin, log);
             HttpRefusal::Unauthenticated
         }
         None => {

@@ -5,9 +5,8 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
-
-use super::QuotaManager;
 
 /// Shared by the task of a connection and its requests.
 #[derive(Default)]
@@ -24,9 +23,9 @@ pub(crate) struct Throttle {
 
 impl Throttle {
     /// Runs the task of the connection and measures the time that it holds its thread. Waiting does not count.
-    pub(crate) async fn measure<F: Future>(&self, manager: &QuotaManager, mut task: Pin<&mut F>) -> F::Output {
+    pub(crate) async fn measure<F: Future>(&self, has_quotas: impl Fn() -> bool, mut task: Pin<&mut F>) -> F::Output {
         let poll = poll_fn(|context| {
-            self.running_since.set(manager.limits_clients().then(Instant::now));
+            self.running_since.set(has_quotas().then(Instant::now));
             let polled = task.as_mut().poll(context);
             if let Some(since) = self.running_since.take() {
                 self.busy.set(self.busy.get() + since.elapsed());
@@ -42,24 +41,24 @@ impl Throttle {
     }
 
     /// Returns when the throttle time has passed or the quotas have changed.
-    pub(crate) async fn unmuted(&self, manager: &QuotaManager) {
+    pub(crate) async fn unmuted(&self, generation: &watch::Sender<u64>) {
         if let Some((end, cause)) = self.mute.take() {
-            let _ = timeout_at(end, manager.generation.subscribe().wait_for(|generation| *generation != cause)).await;
+            let _ = timeout_at(end, generation.subscribe().wait_for(|generation| *generation != cause)).await;
         }
     }
 
-    pub(super) fn mute(&self, throttle_ms: u32, generation: u64) {
+    pub(crate) fn mute(&self, throttle_ms: u32, generation: u64) {
         self.mute
             .set((throttle_ms > 0).then(|| (Instant::now() + Duration::from_millis(throttle_ms.into()), generation)));
     }
 
     /// Returns true for the first fetch of the connection under a quota.
-    pub(super) fn begin_fetching(&self) -> bool {
+    pub(crate) fn begin_fetching(&self) -> bool {
         !self.has_fetched.replace(true)
     }
 
     /// Returns the running time since the last call.
-    pub(super) fn take_busy(&self) -> Duration {
+    pub(crate) fn take_busy(&self) -> Duration {
         let now = Instant::now();
         self.busy.take() + self.running_since.replace(Some(now)).map_or(Duration::ZERO, |since| now - since)
     }

@@ -3,7 +3,6 @@
 //! A handler checks a name before it looks the name up, so that a denied client cannot tell whether the resource exists.
 
 mod denials;
-mod grant;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,15 +10,15 @@ use std::time::Duration;
 
 use chronik_state::access::Principal;
 use chronik_state::access::acl::{AclSettings, Client, Verdict};
-pub(crate) use chronik_state::access::acl::{Operation, Resource};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::{Image, Topic};
 use chronik_wire::ErrorCode;
-pub(crate) use denials::Denials;
-pub(super) use grant::LastGrant;
 
-use super::{BadRequest, Caller, Connection, Request};
+use crate::kafka::context::{Caller, Connection};
+use crate::kafka::errors::BadRequest;
 use crate::node::Node;
+pub(crate) use chronik_state::access::acl::{Operation, Resource};
+pub(crate) use denials::Denials;
 
 /// Stands for the authorized operations if the client did not ask for them.
 pub(crate) const NOT_ASKED: i32 = i32::MIN;
@@ -68,7 +67,7 @@ pub(crate) fn is_super_user(node: &Node, principal: &Principal) -> bool {
 
 /// Holds back a request while the ACLs of this node may be out of date. Clients retry after a closed connection, but give up
 /// after an authorization error. Only the follower of a configured leader accepts connections in that state.
-pub(super) async fn until_current(node: &Node, connection: &Connection) -> Result<(), BadRequest> {
+pub(crate) async fn until_current(node: &Node, connection: &Connection) -> Result<(), BadRequest> {
     let is_checked =
         |principal| connection.forwarder_acl.is_some() || (is_enforced(node) && !is_super_user(node, principal));
     match &connection.caller {
@@ -93,17 +92,6 @@ pub(crate) fn follow_stored_acls(node: &Node, image: &Image) {
         tracing::warn!(
             "the cluster has ACLs, so this node enforces them, although its configuration does not enable them"
         );
-    }
-}
-
-impl Request<'_> {
-    pub(crate) fn access(&self) -> Access<'_> {
-        Access::of(self.node(), self.connection)
-    }
-
-    /// See [`Access::check`].
-    pub(crate) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
-        self.access().check(operation, resource)
     }
 }
 

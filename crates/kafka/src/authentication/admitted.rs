@@ -18,8 +18,8 @@ use rustix::net::Shutdown;
 use tracing::info;
 
 use super::Security;
-use crate::kafka::dispatch::{Caller, Connection};
-use crate::kafka::net::sockets::Sockets;
+use crate::kafka::context::{Caller, Connection};
+use crate::kafka::sockets::Sockets;
 use crate::node::Node;
 
 /// Between two looks at the TLS files. For this long a connection may also send its last responses, such as that to

@@ -1,48 +1,9 @@
 //! Which APIs this node serves. What ApiVersions answers is computed from here.
 
-use std::future::Future;
-use std::pin::Pin;
-
 use chronik_wire::ApiKey;
 
-use super::authorize::Operation;
-use super::{BadRequest, Reply, Request};
 use crate::kafka::api;
-
-/// What a handler gives: its work, to be awaited on the thread of its connection.
-pub(crate) type Serving<'a> = Pin<Box<dyn Future<Output = Result<Reply, BadRequest>> + 'a>>;
-
-/// One Kafka API.
-pub(crate) struct Api {
-    pub(crate) key: ApiKey,
-    pub(crate) rule: Rule,
-    pub(crate) serve: for<'a> fn(Request<'a>) -> Serving<'a>,
-}
-
-/// The rights that an API needs. `tests/e2e/harness/acl_steps.py` must have a step for every API that is not open.
-#[derive(Clone, Copy)]
-pub(crate) enum Rule {
-    Open,
-    /// Without this right on the cluster, `denied` answers instead of the handler.
-    Cluster {
-        operation: Operation,
-        denied: fn(&Request<'_>) -> Result<Reply, BadRequest>,
-    },
-    /// The handler checks each resource of the request.
-    InHandler,
-}
-
-/// Declares the [`Api`] of a file from its [`Rule`] and its functions `handle` and, for `Cluster(…)`, `denied`.
-macro_rules! serves {
-    ($key:ident, $rule:ident $(($operation:ident))?) => {
-        pub(crate) const API: $crate::kafka::dispatch::table::Api = $crate::kafka::dispatch::table::Api {
-            key: chronik_wire::ApiKey::$key,
-            rule: $crate::kafka::dispatch::table::Rule::$rule $({ operation: $crate::kafka::dispatch::authorize::Operation::$operation, denied })?,
-            serve: |request| Box::pin(handle(request)),
-        };
-    };
-}
-pub(crate) use serves;
+use crate::kafka::request::Api;
 
 /// All that is served, Produce apart: its requests never become messages (`api/produce.rs`).
 const TABLE: &[&Api] = &[

@@ -6,13 +6,14 @@ use chronik_state::group::CommitRequest;
 use chronik_state::metadata::CreateTopics;
 use chronik_wire::ErrorCode;
 
-use super::errors::Failure;
-use super::{Caller, Connection, Request};
-use crate::kafka::audit::changes::Sender;
+use crate::kafka::audit::changes::{PendingChange, Sender};
 use crate::kafka::audit::{Audit, CHANGE_FIELD_BYTES_MAX};
+use crate::kafka::context::{Caller, Connection};
+use crate::kafka::errors::Failure;
+use crate::kafka::request::Request;
 
 /// Returns none for the requests of nodes.
-pub(super) fn sender(audit: &Arc<Audit>, connection: &Connection) -> Option<Sender> {
+fn sender(audit: &Arc<Audit>, connection: &Connection) -> Option<Sender> {
     let Caller::Client(principal) = &connection.caller else { return None };
     let (audit, principal) = (Arc::clone(audit), principal.clone());
     // A forwarded request has reached no port of this node.
@@ -20,6 +21,11 @@ pub(super) fn sender(audit: &Arc<Audit>, connection: &Connection) -> Option<Send
 }
 
 impl Request<'_> {
+    /// Prepares the line for a change that the client asks for. The response completes it.
+    pub(crate) fn begin_audit(&self) {
+        self.change.set(PendingChange::of(&self.inner, || sender(&self.node().audit, self.connection)));
+    }
+
     /// Records an action that the request and its response do not show.
     pub(crate) fn audit(&self, action: &'static str, target: (&'static str, &str), result: ErrorCode, details: &str) {
         if let Some(sender) = sender(&self.node().audit, self.connection) {

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_security::sasl::{self, LoginError, Mechanism};
-use chronik_security::scram::{self, ClientFirst, ScramServer, Verifier};
+use chronik_security::scram::{self, ClientFirst};
 use chronik_state::access::Principal;
-use chronik_state::access::session::{RequestKind, Session, SessionError};
-use chronik_wire::{ApiKey, ErrorCode};
+use chronik_wire::ErrorCode;
 use tokio::time::{Instant, sleep_until};
 
 use super::{check_password, passwords, report_failure, report_login};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::{Caller, Connection};
+use crate::kafka::context::sasl::{Awaited, Sasl};
+use crate::kafka::context::{Caller, Connection};
+use crate::kafka::errors::Failure;
 use crate::node::Node;
 
 /// A refusal leaves this long after its request, whatever its cause. Kafka's `connection.failed.authentication.delay.ms`.
@@ -23,27 +23,6 @@ pub(super) const REFUSAL_DELAY: Duration = Duration::from_millis(100);
 const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
 /// The limit of a message, which a token with many claims can approach.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 64 << 10;
-
-/// The SASL state of a connection.
-#[derive(Default)]
-pub(crate) struct Sasl {
-    pub(crate) session: Session,
-    /// After SaslHandshake version 0, messages have a length but no Kafka header.
-    pub(crate) has_bare_messages: bool,
-    /// Of the last handshake.
-    pub(super) mechanism: Option<Mechanism>,
-    exchange: Option<(Mechanism, Awaited)>,
-    claimed_user: Option<String>,
-}
-
-/// The client's next message.
-enum Awaited {
-    First,
-    /// With the verifier whose salt the client has got.
-    Proof(ScramServer, Principal, Box<Verifier>),
-    /// The client has been told that its token is invalid, and confirms that.
-    Confirmation(LoginError),
-}
 
 enum Step {
     Continue(Awaited),
@@ -57,17 +36,6 @@ pub(crate) struct Challenge {
 }
 
 impl Sasl {
-    /// Checks whether the request in `frame` may be served now.
-    pub(crate) fn admit(&self, frame: &[u8]) -> Result<(), SessionError> {
-        let kind = match frame.first_chunk().and_then(|key| ApiKey::from_code(i16::from_be_bytes(*key))) {
-            Some(ApiKey::ApiVersions) => RequestKind::ApiVersions,
-            Some(ApiKey::SaslHandshake) => RequestKind::Handshake,
-            Some(ApiKey::SaslAuthenticate) => RequestKind::Authenticate,
-            _ => RequestKind::Other,
-        };
-        self.session.admit(kind, steady_ms())
-    }
-
     async fn step(
         &mut self,
         node: &Node,

@@ -10,7 +10,7 @@ use chronik_state::group::GroupError;
 use chronik_state::metadata::MetadataError;
 use chronik_state::partition::producers::ProducerError;
 use chronik_state::share;
-use chronik_wire::ErrorCode;
+use chronik_wire::{DecodeError, EncodeError, ErrorCode, FrameError};
 
 use crate::controller::metadata::{NoProducerId, SubmitError};
 use crate::replica::partition::append::Refused;
@@ -279,4 +279,20 @@ pub(crate) fn fetch_session(error: &FetchSessionError) -> ErrorCode {
         FetchSessionError::InvalidEpoch { .. } => ErrorCode::InvalidFetchSessionEpoch,
         FetchSessionError::TopicId { .. } => ErrorCode::FetchSessionTopicIdError,
     }
+}
+
+/// A request that has no answer: the connection is closed, as Kafka does.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum BadRequest {
+    #[error("{0}")]
+    Frame(#[from] FrameError),
+    #[error("{0}")]
+    Body(#[from] DecodeError),
+    #[error("this follower has not copied the ACLs of its leader since it started, and serves only super users")]
+    StaleAcls,
+    #[error("a produce request with acks=0 failed, which the client can learn only from a closed connection: {0}")]
+    ProduceWithoutAcks(String),
+    /// A bug of ours: the client did nothing wrong.
+    #[error("the response could not be encoded: {0}")]
+    Encode(#[from] EncodeError),
 }

@@ -1,0 +1,61 @@
+//! An encoded response, whole or in runs of bytes that stay in the log's memory or files.
+
+use bytes::{Buf, Bytes};
+use chronik_log::{ChunkSlice, FileRange, Piece};
+
+/// An answer, encoded.
+pub(crate) enum Reply {
+    /// A whole frame.
+    Bytes(Bytes),
+    /// A whole frame in pieces: what carries records.
+    Runs(Vec<Run>),
+}
+
+/// One run of bytes, wherever it lies.
+pub(crate) enum Run {
+    Bytes(Bytes),
+    Memory(ChunkSlice),
+    /// Holds its place in the cache of tiered records.
+    Cached(Bytes),
+    File(FileRange),
+}
+
+impl Run {
+    pub(crate) fn len(&self) -> u64 {
+        match self {
+            Run::Bytes(bytes) | Run::Cached(bytes) => bytes.len() as u64,
+            Run::Memory(slice) => slice.len() as u64,
+            Run::File(range) => range.length as u64,
+        }
+    }
+
+    pub(crate) fn memory(&self) -> Option<&[u8]> {
+        match self {
+            Run::Bytes(bytes) | Run::Cached(bytes) => Some(bytes),
+            Run::Memory(slice) => Some(slice),
+            Run::File(_) => None,
+        }
+    }
+
+    pub(crate) fn skip(&mut self, count: u64) {
+        match self {
+            Run::Bytes(bytes) | Run::Cached(bytes) => bytes.advance(count as usize),
+            Run::Memory(slice) => *slice = slice.slice(count as usize..slice.len()),
+            Run::File(range) => {
+                range.position += count;
+                range.length -= count as usize;
+            }
+        }
+    }
+}
+
+impl From<Piece> for Run {
+    fn from(piece: Piece) -> Self {
+        match piece {
+            Piece::Memory(slice) => Run::Memory(slice),
+            Piece::Cached(bytes) => Run::Cached(bytes),
+            Piece::Copied(bytes) => Run::Bytes(bytes),
+            Piece::File(range) => Run::File(range),
+        }
+    }
+}
