@@ -159,6 +159,7 @@ fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<()> {
         about: figure.about.to_owned(),
         date,
         commit: arguments.commit.clone(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
         machine: machine::describe(&lab.directory)?,
         seconds,
         outcome,

@@ -1,6 +1,8 @@
-//! What becomes of measurements: text on the terminal, JSON, charts, the table in the page.
+//! The output of measurements: text on the terminal, JSON, charts and pages.
 
 pub(crate) mod charts;
+mod details;
 pub(crate) mod page;
 pub(crate) mod record;
+mod summary;
 pub(crate) mod text;

@@ -18,6 +18,8 @@ pub(crate) struct Record {
     pub(crate) date: String,
     /// Commit of the tree that was measured.
     pub(crate) commit: String,
+    /// Version of Chronik that this commit belongs to.
+    pub(crate) version: String,
     pub(crate) machine: String,
     /// How long it took.
     pub(crate) seconds: f64,
@@ -43,5 +45,24 @@ impl Record {
                 serde_json::from_str(&text).with_context(|| path.display().to_string())
             })
             .collect()
+    }
+}
+
+#[cfg(test)]
+impl Record {
+    /// Returns a record with one claim, which has this value, the limit 2 and the aim 1.
+    pub(super) fn example(value: f64) -> Record {
+        let mut outcome = Outcome::default();
+        outcome.claim(crate::figure::Claim::at_most("name", "a thing against another", "×", vec![value], 2.0, 1.0));
+        Record {
+            figure: "thing".to_owned(),
+            about: "what it is".to_owned(),
+            date: "2026-01-01 00:00".to_owned(),
+            commit: "abc".to_owned(),
+            version: "0.7.0".to_owned(),
+            machine: "a machine".to_owned(),
+            seconds: 60.0,
+            outcome,
+        }
     }
 }

@@ -1,7 +1,7 @@
-//! A figure on the terminal.
+//! A figure on the terminal, and the numbers and table cells of the pages.
 
-use crate::figure::{Better, Outcome};
-use crate::sample::Middle;
+use crate::figure::{Better, Claim, Outcome, Row};
+use crate::sample::{Middle, Samples};
 
 pub(crate) fn print(outcome: &Outcome) {
     for row in &outcome.rows {
@@ -12,20 +12,41 @@ pub(crate) fn print(outcome: &Outcome) {
         }
     }
     for claim in &outcome.claims {
-        let sign = if claim.better == Better::Less { "≤" } else { "≥" };
         println!(
-            "  {}: {} {} (limit {sign} {}, aim {sign} {}): {}",
+            "  {}: {} {} (limit {}, aim {}): {}",
             claim.what,
             spread(&claim.middle()),
             claim.unit,
-            claim.must,
-            claim.aim,
+            bound(claim, claim.must),
+            bound(claim, claim.aim),
             claim.verdict().word()
         );
     }
     for remark in &outcome.remarks {
         println!("  {remark}");
     }
+}
+
+/// Returns a limit or an aim of the claim with its sign, such as `≤ 2`.
+pub(super) fn bound(claim: &Claim, value: f64) -> String {
+    format!("{} {value}", if claim.better == Better::Less { "≤" } else { "≥" })
+}
+
+/// Returns the systems of the rows, in the order in which they first appear.
+pub(super) fn systems<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<&'a str> {
+    let mut systems = Vec::new();
+    for column in rows.into_iter().flat_map(|row| &row.columns) {
+        if !systems.contains(&column.system.as_str()) {
+            systems.push(column.system.as_str());
+        }
+    }
+    systems
+}
+
+/// Returns a cell of the row for each system; it is empty if the system was not measured.
+pub(super) fn cells(row: &Row, systems: &[&str], format: fn(&Samples) -> String) -> Vec<String> {
+    let column = |system: &str| row.columns.iter().find(|column| column.system == system);
+    systems.iter().map(|system| column(system).map(|column| format(&column.samples)).unwrap_or_default()).collect()
 }
 
 /// A median with its interval, in three digits.

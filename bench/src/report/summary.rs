@@ -1,0 +1,248 @@
+//! The generated part of `docs/performance.md`: the medians of selected rows, and the missed limits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+
+use super::record::Record;
+use super::text::{bound, cells, number, systems};
+use crate::figure::{Row, Verdict};
+
+/// A table of the page. Its columns are the systems that its rows have.
+struct Section {
+    heading: &'static str,
+    lines: &'static [Line],
+}
+
+/// A row of a stored figure, with the text that the page shows for it.
+struct Line {
+    figure: &'static str,
+    /// Start of the row's name. The first row of the figure with this start and unit is taken.
+    row: &'static str,
+    unit: &'static str,
+    label: &'static str,
+}
+
+const fn line(figure: &'static str, row: &'static str, unit: &'static str, label: &'static str) -> Line {
+    Line { figure, row, unit, label }
+}
+
+const SECTIONS: &[Section] = &[
+    Section {
+        heading: "Produce",
+        lines: &[
+            line("produce-synced", "produce", "CPU-s/GB", "one producer, batches of 100 KiB"),
+            line("produce-synced", "throughput", "MB/s", "the same"),
+            line("produce-synced", "resident memory", "MiB", "the same, resident memory"),
+            line("produce-compressed", "produce, 100 × 1 KiB batches, zstd", "CPU-s/GB", "the same with zstd"),
+            line("produce-compressed", "produce, 100 × 1 KiB batches, lz4", "CPU-s/GB", "the same with lz4"),
+            line("shapes", "1 record per batch", "CPU-s/GB", "one producer, one record per batch"),
+            line("shapes", "1 record per batch", "MB/s", "the same"),
+            line("shapes", "1,000 partitions", "CPU-s/GB", "50 producers, 1,000 partitions, batches of 10 KiB"),
+            line("shapes", "1,000 partitions", "MB/s", "the same"),
+        ],
+    },
+    Section {
+        heading: "Several producers at full speed",
+        lines: &[
+            line("large-batches", "900 KiB", "MB/s", "4 producers, 4 partitions, batches of 900 KiB"),
+            line("large-batches", "900 KiB batches, 4 producers, 4 partitions, p99", "ms", "the same, p99"),
+            line("large-batches", "processor time", "CPU-s/GB", "the same"),
+            line("large-batches", "bytes written", "×", "the same, bytes written per produced byte"),
+            line("medium-batches", "10 KiB", "MB/s", "16 producers, 64 partitions, batches of 10 KiB"),
+            line("medium-batches", "10 KiB batches, 16 producers, 64 partitions, p99", "ms", "the same, p99"),
+            line("medium-batches", "processor time", "CPU-s/GB", "the same"),
+            line("medium-batches", "bytes written", "×", "the same, bytes written per produced byte"),
+        ],
+    },
+    Section {
+        heading: "Latency",
+        lines: &[
+            line("one-record", "one record at a time, p50", "µs", "a producer that waits for each record, p50"),
+            line("one-record", "one record at a time, p99", "µs", "the same, p99"),
+            line("many-producers", "64 producers on 64 partitions, p50", "µs", "64 such producers, p50"),
+            line("end-to-end", "end to end at 1000/s, p50", "µs", "producer to consumer at 1,000 records/s, p50"),
+            line("end-to-end", "end to end at 1000/s, p99", "µs", "the same, p99"),
+        ],
+    },
+    Section {
+        heading: "Fetch",
+        lines: &[
+            line("fetch", "fetch from cache, 8 MiB", "CPU-s/GB", "one consumer, from the cache, 8 MiB per fetch"),
+            line("fetch", "throughput", "MB/s", "the same"),
+            line("fetch", "fetch from cache, 1 MiB", "CPU-s/GB", "the same with 1 MiB per fetch"),
+            line("fetch", "ten consumers", "MB/s", "ten consumers together"),
+        ],
+    },
+    Section {
+        heading: "Idle node and start",
+        lines: &[
+            line("idle", "idle: resident memory", "MiB", "idle, resident memory"),
+            line("idle", "idle: processor time", "% of a core", "idle"),
+            line("partitions", "added memory while idle", "MiB", "memory for 10,000 idle partitions"),
+            line("start", "start", "ms", "empty directory to the first acknowledged record"),
+            line("restart", "kill -9, 1 GB on disk in one", "ms", "the same after `kill -9` with 1 GB on disk"),
+            line("restart", "kill -9, 10 GB", "ms", "the same with 10 GB"),
+            line("partitions", "start to first", "ms", "the same with 10,000 partitions"),
+        ],
+    },
+    Section {
+        heading: "Three nodes on one machine",
+        lines: &[
+            line("cluster", "produce to three", "CPU-s/GB", "three replicas, acks=all, batches of 100 KiB, all nodes"),
+            line("cluster", "produce to three", "MB/s", "the same"),
+            line("cluster", "resident memory", "MiB", "the same, resident memory of all nodes"),
+            line("cluster", "commit latency at the same rate, p50", "ms", "commit latency at the same rate, p50"),
+            line("cluster", "commit latency at the same rate, p99", "ms", "the same, p99"),
+            line("cluster", "1,000 idle partitions", "% of a core", "1,000 idle partitions, per node"),
+        ],
+    },
+    Section {
+        heading: "Transactions and groups",
+        lines: &[
+            line("transactions", "small transactions, 16", "commits/s", "16 producers, one record per transaction"),
+            line("transactions", "large transactions", "CPU-s/GB", "transactions of 10 MB"),
+            line("rebalance", "protocol `classic`: time", "ms", "rebalance of 100 members, protocol `classic`"),
+            line("rebalance", "protocol `consumer`: time", "ms", "the same, protocol `consumer`"),
+            line("coordinator-load", "100,000 groups", "ms", "start with 100,000 groups"),
+            line("coordinator-load", "100,000 groups", "MiB", "the same, resident memory"),
+        ],
+    },
+    Section {
+        heading: "Compaction",
+        lines: &[
+            line("compaction", "from the switch", "s", "1 GB with 1,000,000 keys"),
+            line("compaction", "peak resident memory during", "MiB", "peak resident memory"),
+            line("compaction", "p99 of the producer before", "ms", "p99 of another topic's producer, before"),
+            line("compaction", "p99 of the producer during", "ms", "the same during compaction"),
+        ],
+    },
+    Section {
+        heading: "TLS",
+        lines: &[
+            line("tls", "produce over TLS", "CPU-s/GB", "produce, batches of 100 KiB"),
+            line("tls", "fetch over TLS", "CPU-s/GB", "fetch, 1 MiB at a time"),
+            line("logins", "SASL_SSL: broker", "CPU-µs per login", "handshake and SCRAM login"),
+        ],
+    },
+    Section { heading: "ACLs", lines: &[line("acls", "broker", "CPU-µs per request", "produce of one record")] },
+    Section {
+        heading: "Tiering",
+        lines: &[
+            line("tiering", "sequential read", "MB/s", "sequential read from a directory on the node's disk"),
+            line("tiering", "tiering: p99", "ms", "p99 of a producer during an upload without a limit"),
+            line("tiering", "new replica", "s", "new replica of a tiered partition, until it is in sync"),
+            line("tiering", "peak resident memory while reading", "MiB", "peak resident memory with 32 consumers"),
+        ],
+    },
+    Section {
+        heading: "Half an hour of load",
+        lines: &[
+            line("long", "throughput", "records/s", "a quarter of the maximum rate, with consumers and retention"),
+            line("long", "acknowledgement p99", "µs", "acknowledgement, p99"),
+            line("long", "raw fdatasync p99", "µs", "a raw fdatasync on the same disk meanwhile, p99"),
+            line("long", "resident memory", "MiB", "resident memory"),
+        ],
+    },
+    Section {
+        heading: "Compared with an earlier Chronik",
+        lines: &[
+            line("baseline", "start to first", "ms", "empty directory to the first acknowledged record"),
+            line("baseline", "one record at a time: p50", "µs", "a producer that waits for each record, p50"),
+            line("baseline", "produce, 100 × 1 KiB batches", "CPU-s/GB", "one producer, batches of 100 KiB"),
+            line("baseline", "fetch from cache", "CPU-s/GB", "one consumer, 1 MiB per fetch"),
+        ],
+    },
+];
+
+/// Returns the machines, the tables and the missed limits. `notes` has the cause of each miss, by the name of its claim.
+pub(super) fn text(records: &[Record], notes: &BTreeMap<String, String>) -> String {
+    let machines: BTreeSet<&str> = records.iter().map(|record| record.machine.as_str()).collect();
+    let mut out = format!("Measured on: {}.\n\n", Vec::from_iter(machines).join("; "));
+    for section in SECTIONS {
+        table(&mut out, section, records);
+    }
+    misses(&mut out, records, notes);
+    out
+}
+
+impl Line {
+    fn find<'a>(&self, records: &'a [Record]) -> Option<(&'a Record, &'a Row)> {
+        let record = records.iter().find(|record| record.figure == self.figure)?;
+        let row = record.outcome.rows.iter().find(|row| row.what.starts_with(self.row) && row.unit == self.unit)?;
+        Some((record, row))
+    }
+}
+
+fn table(out: &mut String, section: &Section, records: &[Record]) {
+    let found: Vec<_> = section.lines.iter().filter_map(|line| Some((line, line.find(records)?))).collect();
+    if found.is_empty() {
+        return;
+    }
+    let systems = systems(found.iter().map(|(_, (_, row))| *row));
+    let _ = writeln!(out, "### {}\n\n| | {} | version |", section.heading, systems.join(" | "));
+    let _ = writeln!(out, "|---|{}---|", "---|".repeat(systems.len()));
+    for (line, (record, row)) in found {
+        let medians = cells(row, &systems, |samples| number(samples.middle().median)).join(" | ");
+        let _ = writeln!(out, "| {}, {} | {medians} | {} |", line.label, line.unit, minor_version(record));
+    }
+    out.push('\n');
+}
+
+fn misses(out: &mut String, records: &[Record], notes: &BTreeMap<String, String>) {
+    let claims = || records.iter().flat_map(|record| record.outcome.claims.iter().map(move |claim| (record, claim)));
+    let missed: Vec<_> = claims().filter(|(_, claim)| claim.verdict() == Verdict::Missed).collect();
+    let total = claims().count();
+    let _ = writeln!(out, "### Missed limits\n\n{} of {total} limits are met.\n", total - missed.len());
+    if !missed.is_empty() {
+        out.push_str("| figure | measured | limit | version | cause |\n|---|---|---|---|---|\n");
+    }
+    for (record, claim) in missed {
+        let measured = format!("{} {}", number(claim.middle().median), claim.unit);
+        let cause = notes.get(&claim.name).map_or("Not profiled.", |note| note.trim());
+        let (limit, version) = (bound(claim, claim.must), minor_version(record));
+        let _ = writeln!(out, "| {} | {} | {limit} | {version} | {cause} |", claim.what, measured.trim_end());
+    }
+}
+
+/// Returns `0.7` for version 0.7.0.
+fn minor_version(record: &Record) -> &str {
+    record.version.rsplit_once('.').map_or(&record.version, |(minor, _)| minor)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::sample::Samples;
+
+    #[test]
+    fn a_miss_has_its_note_and_a_met_limit_has_none() {
+        let notes = BTreeMap::from([("name".to_owned(), "Because.".to_owned())]);
+        let missed = text(&[Record::example(3.0)], &notes);
+        assert!(missed.contains("0 of 1 limits are met."), "{missed}");
+        assert!(missed.contains("| a thing against another | 3.00 × | ≤ 2 | 0.7 | Because. |"), "{missed}");
+        assert!(!text(&[Record::example(1.5)], &notes).contains("Because."));
+        assert!(text(&[Record::example(3.0)], &BTreeMap::new()).contains("Not profiled."));
+    }
+
+    #[test]
+    fn a_line_has_the_median_of_its_row_and_the_version() {
+        let samples = |values: &[f64]| Samples { values: values.to_vec(), ..Samples::default() };
+        let mut record = Record { figure: "tls".to_owned(), ..Record::example(1.0) };
+        record.outcome.row("fetch over TLS: throughput", "MB/s", vec![("Chronik", samples(&[500.0]))]);
+        record.outcome.row("fetch over TLS: broker", "CPU-s/GB", vec![("Chronik", samples(&[9.0, 1.0, 2.0]))]);
+        let page = text(&[record], &BTreeMap::new());
+        let table = "| | Chronik | version |\n|---|---|---|\n| fetch, 1 MiB at a time, CPU-s/GB | 2.00 | 0.7 |\n\n";
+        assert!(page.contains(table), "{page}");
+        assert!(!page.contains("### Produce"), "{page}");
+    }
+
+    #[test]
+    fn the_stored_results_have_every_line() {
+        let records = Record::read_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("results")).unwrap();
+        for line in SECTIONS.iter().flat_map(|section| section.lines) {
+            assert!(line.find(&records).is_some(), "{} has no row `{}` in {}", line.figure, line.row, line.unit);
+        }
+    }
+}
