@@ -12,7 +12,7 @@ const SEEDS_IN_GATE: u64 = 40;
 /// Within how many seeds each rule has to be missed.
 const SEEDS_TO_MISS: u64 = 250;
 
-/// The others are missed by the model of the push stream (`model.rs`), or not yet: docs/simulation.md says which.
+/// The others are missed by the model of the push stream (`model.rs`), or not yet: bench/results/simulations.md says which.
 const MISSED_HERE: [Rule; 11] = [
     Rule::StrictMinimum,
     Rule::ShrinkingCountsWhenAgreed,
