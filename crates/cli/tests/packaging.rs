@@ -247,6 +247,7 @@ const PAGES: &[&str] = &[
     "docs/operate/single-node.md",
     "docs/operate/cluster.md",
     "docs/operate/upgrade.md",
+    "docs/operate/production.md",
 ];
 
 /// The lines of a page's code blocks, without comments and prompts.
