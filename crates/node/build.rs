@@ -1,8 +1,8 @@
-//! Writes the code of the service that nodes of a cluster serve each other; its messages stand in `src/cluster/messages.rs`.
+//! Writes the code of the service that nodes of a cluster serve each other; its messages stand in `src/messages/mod.rs`.
 
 use tonic_build::manual::{Builder, Method, Service};
 
-const MESSAGES: &str = "crate::controller::cluster::messages";
+const MESSAGES: &str = "crate::controller::messages";
 const CODEC: &str = "tonic_prost::ProstCodec";
 
 fn main() {

@@ -8,7 +8,7 @@ use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, topic_name};
 use chronik_wire::ErrorCode;
 
-use crate::controller::cluster::forward::create_topics;
+use crate::controller::client::forward::create_topics;
 use crate::kafka::dispatch::errors::Failure;
 use crate::kafka::net::reactor::Reactor;
 

@@ -18,7 +18,7 @@ use chronik_state::metadata::configs::{
 };
 
 use crate::controller::cluster::Cluster;
-use crate::controller::cluster::disk::DiskState;
+use crate::controller::disk_watch::DiskState;
 use crate::controller::metadata::Metadata;
 use crate::controller::versions::Versions;
 use crate::coordinator::groups::Coordinator;

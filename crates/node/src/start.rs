@@ -29,9 +29,10 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-use crate::controller::cluster::bootstrap::{self, Bootstrapped};
-use crate::controller::cluster::{Cluster, control, disk};
+use crate::controller::bootstrap::{self, Bootstrapped};
+use crate::controller::cluster::Cluster;
 use crate::controller::metadata::{self, Metadata, MetadataHandles, directory_id};
+use crate::controller::{control, disk_watch};
 use crate::coordinator::groups::Coordinator;
 use crate::kafka::authentication::Security;
 use crate::kafka::fetch_sessions::FetchSessions;
@@ -80,7 +81,7 @@ pub enum StartError {
     InterruptedRecovery,
     /// The cluster could not begin.
     #[error("{0}")]
-    Founding(#[from] crate::controller::cluster::bootstrap::BootstrapError),
+    Founding(#[from] crate::controller::bootstrap::BootstrapError),
     /// The metadata log says what cannot be.
     #[error("{0}")]
     Metadata(#[from] crate::controller::metadata::LoadError),
@@ -168,7 +169,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let replication = replication::spawn(&node).map_err(StartError::System)?;
     let tier = crate::replica::tier::spawn(&node).map_err(StartError::System)?;
     let control = control::spawn(&node).map_err(StartError::System)?;
-    let disk_watch = disk::spawn(&node).map_err(StartError::System)?;
+    let disk_watch = disk_watch::spawn(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
     runtime.spawn_local(boxed(crate::kafka::authentication::admitted::end_withdrawn(Arc::clone(&node))));
     runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));

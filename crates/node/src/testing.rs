@@ -10,7 +10,7 @@ use chronik_state::ids::TopicId;
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
 use tokio::sync::mpsc;
 
-use crate::controller::cluster::control;
+use crate::controller::control;
 use crate::kafka::context::Connection;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// When each member was heard last.
-pub(super) struct Contacts {
+pub(crate) struct Contacts {
     members: BTreeMap<u64, Heard>,
     /// Since when this node has known of no metadata leader.
     leaderless_since: Option<Instant>,
@@ -30,41 +30,41 @@ pub(crate) struct Contact {
 }
 
 impl Contacts {
-    pub(super) fn since(now: Instant) -> Self {
+    pub(crate) fn since(now: Instant) -> Self {
         Contacts { members: BTreeMap::new(), leaderless_since: Some(now) }
     }
 
     /// A message of `member` came.
-    pub(super) fn heard(&mut self, member: u64, now: Instant) {
+    pub(crate) fn heard(&mut self, member: u64, now: Instant) {
         self.members.insert(member, Heard { at: now, has_ended: false });
     }
 
     /// Connections to `member` are refused.
-    pub(super) fn ended(&mut self, member: u64) {
+    pub(crate) fn ended(&mut self, member: u64) {
         if let Some(heard) = self.members.get_mut(&member) {
             heard.has_ended = true;
         }
     }
 
     /// Returns whether `member` was heard within `within`, and has not ended since.
-    pub(super) fn has_heard(&self, member: u64, within: Duration, now: Instant) -> bool {
+    pub(crate) fn has_heard(&self, member: u64, within: Duration, now: Instant) -> bool {
         self.members
             .get(&member)
             .is_some_and(|heard| !heard.has_ended && now.saturating_duration_since(heard.at) < within)
     }
 
     /// A metadata leader is known, or none is.
-    pub(super) fn led(&mut self, is_led: bool, now: Instant) {
+    pub(crate) fn led(&mut self, is_led: bool, now: Instant) {
         self.leaderless_since = if is_led { None } else { self.leaderless_since.or(Some(now)) };
     }
 
     /// For how long no metadata leader has been known.
-    pub(super) fn leaderless(&self, now: Instant) -> Option<Duration> {
+    pub(crate) fn leaderless(&self, now: Instant) -> Option<Duration> {
         Some(now.saturating_duration_since(self.leaderless_since?))
     }
 
     /// Members that only follow do not talk to each other, so each has `patience` from the moment on in which the leader is lost.
-    pub(super) fn contact(&self, member: u64, patience: Duration, now: Instant) -> Contact {
+    pub(crate) fn contact(&self, member: u64, patience: Duration, now: Instant) -> Contact {
         let known = self.members.get(&member);
         let has_ended = known.is_some_and(|heard| heard.has_ended);
         let latest = known.map(|heard| heard.at).max(self.leaderless_since);

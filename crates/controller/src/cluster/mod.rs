@@ -8,31 +8,8 @@
 //! One thread, [`control`], owns it all: the clock of the Raft group, the connections to other nodes, the service for them. A node
 //! that is alone has none of this.
 
-pub(crate) mod bootstrap;
-mod callers;
-pub(crate) mod client_port;
 mod contacts;
-pub(crate) mod control;
-pub(crate) mod controller;
-pub(crate) mod disk;
-mod dismissals;
-mod finalize;
-pub(crate) mod forward;
-pub(crate) mod group_lags;
-mod leaders;
-mod lifecycle;
-mod links;
-mod listeners;
-pub(crate) mod log_reports;
-pub(crate) mod members;
-pub(crate) mod messages;
-pub(crate) mod peer_request;
-mod service;
 mod sessions;
-pub(crate) mod share_state;
-mod tier;
-mod transport;
-mod waiting;
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -50,9 +27,10 @@ use chronik_state::metadata::{Image, LastRun};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
+use crate::controller::control;
+use crate::controller::messages::{ForwardRequest, ForwardResponse};
 use crate::controller::metadata::raft_id;
 use contacts::{Contact, Contacts};
-use messages::{ForwardRequest, ForwardResponse};
 use sessions::Sessions;
 
 /// The name of a broker's listener for the Raft group, in the metadata.
@@ -68,44 +46,44 @@ pub(crate) struct Cluster {
     /// What its disk says of the run before.
     pub(crate) last_run: LastRun,
     /// The first offset of the metadata log that was not there when this process began.
-    first_offset: Offset,
+    pub(crate) first_offset: Offset,
     /// Where the configuration says that nodes are.
-    peers: BTreeMap<BrokerId, HostPort>,
-    events: mpsc::UnboundedSender<control::Event>,
-    inbox: Mutex<Option<Inbox>>,
+    pub(crate) peers: BTreeMap<BrokerId, HostPort>,
+    pub(crate) events: mpsc::UnboundedSender<control::Event>,
+    pub(crate) inbox: Mutex<Option<Inbox>>,
     /// Where the others are, by their ids in the Raft group.
-    members: RwLock<BTreeMap<u64, Member>>,
+    pub(crate) members: RwLock<BTreeMap<u64, Member>>,
     /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
-    known: Arc<ArcSwap<Image>>,
+    pub(crate) known: Arc<ArcSwap<Image>>,
     /// The voters and learners of the Raft group, as far as this node has applied them.
     quorum: ArcSwap<Membership>,
     /// Who leads the metadata, as far as this node knows: an id in the Raft group.
-    leader: watch::Sender<Option<u64>>,
+    pub(crate) leader: watch::Sender<Option<u64>>,
     /// True once the node is registered and knows what the cluster knows.
     joined: watch::Sender<bool>,
     /// Who is heard of, on the metadata leader.
-    sessions: Mutex<Sessions>,
+    pub(crate) sessions: Mutex<Sessions>,
     /// A heartbeat came.
-    heard: Notify,
+    pub(crate) heard: Notify,
     /// Which other members this node hears itself.
-    contacts: Mutex<Contacts>,
+    pub(crate) contacts: Mutex<Contacts>,
     /// Nodes whose disks have too little free space to take records, as the metadata leader says.
-    shortages: Mutex<BTreeMap<BrokerId, Shortage>>,
+    pub(crate) shortages: Mutex<BTreeMap<BrokerId, Shortage>>,
     /// More of the metadata has been applied here.
-    applied: watch::Sender<u64>,
+    pub(crate) applied: watch::Sender<u64>,
     /// How often this node has sent its clients away, because no metadata leader answered it.
     pub(crate) dismissals: AtomicU32,
     /// Who led the metadata, and for how long nobody did.
     pub(crate) elections: Elections,
     /// Whether the disk of this node answers.
-    pub(crate) disk: Arc<disk::DiskState>,
+    pub(crate) disk: Arc<crate::controller::disk_watch::DiskState>,
 }
 
 /// What the control thread begins with.
-struct Inbox {
-    events: mpsc::UnboundedReceiver<control::Event>,
-    outbox: mpsc::UnboundedReceiver<Message>,
-    listener: TcpListener,
+pub(crate) struct Inbox {
+    pub(crate) events: mpsc::UnboundedReceiver<control::Event>,
+    pub(crate) outbox: mpsc::UnboundedReceiver<Message>,
+    pub(crate) listener: TcpListener,
 }
 
 /// Another member of the Raft group.
@@ -159,7 +137,7 @@ impl Cluster {
     }
 
     /// The brokers that the metadata knows, as members of the Raft group.
-    fn on_brokers(&self, image: &Image) {
+    pub(crate) fn on_brokers(&self, image: &Image) {
         let members = image.brokers().filter_map(|broker| {
             let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == RAFT_ENDPOINT)?;
             let recorded = HostPort { host: endpoint.host.clone(), port: endpoint.port };
@@ -198,7 +176,7 @@ impl Cluster {
     }
 
     /// Returns whether a Raft message of the member came within `within`.
-    fn has_heard(&self, member: u64, within: Duration) -> bool {
+    pub(crate) fn has_heard(&self, member: u64, within: Duration) -> bool {
         self.contacts.lock().has_heard(member, within, Instant::now())
     }
 
@@ -300,6 +278,6 @@ impl Cluster {
 }
 
 /// How long a request between nodes may take.
-fn rpc_timeout(config: &ClusterConfig) -> Duration {
+pub(crate) fn rpc_timeout(config: &ClusterConfig) -> Duration {
     Duration::from_millis(config.rpc_timeout_ms)
 }

@@ -8,14 +8,14 @@ use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::{Hearing, unheard};
 use chronik_state::metadata::survey::Survey;
 
-use super::messages::DiskShortage;
+use crate::controller::messages::DiskShortage;
 
 /// A broker whose disk does not answer says so several times within this.
 const TOLD_WITHIN: Duration = Duration::from_secs(5);
 
 /// See the module.
 #[derive(Default)]
-pub(super) struct Sessions {
+pub(crate) struct Sessions {
     /// The term in which these are the leader's; anew in each.
     term: u64,
     by_broker: BTreeMap<BrokerId, Session>,
@@ -28,7 +28,7 @@ pub(super) struct Sessions {
     /// Brokers whose disks have too little free space to take records.
     shortages: BTreeMap<BrokerId, DiskShortage>,
     /// The reported logs of partitions without a leader.
-    pub(super) survey: Survey,
+    pub(crate) survey: Survey,
 }
 
 #[derive(Clone, Copy)]
@@ -42,14 +42,14 @@ struct Session {
 
 impl Sessions {
     /// This node leads in `term`: nobody is held to what an earlier leader heard.
-    pub(super) fn begin(&mut self, term: u64) {
+    pub(crate) fn begin(&mut self, term: u64) {
         if self.term != term {
             *self = Sessions { term, ..Sessions::default() };
         }
     }
 
     /// A broker was heard.
-    pub(super) fn heard(&mut self, broker: BrokerId, broker_epoch: i64, applied_index: u64, now: Instant) {
+    pub(crate) fn heard(&mut self, broker: BrokerId, broker_epoch: i64, applied_index: u64, now: Instant) {
         let known = self.by_broker.get(&broker).filter(|known| known.broker_epoch == broker_epoch);
         let applied_index = known.map_or(0, |known| known.applied_index).max(applied_index);
         let leaves_at_index = known.and_then(|known| known.leaves_at_index);
@@ -59,7 +59,7 @@ impl Sessions {
     }
 
     /// A broker was heard whose disk has not answered for so long. True if that is news.
-    pub(super) fn disk_silent(&mut self, broker: BrokerId, broker_epoch: i64, silent_ms: u64, now: Instant) -> bool {
+    pub(crate) fn disk_silent(&mut self, broker: BrokerId, broker_epoch: i64, silent_ms: u64, now: Instant) -> bool {
         let known = self.disk_silent_since(broker, now);
         self.heard(broker, broker_epoch, 0, now);
         let since = now.checked_sub(Duration::from_millis(silent_ms)).unwrap_or(now);
@@ -69,7 +69,7 @@ impl Sessions {
 
     /// A broker says which others it hears on the connections for records; the released version does not, and is silent there for longer than
     /// the others wait for heartbeats.
-    pub(super) fn hears(&mut self, broker: BrokerId, hearing: Option<Hearing>) {
+    pub(crate) fn hears(&mut self, broker: BrokerId, hearing: Option<Hearing>) {
         match hearing {
             Some(hearing) => self.hearing.insert(broker, hearing),
             None => self.hearing.remove(&broker),
@@ -77,7 +77,7 @@ impl Sessions {
     }
 
     /// Brokers whose records do not arrive at most of the others.
-    pub(super) fn unheard(&self, image: &Image) -> Vec<BrokerId> {
+    pub(crate) fn unheard(&self, image: &Image) -> Vec<BrokerId> {
         if self.hearing.values().all(|hearing| hearing.unheard.is_empty()) {
             return Vec::new();
         }
@@ -86,13 +86,13 @@ impl Sessions {
     }
 
     /// Since when the disk of a broker has not answered, as it says itself.
-    pub(super) fn disk_silent_since(&self, broker: BrokerId, now: Instant) -> Option<Instant> {
+    pub(crate) fn disk_silent_since(&self, broker: BrokerId, now: Instant) -> Option<Instant> {
         let (since, told) = self.disk_silent.get(&broker).copied()?;
         (now.duration_since(told) < TOLD_WITHIN).then_some(since)
     }
 
     /// Notes a broker's report of its disk. Returns the last report of every broker that lacks space.
-    pub(super) fn note_shortage(&mut self, broker: BrokerId, shortage: Option<DiskShortage>) -> Vec<DiskShortage> {
+    pub(crate) fn note_shortage(&mut self, broker: BrokerId, shortage: Option<DiskShortage>) -> Vec<DiskShortage> {
         match shortage {
             Some(shortage) => self.shortages.insert(broker, DiskShortage { node_id: broker, ..shortage }),
             None => self.shortages.remove(&broker),
@@ -101,7 +101,7 @@ impl Sessions {
     }
 
     /// Brokers that are let in and have not been heard for `timeout`. Those never heard begin their session now.
-    pub(super) fn silent(&mut self, image: &Image, timeout: Duration, now: Instant) -> Vec<(BrokerId, i64)> {
+    pub(crate) fn silent(&mut self, image: &Image, timeout: Duration, now: Instant) -> Vec<(BrokerId, i64)> {
         let mut silent = Vec::new();
         for broker in image.brokers().filter(|broker| !broker.fenced) {
             let fresh = Session { broker_epoch: broker.epoch, heard: now, applied_index: 0, leaves_at_index: None };
@@ -117,30 +117,30 @@ impl Sessions {
     }
 
     /// Is this very incarnation being heard?
-    pub(super) fn is_alive(&self, broker: BrokerId, broker_epoch: i64, timeout: Duration, now: Instant) -> bool {
+    pub(crate) fn is_alive(&self, broker: BrokerId, broker_epoch: i64, timeout: Duration, now: Instant) -> bool {
         self.by_broker
             .get(&broker)
             .is_some_and(|session| session.broker_epoch == broker_epoch && now.duration_since(session.heard) < timeout)
     }
 
     /// When a broker was heard last.
-    pub(super) fn heard_at(&self, broker: BrokerId) -> Option<Instant> {
+    pub(crate) fn heard_at(&self, broker: BrokerId) -> Option<Instant> {
         self.heard.get(&broker).copied()
     }
 
     /// Everybody gets a whole session anew.
-    pub(super) fn forgive(&mut self) {
+    pub(crate) fn forgive(&mut self) {
         self.by_broker.clear();
     }
 
     /// Nothing more is heard of it.
-    pub(super) fn lost(&mut self, broker: BrokerId) {
+    pub(crate) fn lost(&mut self, broker: BrokerId) {
         self.by_broker.remove(&broker);
         self.shortages.remove(&broker);
     }
 
     /// Have all brokers that are let in applied `index`? One whose disk does not answer is not waited for.
-    pub(super) fn all_applied(&self, image: &Image, own: BrokerId, index: u64) -> bool {
+    pub(crate) fn all_applied(&self, image: &Image, own: BrokerId, index: u64) -> bool {
         let is_waited_for = |id| id != own && !self.disk_silent.contains_key(&id);
         let mut others = image.brokers().filter(|broker| !broker.fenced && is_waited_for(broker.id));
         others.all(|broker| self.has_applied(broker.id, index))
@@ -148,7 +148,7 @@ impl Sessions {
 
     /// `broker` shuts down, and leads nothing any more as of `index`. Do all who stay know that? What was decided after it led nothing for the first
     /// time need not be waited for.
-    pub(super) fn is_known_to_leave(&mut self, image: &Image, own: BrokerId, broker: BrokerId, index: u64) -> bool {
+    pub(crate) fn is_known_to_leave(&mut self, image: &Image, own: BrokerId, broker: BrokerId, index: u64) -> bool {
         let Some(session) = self.by_broker.get_mut(&broker) else { return false };
         let index = *session.leaves_at_index.get_or_insert(index);
         let is_waited_for = |id| id != own && id != broker && !self.disk_silent.contains_key(&id);

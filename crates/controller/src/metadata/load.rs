@@ -37,8 +37,8 @@ use tracing::{info, warn};
 
 use super::snapshot::Snapshots;
 use super::{Metadata, raft_id};
+use crate::controller::bootstrap::peer_endpoints;
 use crate::controller::cluster::{Cluster, RAFT_ENDPOINT};
-use crate::controller::cluster::bootstrap::peer_endpoints;
 use crate::replica::replication::wal_address;
 
 /// Why the metadata could not be had.

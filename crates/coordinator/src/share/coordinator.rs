@@ -17,7 +17,7 @@ use chronik_state::share::store::{Command, Entry, ShareStore, StateRecord};
 use chronik_wire::ErrorCode;
 
 use super::codec;
-use crate::controller::cluster::share_state;
+use crate::controller::control::share_state;
 use crate::coordinator::internal_topic::{InternalTopic, SHARE_STATE};
 use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime, Shard};
 use crate::kafka::net::reactor::Reactor;

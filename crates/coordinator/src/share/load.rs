@@ -16,7 +16,7 @@ use chronik_wire::{ApiKey, message};
 use super::coordinator::{self, Query};
 use super::find_led;
 use super::group::{LedShare, LocalGroup};
-use crate::controller::cluster::peer_request;
+use crate::controller::control::peer_request;
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;

@@ -8,7 +8,7 @@ use chronik_state::share::store::Command;
 use chronik_wire::ErrorCode;
 
 use super::coordinator::{self, Entries, Query};
-use crate::controller::cluster::messages::{CommittedOffsets, OffsetLag};
+use crate::controller::messages::{CommittedOffsets, OffsetLag};
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::TransactionMachine;
-use crate::controller::cluster::peer_request;
+use crate::controller::control::peer_request;
 use crate::coordinator::runtime::Shard;
 use crate::kafka::net::reactor::Reactor;
 

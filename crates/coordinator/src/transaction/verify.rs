@@ -8,7 +8,7 @@ use chronik_wire::messages::AddPartitionsToTxnRequest;
 use chronik_wire::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use chronik_wire::{ErrorCode, message};
 
-use crate::controller::cluster::peer_request;
+use crate::controller::control::peer_request;
 use crate::coordinator::internal_topic::TRANSACTIONS;
 use crate::kafka::net::reactor::Reactor;
 

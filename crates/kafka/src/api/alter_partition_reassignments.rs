@@ -18,7 +18,7 @@ use chronik_wire::messages::alter_partition_reassignments_response::{
 use chronik_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::controller::cluster::members::commands;
+use crate::controller::control::members::commands;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};

@@ -16,7 +16,7 @@ use chronik_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers::{self, Reachable};
-use crate::controller::cluster::members::report;
+use crate::controller::control::members::report;
 use crate::kafka::authorizer::{NOT_ASKED, Operation, Resource};
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;

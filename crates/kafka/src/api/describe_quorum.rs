@@ -19,7 +19,7 @@ use chronik_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message, of_disk_silence, of_leader_silence};
 
 use super::brokers::{leader_of_all, own, reachable};
-use crate::controller::cluster::members::commands;
+use crate::controller::control::members::commands;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};

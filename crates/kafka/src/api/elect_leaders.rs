@@ -19,7 +19,7 @@ use chronik_wire::messages::elect_leaders_response::{PartitionResult, ReplicaEle
 use chronik_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::controller::cluster::log_reports;
+use crate::controller::control::log_reports;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};

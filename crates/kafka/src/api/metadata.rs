@@ -22,7 +22,7 @@ use chronik_wire::messages::{MetadataRequest, MetadataResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
-use crate::controller::cluster::forward::create_topics;
+use crate::controller::client::forward::create_topics;
 use crate::coordinator::internal_topic::InternalTopic;
 use crate::kafka::authorizer::{Access, NOT_ASKED, Operation, Resource};
 use crate::kafka::errors::BadRequest;

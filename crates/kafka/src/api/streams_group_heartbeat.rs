@@ -21,7 +21,7 @@ use chronik_wire::messages::{
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::create_topics::hide_collision;
-use crate::controller::cluster::forward::create_topics;
+use crate::controller::client::forward::create_topics;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::quota::mutations::Mutations;

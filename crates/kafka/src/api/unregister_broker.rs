@@ -9,7 +9,7 @@ use chronik_wire::members::{Action, Cause, MemberCommand};
 use chronik_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::controller::cluster::members::commands;
+use crate::controller::control::members::commands;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};

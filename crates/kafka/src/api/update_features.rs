@@ -14,7 +14,7 @@ use chronik_wire::messages::update_features_response::UpdatableFeatureResult;
 use chronik_wire::messages::{ListGroupsRequest, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::controller::cluster::peer_request;
+use crate::controller::control::peer_request;
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;

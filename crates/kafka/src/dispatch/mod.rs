@@ -10,7 +10,8 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_wire::{ApiKey, FrameError};
 
-use crate::controller::cluster::{controller, forward};
+use crate::controller::client::forward;
+use crate::controller::control::metadata_leader;
 use crate::kafka::api::table;
 use crate::kafka::authorizer;
 use crate::kafka::errors::BadRequest;
@@ -36,7 +37,7 @@ pub(crate) async fn serve(reactor: &Rc<Reactor>, connection: &mut Connection, fr
         return Ok(Reply::Bytes(answer));
     }
     let reply = serve_here(reactor, connection, frame).await?;
-    controller::until_seen(&reactor.node, cluster).await;
+    metadata_leader::until_seen(&reactor.node, cluster).await;
     Ok(reply)
 }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use chronik_wire::ApiKey;
 use tokio::time::timeout;
 
-use crate::controller::cluster::client_port;
+use crate::controller::client::client_port;
 use crate::kafka::api::brokers;
 use crate::kafka::context::Connection;
 use crate::kafka::dispatch::origin::Origin;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::catalogue::*;
 use super::text::Text;
-use crate::controller::cluster::messages::{CommittedOffsets, OffsetLag};
+use crate::controller::messages::{CommittedOffsets, OffsetLag};
 use crate::coordinator::groups::groups::GroupNumbers;
 use crate::node::Node;
 

@@ -10,7 +10,7 @@ use chronik_state::metadata::record::{BrokerRecord, NO_LEADER};
 use chronik_wire::members;
 
 use crate::controller::cluster::Cluster;
-use crate::controller::cluster::members::report;
+use crate::controller::control::members::report;
 use crate::node::Node;
 
 /// What a node knows of its cluster.

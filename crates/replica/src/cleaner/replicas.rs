@@ -9,7 +9,7 @@ use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use chronik_wire::{StrBytes, decode_response, encode_request, message};
 use tokio::runtime::LocalRuntime;
 
-use crate::controller::cluster::peer_request;
+use crate::controller::control::peer_request;
 use crate::node::Node;
 
 /// The replica id of a ListOffsets request that any replica answers, with its log end (Kafka's `DEBUGGING_REPLICA_ID`).

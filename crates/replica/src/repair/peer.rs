@@ -15,7 +15,7 @@ use chronik_wire::messages::{FetchRequest, FetchResponse};
 use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 use tokio::time::timeout;
 
-use crate::controller::cluster::client_port;
+use crate::controller::client::client_port;
 use crate::controller::dns;
 use crate::kafka::dispatch::origin::Origin;
 use crate::node::Node;

@@ -25,7 +25,7 @@ use super::guide::{self, Copied, Greeted, Greeting, Parted, identity};
 use super::requests::Offer;
 use super::thread::Hub;
 use super::{ENDPOINT, settle_proposals, wal_address};
-use crate::controller::cluster::messages::Levels;
+use crate::controller::messages::Levels;
 use crate::controller::metadata::SubmitError;
 use crate::node::Node;
 

@@ -23,7 +23,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::frame::{self, Damaged, Message, Speaker};
-use crate::controller::cluster::messages::Levels;
+use crate::controller::messages::Levels;
 
 /// What this program speaks; fields are only ever added.
 pub(super) const VERSION: u32 = 1;

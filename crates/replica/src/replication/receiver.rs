@@ -17,7 +17,7 @@ use super::connect::HANDSHAKE_MAX;
 use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, METADATA_BYTES_MAX, Parted, VERSION};
 use super::thread::Hub;
-use crate::controller::cluster::messages::Levels;
+use crate::controller::messages::Levels;
 use crate::replica::cleaner::Reports;
 
 /// Between two connections that brought nothing.

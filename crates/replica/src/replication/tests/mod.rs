@@ -17,7 +17,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_wire::ErrorCode;
 
 use super::Peers;
-use crate::controller::cluster::control::look_for_what_was_missed;
+use crate::controller::control::look_for_what_was_missed;
 use cluster::{ALL, Cluster, LAG_MAX, ONE, Produce};
 
 fn code(error: ErrorCode) -> i16 {

@@ -1,0 +1,377 @@
+//! A broker's life in the cluster: it registers, is let in, says that it lives, asks for what only the metadata leader gives, and
+//! leaves in good order (KIP-631, KIP-841).
+
+use std::rc::Rc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use chronik_log::{Lsn, mark};
+use chronik_runtime::config::SyncPolicy;
+use chronik_runtime::metrics::Rpc;
+use chronik_state::health::Shortage;
+use chronik_state::ids::{LogId, Offset};
+use chronik_state::metadata::ProducerIdBlock;
+use chronik_state::metadata::hearing::Hearing;
+use chronik_state::partition::leader::{Outcome, Proposal};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Response, Status};
+use tracing::{info, warn};
+
+use super::members::removal;
+use crate::controller::bootstrap::introduction;
+use crate::controller::cluster::rpc_timeout;
+use crate::controller::control::isolation::Dismissals;
+use crate::controller::control::{Control, Leader, metadata_leader};
+use crate::controller::messages::*;
+use crate::controller::waiting::Waiting;
+use crate::node::Node;
+use crate::replica::replication::settle_proposals;
+
+/// A metadata leader that stops has at least so long to hand over, however long it took until others led its partitions.
+const HANDOVER: Duration = Duration::from_millis(500);
+/// Between attempts while nobody leads, or the leader does not answer.
+const PAUSE: Duration = Duration::from_millis(50);
+/// How soon after news of the metadata a heartbeat tells of it: what is applied at once is told together.
+const NEWS_AFTER: Duration = Duration::from_millis(5);
+
+/// What such a node would do: it could vote for leaders that lack what it has confirmed, and lead partitions without it.
+pub(super) fn stale_directory(id: i32) -> String {
+    format!(
+        "the data directory is older than the last state of this node that the cluster knows\n\n\
+         It was restored from a backup, or its disk lost synced data. It lacks records that this node has confirmed, and the other nodes may rely \
+         on them.\n\n\
+         Fix: restore the data directory as it was when the node last ran. If it is lost with its disk, start this node with an empty one and run: \
+         chronik-server cluster replace-node {id}"
+    )
+}
+
+/// Registers, then says every now and then that it lives.
+pub(super) async fn live(control: Rc<Control>) {
+    register(&control).await;
+    if control.node().shutdown.has_failed() {
+        // A heartbeat would let it in, and its disk says that it was not.
+        return;
+    }
+    let mut joined = control.cluster().joined();
+    // The sender lives as long as the node.
+    let _ = joined.wait_for(|joined| *joined).await;
+    let every = control.session_timeout() / 10;
+    let mut applied = control.cluster().applied.subscribe();
+    let mut synced = Synced::default();
+    let mut dismissals = Dismissals::after(control.session_timeout(), Instant::now());
+    loop {
+        let answer = beat(&control, false, &mut synced).await;
+        if answer.is_some_and(|answer| answer.refusal() != Refusal::NotController) {
+            dismissals.answered(Instant::now());
+        } else if dismissals.is_due(Instant::now()) {
+            warn!("no metadata leader answers this node, and other nodes may lead its partitions now: disconnecting \
+                   clients so that they reconnect to another node");
+            control.cluster().dismissals.fetch_add(1, Ordering::Relaxed);
+        }
+        let news = async {
+            let _ = applied.changed().await;
+            sleep(NEWS_AFTER).await;
+        };
+        // With or without news.
+        let _ = timeout(every, news).await;
+        applied.mark_unchanged();
+    }
+}
+
+/// What a node says of its disk, where topics were confirmed before they were on it and no longer are. It is asked once everybody knows that: then
+/// nothing is confirmed as before, but what had been appended by then.
+#[derive(Default)]
+struct Synced {
+    /// All is on its disk that it had confirmed when it was asked for this place of the metadata log.
+    offset: Offset,
+    /// The place that it was asked for, and where its log ended.
+    asked: Option<(Offset, Lsn)>,
+}
+
+impl Synced {
+    fn ask(&mut self, offset: Offset, appended: Lsn) {
+        if offset > self.offset && self.asked.is_none_or(|(asked, _)| offset > asked) {
+            self.asked = Some((offset, appended));
+        }
+    }
+
+    fn answer(&mut self, durable: Lsn) -> Offset {
+        if let Some((offset, _)) = self.asked.take_if(|(_, end)| durable >= *end) {
+            self.offset = offset;
+        }
+        self.offset
+    }
+}
+
+async fn register(control: &Control) {
+    let node = control.node();
+    let request = RegisterRequest {
+        version: VERSION,
+        from: Some(introduction(&node.config, control.cluster().directory_id)),
+        incarnation_id: control.cluster().incarnation_id.to_vec(),
+        rack: control.config.rack.clone(),
+        stopped_epoch: control.cluster().last_run.stopped_epoch,
+        cluster_id: node.cluster_id.clone(),
+        syncs_first: node.config.sync == SyncPolicy::Commit,
+        metadata_end_offset: control.cluster().last_run.metadata_end_offset,
+        min_in_sync_replicas: node.config.min_in_sync_replicas(),
+        listeners: super::listeners::of_config(&node.config),
+    };
+    let mut waiting = Waiting::since(Instant::now());
+    loop {
+        let response = match control.leader() {
+            Leader::Me => Some(metadata_leader::register(control, request.clone()).await),
+            Leader::Other(mut client) => asked(control, Rpc::Register, client.register(request.clone())).await,
+            Leader::Nobody => None,
+        };
+        match response.map(|response| response.refusal()) {
+            Some(Refusal::None) => {
+                // Before the first heartbeat, by which it is let in: from then on its disk has to know of this run.
+                return match mark::REGISTERS.take(node.storage.disk(), &node.config.data_dir) {
+                    Ok(_) => {}
+                    Err(error) => node.shutdown.fail(&format_args!("the file that marks a pending registration could not be removed: {error}")),
+                };
+            }
+            Some(Refusal::Duplicate) => {
+                warn!("another running process is registered with the node ID of this node; waiting for its session to expire");
+                sleep(Duration::from_secs(1)).await;
+            }
+            Some(Refusal::OtherCluster) => {
+                return node.shutdown.fail(&format_args!(
+                    "the other nodes belong to a different cluster than this data directory, which belongs to \
+                     cluster {}\n\n\
+                     Fix: give this node the data directory of that cluster, or an empty one",
+                    node.cluster_id
+                ));
+            }
+            Some(Refusal::StaleDirectory) => return node.shutdown.fail(&stale_directory(node.config.node_id)),
+            Some(Refusal::NoMember) => return removal::stop(control),
+            _ => {}
+        }
+        let away = control.away();
+        let text = match away.is_empty() {
+            true => "waiting for the election of a metadata leader".to_owned(),
+            false => format!("waiting for a majority of the nodes to elect a metadata leader: nodes {away:?} cannot be reached"),
+        };
+        if waiting.is_due(&text, Instant::now()) {
+            info!("{text}");
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// One heartbeat; nothing if nobody heard it.
+async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Option<HeartbeatResponse> {
+    let node = control.node();
+    if node.disk.hangs() {
+        // It does not live for the others before its disk does (`disk.rs`).
+        return None;
+    }
+    control.leaves.set(control.leaves.get() || shuts_down);
+    let request = HeartbeatRequest {
+        version: VERSION,
+        node_id: node.config.node_id,
+        broker_epoch: node.metadata.broker_epoch(),
+        applied_index: node.metadata.applied_index(),
+        shuts_down,
+        cluster_id: Some(node.cluster_id.clone()),
+        synced_offset: synced.answer(node.storage.durable_lsn()),
+        levels: Some(Levels::OURS),
+        program: node.config.program.clone(),
+        disk_silence: None,
+        stays: !control.leaves.get(),
+        hearing: Some(hearing(node)),
+        damaged: damaged_replicas(node),
+        directory_id: node.directory_id.to_vec(),
+        logs: control.reporter.next_page(&node.metadata.image(), node.config.node_id, |log| node.partitions.partition(log)?.report_log()),
+        shortage: chronik_runtime::commit::disk_shortage(&node.storage, node.config.disk_reserve_bytes).map(|Shortage { free_bytes, reserve_bytes }| DiskShortage {
+            node_id: node.config.node_id,
+            free_bytes,
+            reserve_bytes,
+        }),
+    };
+    let response = match control.leader() {
+        Leader::Me => metadata_leader::heartbeat(control, request).await,
+        // Late is as good as not at all: the next one is due.
+        Leader::Other(mut client) => {
+            let patience = control.session_timeout() / 3;
+            let heard = async { timeout(patience, client.heartbeat(request)).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("late"))) };
+            asked(control, Rpc::Heartbeat, heard).await?
+        }
+        Leader::Nobody => return None,
+    };
+    if response.refusal() == Refusal::StaleBrokerEpoch && !*node.shutdown.stopping().borrow() {
+        node.shutdown.fail(&format_args!(
+            "another process is registered as node {}\n\nTwo processes were started with the same node_id.\n\nFix: stop one of them",
+            node.config.node_id
+        ));
+    }
+    if response.refusal() == Refusal::NoMember {
+        removal::stop(control);
+    }
+    if response.refusal() == Refusal::None {
+        let said = response.shortages.iter();
+        let shortages = said.map(|said| (said.node_id, Shortage { free_bytes: said.free_bytes, reserve_bytes: said.reserve_bytes }));
+        *control.cluster().shortages.lock() = shortages.collect();
+    }
+    synced.ask(response.sync_offset, node.storage.appended_lsn());
+    Some(response)
+}
+
+fn hearing(node: &Node) -> HearingReport {
+    let Hearing { unheard, heard } = node.replication.shared.hearing();
+    HearingReport { unheard, heard: heard as u32 }
+}
+
+fn damaged_replicas(node: &Node) -> Vec<DamagedReplica> {
+    let mut segments = node.storage.damaged_segments();
+    segments.retain(|segment| !segment.is_lost);
+    let replica = |of_log: &[chronik_log::DamagedSegment]| {
+        let (LogId { topic, partition }, is_unreplicated) = (of_log[0].log, of_log.iter().any(|segment| segment.is_unreplicated));
+        DamagedReplica { topic_id: topic.0.to_vec(), partition, is_unreplicated }
+    };
+    segments.chunk_by(|one, next| one.log == next.log).map(replica).collect()
+}
+
+/// Leaves in good order: others lead first, the metadata and the partitions.
+pub(super) async fn leave(control: &Control) {
+    let patience = Duration::from_millis(control.config.leadership_transfer_timeout_ms);
+    let deadline = Instant::now() + patience;
+    loop {
+        if control.lacks_majority() {
+            // All are stopped at once, for example.
+            return info!("a majority of the nodes is down: stopping without moving leaderships to other nodes");
+        }
+        match beat(control, true, &mut Synced::default()).await {
+            Some(response) if response.may_stop => break,
+            _ if Instant::now() >= deadline => {
+                warn!(timeout_ms = control.config.leadership_transfer_timeout_ms, "stopping before all leaderships \
+                    have moved: no other replica became leader within the timeout, or not all nodes know the new \
+                    leaders");
+                break;
+            }
+            _ => sleep(PAUSE).await,
+        }
+    }
+    let voters = control.cluster().quorum().voters.clone();
+    if !control.config.enable_leadership_transfer || voters.len() < 2 {
+        return;
+    }
+    let deadline = deadline.max(Instant::now() + HANDOVER);
+    while control.cluster().leads() && !control.lacks_majority() && Instant::now() < deadline {
+        control
+            .attend(|raft| {
+                let own = raft.member.id();
+                let mut others = raft.member.matched();
+                others.retain(|(id, _)| *id != own && voters.contains(id));
+                // The one that lacks least.
+                if let Some((id, _)) = others.into_iter().max_by_key(|(_, matched)| *matched) {
+                    raft.member.transfer_leadership(id);
+                }
+            })
+            .await;
+        sleep(PAUSE).await;
+    }
+}
+
+/// Takes the leaders' proposals to the metadata leader, and what it says back to them.
+pub(super) async fn propose_in_sync(control: Rc<Control>) {
+    let heard = |altered| match altered {
+        Altered::Refused => Some(Outcome::Refused),
+        Altered::SeeMetadata => Some(Outcome::Outdated),
+        Altered::AskAgain => None,
+    };
+    let decide = async |proposals: &[(LogId, Proposal)]| {
+        ask_for_in_sync(&control, proposals).await.unwrap_or_default().into_iter().map(heard).collect()
+    };
+    settle_proposals(control.node(), decide).await;
+}
+
+async fn ask_for_in_sync(control: &Control, proposals: &[(LogId, Proposal)]) -> Option<Vec<Altered>> {
+    let node = control.node();
+    let request = AlterPartitionsRequest {
+        version: VERSION,
+        node_id: node.config.node_id,
+        broker_epoch: node.metadata.broker_epoch(),
+        proposals: proposals.iter().map(|(id, proposal)| message(*id, proposal)).collect(),
+    };
+    let response = match control.leader() {
+        Leader::Me => metadata_leader::alter_partitions(control, request).await,
+        Leader::Other(mut client) => asked(control, Rpc::AlterPartitions, client.alter_partitions(request)).await?,
+        Leader::Nobody => return None,
+    };
+    let outcomes = response.outcomes.iter().map(|outcome| Altered::try_from(*outcome).unwrap_or(Altered::AskAgain)).collect();
+    (response.refusal() == Refusal::None).then_some(outcomes)
+}
+
+fn message(id: LogId, proposal: &Proposal) -> InSyncProposal {
+    let members = proposal.in_sync.iter().map(|(node_id, broker_epoch)| InSyncMember { node_id: *node_id, broker_epoch: *broker_epoch });
+    InSyncProposal {
+        topic_id: id.topic.0.to_vec(),
+        partition: id.partition,
+        leader_epoch: proposal.leader_epoch,
+        partition_epoch: proposal.partition_epoch,
+        in_sync: members.collect(),
+    }
+}
+
+/// A client's request for whoever leads. Nothing if nobody answered.
+pub(super) async fn forward(control: &Control, request: ForwardRequest) -> Option<ForwardResponse> {
+    match control.leader_for_clients() {
+        Leader::Me => Some(metadata_leader::forwarded(control, request).await),
+        Leader::Other(mut client) => asked(control, Rpc::Forward, client.forward(request)).await,
+        Leader::Nobody => None,
+    }
+}
+
+/// A block of producer ids, as soon as somebody who leads gives one.
+pub(super) async fn allocate_producer_ids(control: &Control) -> Option<ProducerIdBlock> {
+    let node = control.node();
+    let deadline = Instant::now() + rpc_timeout(&control.config);
+    while Instant::now() < deadline {
+        let request = AllocateProducerIdsRequest {
+            version: VERSION,
+            node_id: node.config.node_id,
+            broker_epoch: node.metadata.broker_epoch(),
+        };
+        let response = match control.leader() {
+            Leader::Me => Some(metadata_leader::allocate_producer_ids(control, request).await),
+            Leader::Other(mut client) => asked(control, Rpc::AllocateProducerIds, client.allocate_producer_ids(request)).await,
+            Leader::Nobody => None,
+        };
+        match response {
+            Some(response) if response.refusal() == Refusal::None => {
+                return Some(ProducerIdBlock { first: response.first, count: response.count });
+            }
+            _ => sleep(PAUSE).await,
+        }
+    }
+    None
+}
+
+/// The answer of another node, if it gave one.
+pub(super) async fn asked<A>(control: &Control, rpc: Rpc, call: impl Future<Output = Result<Response<A>, Status>>) -> Option<A> {
+    let began = Instant::now();
+    let response = call.await;
+    control.node().metrics.rpc(rpc, response.as_ref().map(|_| began.elapsed()).map_err(|status| status.code() as usize));
+    response.map(Response::into_inner).map_err(|status| tracing::debug!(%status, "a request to another node failed")).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_has_synced_when_all_is_on_the_disk_that_had_been_appended_when_it_was_asked() {
+        let mut synced = Synced::default();
+        assert_eq!(synced.answer(90), 0);
+        synced.ask(7, 100);
+        synced.ask(7, 120);
+        assert_eq!(synced.answer(99), 0);
+        assert_eq!(synced.answer(100), 7);
+        synced.ask(7, 130);
+        synced.ask(9, 140);
+        assert_eq!(synced.answer(139), 7);
+        assert_eq!(synced.answer(140), 9);
+    }
+}

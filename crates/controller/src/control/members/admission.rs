@@ -1,0 +1,80 @@
+//! Answers a node that introduces itself, and admits an empty directory whose number is reserved.
+
+use std::time::Instant;
+
+use chronik_state::metadata::members::{Applicant, Refusal, raft_id};
+use tracing::{info, warn};
+
+use crate::controller::bootstrap::{endpoints, introduction};
+use crate::controller::control::{Control, Leader};
+use crate::controller::messages::{IntroduceRequest, IntroduceResponse, Introduction, Levels, VERSION};
+
+/// Names this node, and says whether the directory of the sender is a member.
+pub(in crate::controller::control) async fn introduce(
+    control: &Control,
+    request: IntroduceRequest,
+) -> IntroduceResponse {
+    let node = control.node();
+    let applicant = request.from.as_ref().and_then(applicant);
+    if let Some(from) = request.from.as_ref().filter(|_| request.has_data) {
+        super::addresses::note(control, from);
+    }
+    let refusal = match applicant.as_ref().filter(|_| !request.has_data) {
+        Some(applicant) => admit(control, applicant, &request).await.err(),
+        None => None,
+    };
+    // In this order: the image is at least as new as the index.
+    let (applied_index, image) = (node.metadata.applied_index(), control.cluster().known());
+    IntroduceResponse {
+        version: VERSION,
+        from: Some(introduction(&node.config, control.cluster().directory_id)),
+        cluster_id: node.cluster_id.clone(),
+        knows_you: applicant.as_ref().is_some_and(|sender| image.is_member(sender.id, sender.directory_id)),
+        knows_your_number: Some(applicant.is_some_and(|sender| image.broker(sender.id).is_some())),
+        refusal: refusal.map(|refusal| refusal.to_string()),
+        applied_index,
+    }
+}
+
+fn applicant(from: &Introduction) -> Option<Applicant> {
+    Some(Applicant {
+        id: from.node_id,
+        directory_id: from.directory_id.as_slice().try_into().ok()?,
+        endpoints: endpoints(from)?,
+        levels: Levels::said(from.levels),
+    })
+}
+
+/// The applicant asks again until it is a member, so a lost request needs no answer.
+async fn admit(control: &Control, applicant: &Applicant, request: &IntroduceRequest) -> Result<(), Refusal> {
+    let (image, id) = (control.cluster().known(), applicant.id);
+    if image.is_member(id, applicant.directory_id) || image.cluster_id().is_none() {
+        return Ok(());
+    }
+    let checked = image.check_applicant(applicant);
+    if image.broker(id).is_none_or(|broker| broker.raft_id().is_some()) {
+        return checked;
+    }
+    match (control.leader(), &checked) {
+        (Leader::Me, Ok(())) => {
+            let metadata = &control.node().metadata;
+            if let Ok(admitted) = metadata.submit(&control.reactor, |it| it.admit_directory(applicant)).await {
+                admitted?;
+                info!(node = id, "the data directory of the node is admitted: it joins as a learner");
+                control.cluster().contacts.lock().heard(raft_id(applicant.directory_id), Instant::now());
+                control.members.refused.borrow_mut().remove(&id);
+            }
+        }
+        (Leader::Me, Err(refusal)) => {
+            let before = control.members.refused.borrow_mut().insert(id, (Instant::now(), refusal.clone()));
+            if before.is_none() {
+                warn!("{refusal}");
+            }
+        }
+        (Leader::Other(mut leader), _) if !request.is_forwarded => {
+            let _ = leader.introduce(IntroduceRequest { is_forwarded: true, ..request.clone() }).await;
+        }
+        _ => {}
+    }
+    checked
+}

@@ -1,0 +1,113 @@
+//! The metadata leader asks the nodes for the sizes of their replicas, to plan moves and to report their progress.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use chronik_runtime::task::spawn_local;
+use chronik_runtime::turn::Turns;
+use chronik_state::ids::{BrokerId, LogId, TopicId};
+use chronik_state::metadata::Image;
+use chronik_state::metadata::members::{LogEnds, Sizes};
+use tokio::time::timeout;
+
+use crate::controller::control::Control;
+use crate::controller::messages::{ReplicaSizesRequest, ReplicaSizesResponse, TopicSizes, VERSION};
+use crate::node::Node;
+
+const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+/// A plan leaves this share of a disk free, beside `disk_reserve`: partitions grow while they move.
+const FREE_SHARE_DIVISOR: u64 = 50;
+
+/// The answers of the nodes that run.
+#[derive(Default)]
+pub(super) struct Answers(Vec<(BrokerId, ReplicaSizesResponse)>);
+
+/// Returns the sizes on this node.
+pub(in crate::controller::control) async fn answer(node: &Node) -> ReplicaSizesResponse {
+    let (mut topics, mut turns) = (BTreeMap::<TopicId, TopicSizes>::new(), Turns::default());
+    for log in node.partitions.ids() {
+        if let Some(partition) = node.partitions.partition(log) {
+            let new = || TopicSizes { topic_id: log.topic.0.to_vec(), ..TopicSizes::default() };
+            let topic = topics.entry(log.topic).or_insert_with(new);
+            topic.partitions.push(log.partition);
+            topic.bytes.push(partition.log.size_bytes());
+            let end_offset = partition.log.log_end_offset();
+            topic.last_epochs.push(partition.log.epoch_at(end_offset - 1).unwrap_or(-1));
+            topic.end_offsets.push(end_offset);
+        }
+        turns.step().await;
+    }
+    let free_bytes = node.storage.disk_space().ok().map(|space| {
+        let usable_bytes = space.usable_bytes.saturating_sub(node.config.disk_reserve_bytes);
+        usable_bytes.saturating_sub(space.total_bytes / FREE_SHARE_DIVISOR)
+    });
+    let unreachable = node.replication.shared.observations.unreachable(&node.metadata.image());
+    ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable }
+}
+
+/// Asks all running nodes at once. A node that does not answer is left out.
+pub(super) async fn ask(control: &Control, image: &Image) -> Answers {
+    let peers = image.active_brokers().filter_map(|broker| Some((broker.id, control.peer(broker.id)?)));
+    let mut calls = Vec::new();
+    for (id, mut peer) in peers {
+        calls.push(spawn_local(async move {
+            let answer = timeout(ANSWER_WITHIN, peer.replica_sizes(ReplicaSizesRequest { version: VERSION })).await;
+            Some((id, answer.ok()?.ok()?.into_inner()))
+        }));
+    }
+    let mut answers = vec![(control.node().config.node_id, answer(control.node()).await)];
+    for call in calls {
+        answers.extend(call.await.ok().flatten());
+    }
+    Answers(answers)
+}
+
+impl Answers {
+    /// Returns the size of each replica.
+    pub(super) fn replicas(&self) -> impl Iterator<Item = ((LogId, BrokerId), u64)> {
+        let topics = self.0.iter().flat_map(|(id, answer)| answer.topics.iter().map(|sizes| (*id, sizes)));
+        topics.flat_map(|(id, sizes)| {
+            let topic = TopicId(sizes.topic_id.as_slice().try_into().unwrap_or_default());
+            let logs = sizes.partitions.iter().map(move |partition| (LogId { topic, partition: *partition }, id));
+            logs.zip(sizes.bytes.iter().copied())
+        })
+    }
+
+    /// Returns the ends of the replicas of partitions that have no leader.
+    pub(super) fn leaderless_ends(&self, image: &Image) -> LogEnds {
+        let topics = self.0.iter().flat_map(|(_, answer)| &answer.topics);
+        let ends = topics.flat_map(|topic| topic.last_epochs.iter().copied().zip(topic.end_offsets.iter().copied()));
+        let is_led =
+            |log: &LogId| image.partition(log.topic, log.partition).is_none_or(|held| image.is_active(held.leader));
+        self.replicas().map(|(replica, _)| replica).zip(ends).filter(|((log, _), _)| !is_led(log)).collect()
+    }
+
+    /// Returns an obstacle for each node whose `wal` address another node cannot reach.
+    pub(super) fn unreachable(&self) -> Vec<String> {
+        let reports = self.0.iter().flat_map(|(_, answer)| &answer.unreachable);
+        let addresses: BTreeMap<_, _> = reports.map(|node| (node.id, &node.address)).collect();
+        let obstacle = |(id, address)| {
+            format!(
+                "other nodes cannot connect to the `wal` address {address} of node {id}: open that port, and check `wal` in \
+                 [node.addresses] of node {id}"
+            )
+        };
+        addresses.into_iter().map(obstacle).collect()
+    }
+
+    /// Returns a running node that has not answered.
+    pub(super) fn missing(&self, image: &Image) -> Option<BrokerId> {
+        image.active_brokers().map(|broker| broker.id).find(|id| self.0.iter().all(|(answered, _)| answered != id))
+    }
+
+    /// Returns the input of a plan.
+    pub(super) fn sizes(&self) -> Sizes {
+        let free_bytes = self.0.iter().filter_map(|(id, answer)| Some((*id, answer.free_bytes?))).collect();
+        let mut sizes = Sizes { partition_bytes: BTreeMap::new(), free_bytes };
+        for ((log, _), bytes) in self.replicas() {
+            let largest = sizes.partition_bytes.entry(log).or_default();
+            *largest = bytes.max(*largest);
+        }
+        sizes
+    }
+}

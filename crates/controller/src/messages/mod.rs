@@ -1,0 +1,565 @@
+//! What nodes of a cluster say to each other by gRPC. Fields are only ever added, with a meaning when they are absent, so that two versions of the
+//! program run together; who does not know a field passes over it. What must not be passed over is said only once a level of `chronik.version`
+//! is finalized that includes it: each node says which levels it understands ([`Levels`]).
+//!
+//! - A value that is added to an enumeration needs a level: who does not know it takes it for 0, which means that all is well.
+//! - The number of what is spoken, in every message, stays as it is: the released version does not listen to any other.
+
+use chronik_consensus::Message as RaftMessage;
+use chronik_state::metadata::LevelRange;
+use prost::Message;
+
+use crate::kafka::dispatch::origin::Origin;
+
+pub(crate) use crate::controller::control::share_state::{ShareStateRequest, ShareStateResponse};
+pub(crate) use crate::controller::control::tier::{AlterTierRequest, AlterTierResponse};
+
+/// What this program speaks.
+pub(crate) const VERSION: u32 = 1;
+
+/// Nothing if a node can be understood that says this of itself; else what is wrong, and what to do, for the people of either node.
+pub(crate) fn not_understood(theirs: u32) -> Option<String> {
+    let text = || {
+        format!(
+            "the other node uses version {theirs} of the protocol between nodes, this node version {VERSION}: run \
+             the same version of chronik-server on all nodes"
+        )
+    };
+    (theirs != VERSION).then(text)
+}
+
+/// Where a node is reached.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Address {
+    #[prost(string, tag = "1")]
+    pub(crate) host: String,
+    #[prost(uint32, tag = "2")]
+    pub(crate) port: u32,
+}
+
+/// Who a node is.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Introduction {
+    #[prost(int32, tag = "1")]
+    pub(crate) node_id: i32,
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "2")]
+    pub(crate) directory_id: Vec<u8>,
+    #[prost(message, optional, tag = "3")]
+    pub(crate) kafka: Option<Address>,
+    #[prost(message, optional, tag = "4")]
+    pub(crate) wal: Option<Address>,
+    #[prost(message, optional, tag = "5")]
+    pub(crate) raft: Option<Address>,
+    /// The ids of its [[peers]], ascending; empty if it does not say.
+    #[prost(int32, repeated, tag = "6")]
+    pub(crate) peers: Vec<i32>,
+    /// The levels of `chronik.version` that it understands; the released version does not say.
+    #[prost(message, optional, tag = "7")]
+    pub(crate) levels: Option<Levels>,
+    /// The version of its program, for people; empty if it does not say.
+    #[prost(string, tag = "8")]
+    pub(crate) program: String,
+}
+
+/// What a program understands: a range of levels of `chronik.version`.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct Levels {
+    #[prost(int32, tag = "1")]
+    pub(crate) min: i32,
+    #[prost(int32, tag = "2")]
+    pub(crate) max: i32,
+}
+
+impl Levels {
+    /// Of this program.
+    pub(crate) const OURS: Levels = Levels { min: LevelRange::OURS.min as i32, max: LevelRange::OURS.max as i32 };
+
+    /// What a message says of its sender.
+    pub(crate) fn said(levels: Option<Levels>) -> LevelRange {
+        let narrow = |level| i16::try_from(level).unwrap_or(i16::MAX);
+        levels.map_or(LevelRange::RELEASED, |Levels { min, max }| LevelRange { min: narrow(min), max: narrow(max) })
+    }
+}
+
+/// Asked before a cluster is founded, of every node that its file names.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct IntroduceRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) from: Option<Introduction>,
+    /// The directory of the sender is not empty, so it does not apply for a number.
+    #[prost(bool, tag = "3")]
+    pub(crate) has_data: bool,
+    /// A member has passed the request on to the metadata leader.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_forwarded: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct IntroduceResponse {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) from: Option<Introduction>,
+    /// The cluster it belongs to; empty before it is founded.
+    #[prost(string, tag = "3")]
+    pub(crate) cluster_id: String,
+    /// Whether the asker's directory belongs to that cluster.
+    #[prost(bool, tag = "4")]
+    pub(crate) knows_you: bool,
+    /// Whether that cluster has a node of the asker's number; absent from programs that do not say.
+    #[prost(bool, optional, tag = "20")]
+    pub(crate) knows_your_number: Option<bool>,
+    /// The reason why the directory of the sender is not admitted, with the fix.
+    #[prost(string, optional, tag = "21")]
+    pub(crate) refusal: Option<String>,
+    /// The answer holds for this entry of the metadata log or a later one; 0 if unknown.
+    #[prost(uint64, tag = "22")]
+    pub(crate) applied_index: u64,
+}
+
+/// Messages of the metadata's Raft group, in order.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RaftRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) messages: Vec<RaftMessage>,
+    /// In the first batch of a stream: the cluster that the sender belongs to.
+    #[prost(string, tag = "3")]
+    pub(crate) cluster_id: String,
+    /// What the sender understands.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) levels: Option<Levels>,
+    /// Lets a member answer a sender that joined while it was away.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) sender: Option<Sender>,
+}
+
+/// The number of a node, and its address for the Raft group.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Sender {
+    #[prost(int32, tag = "1")]
+    pub(crate) node_id: i32,
+    #[prost(message, required, tag = "2")]
+    pub(crate) raft: Address,
+}
+
+/// The stream has ended.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RaftResponse {}
+
+/// A message of the Raft group that carries a snapshot: by itself, so that it does not hold up the others.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SnapshotRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) message: Option<RaftMessage>,
+    /// The cluster that the sender belongs to.
+    #[prost(string, tag = "3")]
+    pub(crate) cluster_id: String,
+    /// The bytes of the snapshot are in the object store. From level 5 on.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) stored: Option<crate::replica::tier::snapshot::StoredSnapshot>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SnapshotResponse {}
+
+/// A process wants to be a broker (KIP-631).
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RegisterRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(message, optional, tag = "2")]
+    pub(crate) from: Option<Introduction>,
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "3")]
+    pub(crate) incarnation_id: Vec<u8>,
+    #[prost(string, optional, tag = "4")]
+    pub(crate) rack: Option<String>,
+    /// The broker epoch of the process before, if that was stopped in good order: all that it wrote is there.
+    #[prost(int64, optional, tag = "5")]
+    pub(crate) stopped_epoch: Option<i64>,
+    #[prost(string, tag = "6")]
+    pub(crate) cluster_id: String,
+    /// What its own configuration says of when a record counts as acknowledged (`[storage] sync`): true for after it is on disk.
+    #[prost(bool, tag = "7")]
+    pub(crate) syncs_first: bool,
+    /// Where its metadata log ended when the process began.
+    #[prost(int64, optional, tag = "8")]
+    pub(crate) metadata_end_offset: Option<i64>,
+    /// What its own configuration says of `min.insync.replicas`; 0 for nothing.
+    #[prost(int32, tag = "9")]
+    pub(crate) min_in_sync_replicas: i32,
+    #[prost(message, repeated, tag = "10")]
+    pub(crate) listeners: Vec<NamedListener>,
+}
+
+/// The advertised address of an entry of `[[listeners]]`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct NamedListener {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(message, required, tag = "2")]
+    pub(crate) address: Address,
+    /// Kafka's number.
+    #[prost(int32, tag = "3")]
+    pub(crate) protocol: i32,
+}
+
+/// Why the metadata leader did not do what it was asked for; 0 where it did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(crate) enum Refusal {
+    None = 0,
+    /// Somebody else leads.
+    NotController = 1,
+    /// The broker epoch is not the registered one.
+    StaleBrokerEpoch = 2,
+    /// Another live process has this node's number.
+    Duplicate = 3,
+    /// It belongs to another cluster.
+    OtherCluster = 4,
+    /// It could not be committed.
+    NotCommitted = 5,
+    /// Its directory is older than what the cluster knows of it.
+    StaleDirectory = 6,
+    /// Its directory was removed or replaced. From level 3 on.
+    NoMember = 7,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct RegisterResponse {
+    #[prost(enumeration = "Refusal", tag = "1")]
+    pub(crate) refusal: i32,
+    #[prost(int64, tag = "2")]
+    pub(crate) broker_epoch: i64,
+}
+
+/// A broker lives, and says how far it is.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct HeartbeatRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(int32, tag = "2")]
+    pub(crate) node_id: i32,
+    #[prost(int64, tag = "3")]
+    pub(crate) broker_epoch: i64,
+    /// The last entry of the metadata log that it has applied.
+    #[prost(uint64, tag = "4")]
+    pub(crate) applied_index: u64,
+    /// It wants to stop, and others to lead (KIP-841).
+    #[prost(bool, tag = "5")]
+    pub(crate) shuts_down: bool,
+    /// The last `sync_offset` that it has heard, once everything is on its disk that had been appended by then; 0 for none.
+    #[prost(int64, tag = "6")]
+    pub(crate) synced_offset: i64,
+    /// What the sender understands.
+    #[prost(message, optional, tag = "7")]
+    pub(crate) levels: Option<Levels>,
+    /// The version of its program, for people.
+    #[prost(string, tag = "8")]
+    pub(crate) program: String,
+    /// Its disk does not answer. Then this is no sign of life: `broker_epoch` is −1.
+    #[prost(message, optional, tag = "20")]
+    pub(crate) disk_silence: Option<DiskSilence>,
+    /// It is not on its way out, whatever the metadata says: its disk had not answered, and does again.
+    #[prost(bool, tag = "21")]
+    pub(crate) stays: bool,
+    /// Who is heard on the connections for records. A node that says this sends heartbeats on its own, several in a session.
+    #[prost(message, optional, tag = "22")]
+    pub(crate) hearing: Option<HearingReport>,
+    /// Absent unless its disk has too little free space to take records.
+    #[prost(message, optional, tag = "23")]
+    pub(crate) shortage: Option<DiskShortage>,
+    /// Partitions of which its replica has damaged records that another one may have.
+    #[prost(message, repeated, tag = "30")]
+    pub(crate) damaged: Vec<DamagedReplica>,
+    /// 16 bytes. A sender of it understands [`Refusal::NoMember`].
+    #[prost(bytes = "vec", tag = "31")]
+    pub(crate) directory_id: Vec<u8>,
+    /// Its logs of partitions without a leader.
+    #[prost(message, repeated, tag = "40")]
+    pub(crate) logs: Vec<crate::controller::control::log_reports::ReportedLog>,
+    /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
+    #[prost(string, optional, tag = "42")]
+    pub(crate) cluster_id: Option<String>,
+}
+
+/// See `chronik_state::metadata::hearing`.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct HearingReport {
+    #[prost(sint32, repeated, tag = "1")]
+    pub(crate) unheard: Vec<i32>,
+    #[prost(uint32, tag = "2")]
+    pub(crate) heard: u32,
+}
+
+/// A broker lives, and its disk does not answer: others are to lead.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DiskSilence {
+    #[prost(int64, tag = "1")]
+    pub(crate) broker_epoch: i64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) silent_ms: u64,
+}
+
+/// A replica with damaged records.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DamagedReplica {
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) topic_id: Vec<u8>,
+    #[prost(int32, tag = "2")]
+    pub(crate) partition: i32,
+    /// A replica with all committed records never got the damaged ones.
+    #[prost(bool, tag = "3")]
+    pub(crate) is_unreplicated: bool,
+}
+
+/// A disk has too little free space for its node to take records.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct DiskShortage {
+    #[prost(int32, tag = "1")]
+    pub(crate) node_id: i32,
+    #[prost(uint64, tag = "2")]
+    pub(crate) free_bytes: u64,
+    /// Free space that its configuration reserves (`disk_reserve`).
+    #[prost(uint64, tag = "3")]
+    pub(crate) reserve_bytes: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct HeartbeatResponse {
+    #[prost(enumeration = "Refusal", tag = "1")]
+    pub(crate) refusal: i32,
+    #[prost(bool, tag = "2")]
+    pub(crate) fenced: bool,
+    /// It leads nothing any more and may stop.
+    #[prost(bool, tag = "3")]
+    pub(crate) may_stop: bool,
+    /// It is to say when everything that it has appended is on its disk; 0 for no need.
+    #[prost(int64, tag = "4")]
+    pub(crate) sync_offset: i64,
+    /// To a node whose disk does not answer: others lead.
+    #[prost(message, optional, tag = "20")]
+    pub(crate) relief: Option<Relief>,
+    /// Of every node that has said so.
+    #[prost(message, repeated, tag = "21")]
+    pub(crate) shortages: Vec<DiskShortage>,
+}
+
+/// Others lead what a node led whose disk does not answer.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Relief {
+    /// Partitions that no other replica can lead: those stay.
+    #[prost(uint64, tag = "1")]
+    pub(crate) kept: u64,
+    /// The entry of the metadata log that says so, or a later one.
+    #[prost(uint64, tag = "2")]
+    pub(crate) applied_index: u64,
+}
+
+/// Leaders ask for other in-sync sets (KIP-497).
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AlterPartitionsRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(int32, tag = "2")]
+    pub(crate) node_id: i32,
+    #[prost(int64, tag = "3")]
+    pub(crate) broker_epoch: i64,
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) proposals: Vec<InSyncProposal>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct InSyncProposal {
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) topic_id: Vec<u8>,
+    #[prost(int32, tag = "2")]
+    pub(crate) partition: i32,
+    #[prost(int32, tag = "3")]
+    pub(crate) leader_epoch: i32,
+    #[prost(int32, tag = "4")]
+    pub(crate) partition_epoch: i32,
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) in_sync: Vec<InSyncMember>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct InSyncMember {
+    #[prost(int32, tag = "1")]
+    pub(crate) node_id: i32,
+    #[prost(int64, tag = "2")]
+    pub(crate) broker_epoch: i64,
+}
+
+/// What became of a proposal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
+#[repr(i32)]
+pub(crate) enum Altered {
+    /// Nothing was changed, and nothing will be: it may be asked for again.
+    Refused = 0,
+    /// The record is newer than the proposal, perhaps by the proposal itself: the metadata tells.
+    SeeMetadata = 1,
+    /// The metadata leader's own metadata is behind: to be asked again.
+    AskAgain = 2,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AlterPartitionsResponse {
+    #[prost(enumeration = "Refusal", tag = "1")]
+    pub(crate) refusal: i32,
+    /// One for each proposal.
+    #[prost(enumeration = "Altered", repeated, tag = "2")]
+    pub(crate) outcomes: Vec<i32>,
+}
+
+/// A broker needs ids for producers (KIP-730).
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AllocateProducerIdsRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(int32, tag = "2")]
+    pub(crate) node_id: i32,
+    #[prost(int64, tag = "3")]
+    pub(crate) broker_epoch: i64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AllocateProducerIdsResponse {
+    #[prost(enumeration = "Refusal", tag = "1")]
+    pub(crate) refusal: i32,
+    #[prost(int64, tag = "2")]
+    pub(crate) first: i64,
+    #[prost(int64, tag = "3")]
+    pub(crate) count: i64,
+}
+
+/// A client's request that only the metadata leader can serve, as the client sent it.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ForwardRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    /// Header and body, without the length in front.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) frame: bytes::Bytes,
+    /// Absent before version 0.6.
+    #[prost(message, optional, tag = "3")]
+    pub(crate) addressee: Option<Addressee>,
+    /// For the metadata leader. Absent before version 0.7.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) origin: Option<Origin>,
+    /// Replaces `frame` if ACLs apply, so that a leader before version 0.7 finds no request to serve.
+    #[prost(bytes = "bytes", optional, tag = "5")]
+    pub(crate) restricted_frame: Option<bytes::Bytes>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Addressee {
+    #[prost(string, tag = "1")]
+    pub(crate) cluster_id: String,
+    /// Absent for the metadata leader. Level 4.
+    #[prost(int32, optional, tag = "2")]
+    pub(crate) node_id: Option<i32>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ForwardResponse {
+    #[prost(enumeration = "Refusal", tag = "1")]
+    pub(crate) refusal: i32,
+    /// The client's answer, as it goes over the wire.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub(crate) frame: bytes::Bytes,
+    /// The entry of the metadata log that holds what was changed: whoever has applied it sees the change.
+    #[prost(uint64, tag = "3")]
+    pub(crate) applied_index: u64,
+}
+
+/// The coordinator of consumer groups asks the leader of partitions how far they are behind there. The released version answers that it does
+/// not know this method.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct GroupLagsRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) topics: Vec<CommittedOffsets>,
+}
+
+/// Offsets that groups have committed in one topic.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct CommittedOffsets {
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) topic_id: Vec<u8>,
+    /// The partition of each offset. A partition stands here once for each group.
+    #[prost(int32, repeated, tag = "2")]
+    pub(crate) partitions: Vec<i32>,
+    #[prost(int64, repeated, tag = "3")]
+    pub(crate) offsets: Vec<i64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct GroupLagsResponse {
+    /// One for each offset, in the order of the request.
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) lags: Vec<OffsetLag>,
+}
+
+/// The records between a committed offset and the high watermark.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct OffsetLag {
+    /// False if the node does not lead the partition, or has only just become its leader and does not know the high watermark yet.
+    #[prost(bool, tag = "1")]
+    pub(crate) is_known: bool,
+    #[prost(uint64, tag = "2")]
+    pub(crate) records: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) bytes: u64,
+    /// The age of the oldest of them; 0 if there are none.
+    #[prost(uint64, tag = "4")]
+    pub(crate) age_ms: u64,
+}
+
+/// The metadata leader asks a node for the sizes of its replicas. From level 3 on.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReplicaSizesRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct ReplicaSizesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) topics: Vec<TopicSizes>,
+    /// The disk space that further replicas may take; absent if the file system does not tell.
+    #[prost(uint64, optional, tag = "2")]
+    pub(crate) free_bytes: Option<u64>,
+    /// The nodes to which it cannot send records.
+    #[prost(message, repeated, tag = "20")]
+    pub(crate) unreachable: Vec<chronik_wire::members::UnreachableNode>,
+}
+
+/// The replicas of one topic on one node.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct TopicSizes {
+    /// 16 bytes.
+    #[prost(bytes = "vec", tag = "1")]
+    pub(crate) topic_id: Vec<u8>,
+    #[prost(int32, repeated, tag = "2")]
+    pub(crate) partitions: Vec<i32>,
+    /// One for each partition.
+    #[prost(uint64, repeated, tag = "3")]
+    pub(crate) bytes: Vec<u64>,
+    /// One for each partition: the leader epoch of its last record, or −1.
+    #[prost(sint32, repeated, tag = "4")]
+    pub(crate) last_epochs: Vec<i32>,
+    #[prost(int64, repeated, tag = "5")]
+    pub(crate) end_offsets: Vec<i64>,
+}

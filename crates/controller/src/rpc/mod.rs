@@ -1,0 +1,5 @@
+//! The gRPC connections between the nodes of a cluster.
+
+pub(crate) mod links;
+pub(crate) mod service;
+pub(crate) mod transport;
