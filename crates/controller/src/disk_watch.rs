@@ -14,14 +14,18 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use chronik_log::Storage;
 use chronik_runtime::clock::steady_ms;
+use chronik_runtime::config::Config;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::thread::{self, event_loop};
+use chronik_security::nodes::Transport;
 use chronik_runtime::task::spawn_local;
 use chronik_state::disk::DiskWatch;
 use tokio::time::{Instant, sleep, timeout};
@@ -33,7 +37,8 @@ use crate::controller::cluster::{Cluster, Member};
 use crate::controller::dns;
 use crate::controller::rpc::links::client;
 use crate::controller::rpc::transport::endpoint;
-use crate::node::Node;
+use crate::controller::cluster::disk::DiskState;
+use crate::controller::metadata::Metadata;
 
 /// How often it is looked whether the disk answers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -44,78 +49,51 @@ const ALONE_LIMIT_MS: u64 = 3000;
 /// Others may have to be elected first.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
 
-/// State of the disk under the node.
-#[derive(Default)]
-pub(crate) struct DiskState {
-    hangs: AtomicBool,
-    /// For how long the disk has not answered.
-    silent_ms: AtomicU64,
-    /// Others lead since this entry of the metadata log; 0 if they do not. Until it is applied here this node does not know what it leads.
-    relieved_at: AtomicU64,
-    /// This node still leads partitions that no other replica can lead.
-    keeps: AtomicBool,
+/// Detects that the disk hangs, and tells the other nodes.
+pub(crate) struct DiskMonitor {
+    pub(crate) config: Arc<Config>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) transport: Arc<Transport>,
+    /// Receives the findings. In a cluster it is [`Cluster::disk`].
+    pub(crate) disk: Arc<DiskState>,
+    /// Closes all client connections without waiting for their threads, and returns their number.
+    pub(crate) disconnect_clients: Box<dyn Fn() -> usize + Send>,
 }
 
-impl DiskState {
-    /// The disk does not answer: this node does not count as alive.
-    pub(crate) fn hangs(&self) -> bool {
-        self.hangs.load(Ordering::Acquire)
-    }
-
-    /// For how long the disk has not answered, if it hangs.
-    pub(crate) fn silent_ms(&self) -> Option<u64> {
-        self.hangs().then(|| self.silent_ms.load(Ordering::Relaxed))
-    }
-
-    /// Whether clients are better served elsewhere, now that the metadata is known up to `applied_index`.
-    pub(crate) fn sends_clients_away(&self, applied_index: u64) -> bool {
-        let relieved_at = self.relieved_at.load(Ordering::Acquire);
-        relieved_at > 0
-            && match self.hangs() {
-                true => !self.keeps.load(Ordering::Relaxed),
-                false => applied_index < relieved_at,
-            }
-    }
-
-    fn relieved(&self, relief: &Relief) {
-        self.keeps.store(relief.kept > 0, Ordering::Relaxed);
-        self.relieved_at.store(relief.applied_index.max(1), Ordering::Release);
+impl DiskMonitor {
+    /// Starts the monitor's thread. It ends when the node stops.
+    pub(crate) fn spawn(self) -> std::io::Result<JoinHandle<()>> {
+        let shutdown = Arc::clone(&self.shutdown);
+        let body = move || match event_loop() {
+            Ok(event_loop) => event_loop.block_on(watch(&Rc::new(self))),
+            Err(error) => self.shutdown.fail(&format_args!("the thread that watches the disk got no event queue: {error}")),
+        };
+        thread::spawn("disk-watch".to_owned(), "the thread that watches the disk", &shutdown, Box::new(body))
     }
 }
 
-/// Starts the thread. It ends when the node stops.
-pub(crate) fn spawn(node: &Arc<Node>) -> std::io::Result<JoinHandle<()>> {
-    let node = Arc::clone(node);
-    std::thread::Builder::new().name("disk-watch".to_owned()).spawn(move || {
-        let watched = catch_unwind(AssertUnwindSafe(|| match chronik_runtime::thread::event_loop() {
-            Ok(runtime) => runtime.block_on(watch(&node)),
-            Err(error) => node.shutdown.fail(&format_args!("the thread that watches the disk got no event queue: {error}")),
-        }));
-        if watched.is_err() {
-            node.shutdown.fail(&"the thread that watches the disk panicked; this is a bug, and the lines above show where");
-        }
-    })
+fn open_calls(monitor: &DiskMonitor) -> impl Iterator<Item = Option<u64>> {
+    monitor.storage.open_disk_calls().into_iter().chain([monitor.metadata.open_disk_call()])
 }
 
-fn open_calls(node: &Node) -> impl Iterator<Item = Option<u64>> {
-    node.storage.open_disk_calls().into_iter().chain([node.metadata.open_disk_call()])
-}
-
-async fn watch(node: &Arc<Node>) {
-    let session_ms = node.config.cluster.as_ref().map_or(ALONE_LIMIT_MS, |cluster| cluster.session_timeout_ms);
-    let look_every = if node.cluster.is_some() { LOOK_EVERY } else { ALONE_LOOK_EVERY };
+async fn watch(monitor: &Rc<DiskMonitor>) {
+    let session_ms = monitor.config.cluster.as_ref().map_or(ALONE_LIMIT_MS, |cluster| cluster.session_timeout_ms);
+    let look_every = if monitor.cluster.is_some() { LOOK_EVERY } else { ALONE_LOOK_EVERY };
     let watch = DiskWatch::new(i64::try_from(session_ms).unwrap_or(i64::MAX), look_every.as_millis() as i64, steady_ms());
     // The calls that acknowledgements of records wait for, and the files that the control thread writes.
-    let mut disks = vec![watch; open_calls(node).count()];
-    let mut stopping = node.shutdown.stopping();
+    let mut disks = vec![watch; open_calls(monitor).count()];
+    let mut stopping = monitor.shutdown.stopping();
     let mut reports = Reports::default();
     loop {
         tokio::select! {
             _ = stopping.wait_for(|stopping| *stopping) => return,
             () = sleep(look_every) => {}
         }
-        let state = &node.disk;
-        let (open, now_ms) = (open_calls(node), steady_ms());
+        let state = &monitor.disk;
+        let (open, now_ms) = (open_calls(monitor), steady_ms());
         let silent_ms = disks.iter_mut().zip(open).filter_map(|(disk, open)| disk.look(open, now_ms)).max().map(i64::unsigned_abs);
         let standing = match silent_ms {
             None if state.hangs.swap(false, Ordering::AcqRel) => {
@@ -132,22 +110,22 @@ async fn watch(node: &Arc<Node>) {
                 if !state.hangs() {
                     state.relieved_at.store(0, Ordering::Release);
                     state.hangs.store(true, Ordering::Release);
-                    say_that_it_hangs(node, silent_ms);
+                    say_that_it_hangs(monitor, silent_ms);
                 }
                 Standing::DiskHangs { silent_ms }
             }
         };
-        if let Some(cluster) = &node.cluster {
+        if let Some(cluster) = &monitor.cluster {
             // Until others lead every moment counts.
             let is_urgent = state.hangs() && state.relieved_at.load(Ordering::Acquire) == 0;
             let every = if is_urgent { LOOK_EVERY } else { Duration::from_millis(session_ms / 10) };
-            reports.send(node, cluster, standing, every);
+            reports.send(monitor, cluster, standing, every);
         }
     }
 }
 
-fn say_that_it_hangs(node: &Node, silent_ms: u64) {
-    let meanwhile = match node.cluster {
+fn say_that_it_hangs(monitor: &DiskMonitor, silent_ms: u64) {
+    let meanwhile = match monitor.cluster {
         Some(_) => "other nodes lead in its place, and it comes back by itself when the disk answers",
         None => "producers wait until it answers",
     };
@@ -155,7 +133,7 @@ fn say_that_it_hangs(node: &Node, silent_ms: u64) {
         "the disk does not answer: a write below {} has been open for {silent_ms} ms; {meanwhile}\n\n\
          Fix: the system's log (dmesg) says what the device waits for: a failing disk, a network volume that is gone, a file system that was \
          frozen (fsfreeze --unfreeze). If it does not come back, stop this node and give it another disk",
-        node.config.data_dir.display()
+        monitor.config.data_dir.display()
     );
 }
 
@@ -178,7 +156,7 @@ struct Reports {
 
 impl Reports {
     /// Reports to every node: this one may not know which of them leads the metadata.
-    fn send(&mut self, node: &Arc<Node>, cluster: &Cluster, standing: Standing, every: Duration) {
+    fn send(&mut self, monitor: &Rc<DiskMonitor>, cluster: &Cluster, standing: Standing, every: Duration) {
         if standing == Standing::Well {
             self.channels.borrow_mut().clear();
             self.sent = None;
@@ -191,11 +169,11 @@ impl Reports {
         self.sent = Some(now);
         let members = cluster.members.read().clone();
         for (id, member) in members.into_iter().filter(|(id, _)| *id != cluster.raft_id) {
-            let (node, channels) = (Arc::clone(node), Rc::clone(&self.channels));
+            let (monitor, channels) = (Rc::clone(monitor), Rc::clone(&self.channels));
             spawn_local(async move {
-                let asked = timeout(ANSWERED_WITHIN, ask(&node, &channels, id, &member, standing));
+                let asked = timeout(ANSWERED_WITHIN, ask(&monitor, &channels, id, &member, standing));
                 match asked.await {
-                    Ok(Some(HeartbeatResponse { relief: Some(relief), .. })) => on_relief(&node, &relief),
+                    Ok(Some(HeartbeatResponse { relief: Some(relief), .. })) => on_relief(&monitor, &relief),
                     Ok(Some(_)) => {}
                     Ok(None) | Err(_) => {
                         debug!(node = member.node_id, "a report of the disk of this node did not arrive");
@@ -208,7 +186,7 @@ impl Reports {
 }
 
 async fn ask(
-    node: &Node,
+    monitor: &DiskMonitor,
     channels: &RefCell<BTreeMap<u64, Channel>>,
     id: u64,
     member: &Member,
@@ -218,17 +196,17 @@ async fn ask(
     let channel = match known {
         Some(channel) => channel,
         None => {
-            let channel = connect(node, member).await?;
+            let channel = connect(monitor, member).await?;
             channels.borrow_mut().insert(id, channel.clone());
             channel
         }
     };
-    client(channel).heartbeat(request(node, standing)).await.ok().map(tonic::Response::into_inner)
+    client(channel).heartbeat(request(monitor, standing)).await.ok().map(tonic::Response::into_inner)
 }
 
-fn request(node: &Node, standing: Standing) -> HeartbeatRequest {
-    let broker_epoch = node.metadata.broker_epoch();
-    let request = HeartbeatRequest { version: VERSION, node_id: node.config.node_id, cluster_id: Some(node.cluster_id.clone()), ..HeartbeatRequest::default() };
+fn request(monitor: &DiskMonitor, standing: Standing) -> HeartbeatRequest {
+    let broker_epoch = monitor.metadata.broker_epoch();
+    let request = HeartbeatRequest { version: VERSION, node_id: monitor.config.node_id, cluster_id: monitor.cluster.as_ref().map(|cluster| cluster.cluster_id.clone()), ..HeartbeatRequest::default() };
     match standing {
         Standing::DiskHangs { silent_ms } => HeartbeatRequest {
             // An earlier version of the program, which does not know `disk_silence`, takes this for the heartbeat of an ended process and ignores it.
@@ -238,16 +216,16 @@ fn request(node: &Node, standing: Standing) -> HeartbeatRequest {
         },
         // It has applied nothing as far as this says, so a node that is fenced stays fenced.
         Standing::Lives | Standing::Well => {
-            HeartbeatRequest { broker_epoch, levels: Some(Levels::OURS), program: node.config.program.clone(), ..request }
+            HeartbeatRequest { broker_epoch, levels: Some(Levels::OURS), program: monitor.config.program.clone(), ..request }
         }
     }
 }
 
-async fn connect(node: &Node, member: &Member) -> Option<Channel> {
-    let dns = node.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
+async fn connect(monitor: &DiskMonitor, member: &Member) -> Option<Channel> {
+    let dns = monitor.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
     let listed: Vec<_> = std::iter::once(&member.raft).chain(&member.also).cloned().collect();
     for place in dns::places(dns, member.node_id, dns::RAFT, &listed).await {
-        if let Some(endpoint) = endpoint(&node.transport, &place)
+        if let Some(endpoint) = endpoint(&monitor.transport, &place)
             && let Ok(channel) = endpoint.connect().await
         {
             return Some(channel);
@@ -257,12 +235,12 @@ async fn connect(node: &Node, member: &Member) -> Option<Channel> {
 }
 
 /// Other nodes lead. Clients that wait here for an answer would wait for as long as the disk does: they find the new leaders.
-fn on_relief(node: &Node, relief: &Relief) {
-    let is_news = node.disk.relieved_at.load(Ordering::Acquire) == 0;
+fn on_relief(monitor: &DiskMonitor, relief: &Relief) {
+    let is_news = monitor.disk.relieved_at.load(Ordering::Acquire) == 0;
     // Also if the disk has answered meanwhile: until this node knows of the new leaders, clients are not served by it.
-    node.disk.relieved(relief);
+    monitor.disk.relieved(relief);
     if is_news {
-        let connections = node.sockets.shut_down();
+        let connections = (monitor.disconnect_clients)();
         warn!(
             connections,
             kept = relief.kept,
@@ -271,22 +249,3 @@ fn on_relief(node: &Node, relief: &Relief) {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn clients_are_let_in_again_once_the_node_knows_what_was_decided() {
-        let disk = DiskState::default();
-        assert!(!disk.sends_clients_away(0));
-        disk.hangs.store(true, Ordering::Release);
-        assert!(!disk.sends_clients_away(0), "nobody else leads yet");
-        disk.relieved(&Relief { kept: 2, applied_index: 70 });
-        assert!(!disk.sends_clients_away(60), "it leads what only it has");
-        disk.relieved(&Relief { kept: 0, applied_index: 80 });
-        assert!(disk.sends_clients_away(90));
-        disk.hangs.store(false, Ordering::Release);
-        assert!(disk.sends_clients_away(79));
-        assert!(!disk.sends_clients_away(80));
-    }
-}

@@ -6,6 +6,8 @@ pub(crate) mod cluster;
 pub(crate) mod control;
 pub(crate) mod disk_watch;
 pub(crate) mod dns;
+pub(crate) mod endpoints;
+pub(crate) mod handlers;
 pub(crate) mod messages;
 pub(crate) mod metadata;
 pub(crate) mod recover;

@@ -8,7 +8,6 @@ use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, topic_name};
 use chronik_wire::ErrorCode;
 
-use crate::controller::client::forward::create_topics;
 use crate::kafka::dispatch::errors::Failure;
 use crate::kafka::net::reactor::Reactor;
 
@@ -60,8 +59,9 @@ impl InternalTopic {
             return Ok(());
         }
         let command = CreateTopics { topics: vec![self.creatable(&reactor.node.settings)], validate_only: false };
-        let mut errors = create_topics(reactor, &command).await?.into_iter().filter_map(Result::err);
-        errors.find(|error| error.code != ErrorCode::TopicAlreadyExists).map_or(Ok(()), Err)
+        let mut errors =
+            reactor.node.cluster_client.create_topics(reactor, &command).await?.into_iter().filter_map(Result::err);
+        errors.find(|error| !error.already_exists()).map_or(Ok(()), |error| Err(error.into()))
     }
 
     /// Returns the partition that stores `key`, if the topic exists.

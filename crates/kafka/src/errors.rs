@@ -12,6 +12,7 @@ use chronik_state::partition::producers::ProducerError;
 use chronik_state::share;
 use chronik_wire::{DecodeError, EncodeError, ErrorCode, FrameError};
 
+use crate::controller::client::CreateTopicError;
 use crate::controller::metadata::{NoProducerId, SubmitError};
 use crate::replica::partition::append::Refused;
 use crate::replica::partition::examine;
@@ -144,6 +145,16 @@ impl From<MetadataError> for Failure {
             MetadataError::NoReassignmentInProgress => return ErrorCode::NoReassignmentInProgress.into(),
         };
         Failure { code, message: Some(error.to_string()) }
+    }
+}
+
+impl From<CreateTopicError> for Failure {
+    fn from(error: CreateTopicError) -> Self {
+        match error {
+            CreateTopicError::Submit(error) => error.into(),
+            CreateTopicError::Rejected(error) => error.into(),
+            CreateTopicError::Response { code, message } => Failure { code, message },
+        }
     }
 }
 

@@ -17,8 +17,9 @@ use chronik_state::metadata::configs::{
     BrokerLayers, ConfigMap, ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings,
 };
 
+use crate::controller::client::ClusterClient;
 use crate::controller::cluster::Cluster;
-use crate::controller::disk_watch::DiskState;
+use crate::controller::cluster::disk::DiskState;
 use crate::controller::metadata::Metadata;
 use crate::controller::versions::Versions;
 use crate::coordinator::groups::Coordinator;
@@ -53,6 +54,7 @@ pub(crate) struct Node {
     pub(crate) cluster_id: String,
     /// What it is as one of several nodes.
     pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) cluster_client: Arc<ClusterClient>,
     pub(crate) partitions: Arc<PartitionRegistry>,
     pub(crate) replication: Arc<Replication>,
     /// Makes and admits the connections to other nodes.

@@ -29,10 +29,10 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
+use crate::controller::client::ClusterClient;
 use crate::controller::bootstrap::{self, Bootstrapped};
 use crate::controller::cluster::Cluster;
 use crate::controller::metadata::{self, Metadata, MetadataHandles, directory_id};
-use crate::controller::{control, disk_watch};
 use crate::coordinator::groups::Coordinator;
 use crate::kafka::authentication::Security;
 use crate::kafka::fetch_sessions::FetchSessions;
@@ -168,8 +168,8 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let writers = node.commit.spawn_writers().map_err(StartError::System)?;
     let replication = replication::spawn(&node).map_err(StartError::System)?;
     let tier = crate::replica::tier::spawn(&node).map_err(StartError::System)?;
-    let control = control::spawn(&node).map_err(StartError::System)?;
-    let disk_watch = disk_watch::spawn(&node).map_err(StartError::System)?;
+    let control = crate::wiring::control::spawn(&node).map_err(StartError::System)?;
+    let disk_watch = crate::wiring::control::spawn_disk_monitor(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
     runtime.spawn_local(boxed(crate::kafka::authentication::admitted::end_withdrawn(Arc::clone(&node))));
     runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
@@ -459,7 +459,7 @@ impl Prepared {
                     found => found.map_err(StartError::Mark)?,
                 };
                 let last_run = LastRun { stopped_epoch, metadata_end_offset: Some(found_end) };
-                Some(Arc::new(Cluster::new(directory_id(&identity.directory_id), last_run, first_offset, addresses, members, sent, listener)))
+                Some(Arc::new(Cluster::new(cluster_id.clone(), directory_id(&identity.directory_id), last_run, first_offset, addresses, members, sent, listener)))
             }
             None => None,
         };
@@ -470,7 +470,9 @@ impl Prepared {
             recovered_entries: recovered.entries,
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
+        let (config, metadata) = (Arc::new(config), Arc::new(metadata.in_cluster(cluster.clone())));
         let node = Arc::new(Node {
+            cluster_client: Arc::new(ClusterClient::new(Arc::clone(&config), Arc::clone(&metadata), cluster.clone(), Arc::clone(&transport))),
             partitions: Arc::new(PartitionRegistry::new(config.follows())),
             replication: Arc::new(replication),
             versions: Arc::default(),
@@ -497,12 +499,12 @@ impl Prepared {
             sockets: Sockets::default(),
             disk: cluster.as_ref().map(|cluster| Arc::clone(&cluster.disk)).unwrap_or_default(),
             live: Arc::new(Live::new(&config)),
-            config: Arc::new(config),
+            config,
             settings: Arc::new(settings),
             security,
             transport,
             storage,
-            metadata: Arc::new(metadata.in_cluster(cluster.clone())),
+            metadata,
             directory_id: directory_id(&identity.directory_id),
             cluster_id,
             cluster,

@@ -10,7 +10,6 @@ use chronik_state::ids::TopicId;
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
 use tokio::sync::mpsc;
 
-use crate::controller::control;
 use crate::kafka::context::Connection;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
@@ -44,7 +43,7 @@ pub(crate) fn on_metadata_leader(test: impl AsyncFnOnce(&Rc<Reactor>)) {
         ..Config::default()
     };
     let nodes = start::bring_up_pair([config(1), config(2)]).unwrap();
-    let threads = nodes.each_ref().map(|node| control::spawn(node).unwrap().unwrap());
+    let threads = nodes.each_ref().map(|node| crate::wiring::control::spawn(node).unwrap().unwrap());
     let leads = |node: &&Arc<Node>| {
         node.cluster.as_ref().unwrap().leads() && node.metadata.image().active_brokers().count() == nodes.len()
     };

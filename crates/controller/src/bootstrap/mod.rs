@@ -33,8 +33,8 @@ use tracing::{info, warn};
 
 use self::callers::Callers;
 use crate::controller::cluster::Member;
-use crate::controller::control::members::report::ENDPOINTS;
 use crate::controller::dns;
+use crate::controller::endpoints::ENDPOINTS;
 use crate::controller::messages::*;
 use crate::controller::metadata::{directory_id, raft_id};
 use crate::controller::rpc::links::client;
@@ -414,17 +414,6 @@ pub(crate) fn endpoints(node: &Introduction) -> Option<Vec<Endpoint>> {
         Some(Endpoint { name: name.to_owned(), host: address.host.clone(), port, security_protocol: 0 })
     };
     named.map(endpoint).collect()
-}
-
-/// Returns the same for an entry of `[[peers]]`.
-pub(crate) fn peer_endpoints(peer: &config::Peer) -> Vec<Endpoint> {
-    let endpoint = |(name, HostPort { host, port }): (&str, &HostPort)| Endpoint {
-        name: name.to_owned(),
-        host: host.clone(),
-        port: *port,
-        security_protocol: 0,
-    };
-    ENDPOINTS.into_iter().zip([&peer.kafka, &peer.wal, &peer.raft]).map(endpoint).collect()
 }
 
 /// Introduces this node to others before it is a member.

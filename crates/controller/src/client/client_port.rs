@@ -8,14 +8,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::node::Node;
-
 const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
-
-/// Tells whether another node may be that old, and this node may send plain text to it.
-pub(crate) fn is_usable(node: &Node) -> bool {
-    node.transport.connects_plain() && !node.metadata.image().is_level_5()
-}
 
 /// Sends a request over a new connection. The response has its length, the request does not.
 pub(crate) async fn ask(host: &str, port: u16, frame: &[u8], bytes_max: usize) -> io::Result<Bytes> {

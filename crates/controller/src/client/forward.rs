@@ -1,23 +1,20 @@
 //! Requests that only the metadata leader serves: any node takes them, and passes them on as they are (Kafka: KIP-590).
 
-use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use chronik_state::metadata::CreateTopics;
+use chronik_runtime::reactor::Reactor;
+use chronik_state::metadata::{CreateTopics, MetadataError};
 use chronik_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use chronik_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use chronik_wire::{ApiKey, ErrorCode, StrBytes, message};
 use rustc_hash::FxHashMap;
+use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
-use crate::controller::cluster::Cluster;
-use crate::controller::control::metadata_leader;
-use crate::controller::messages::{Addressee, ForwardRequest, ForwardResponse, Refusal, VERSION};
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::dispatch::origin::Origin;
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use super::ClusterClient;
+use crate::controller::metadata::SubmitError;
+use crate::controller::messages::{Addressee, ForwardRequest, ForwardResponse, Origin, Refusal, VERSION};
 
 /// Between attempts while nobody leads.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -26,7 +23,30 @@ const SEEN_WITHIN: Duration = Duration::from_millis(1000);
 /// The version of CreateTopics that nodes use among themselves.
 const CREATE_TOPICS: i16 = 5;
 
-/// Does only the metadata leader serve this?
+/// Why a topic was not created.
+#[derive(Debug, Error)]
+pub(crate) enum CreateTopicError {
+    /// This node could not commit the change.
+    #[error(transparent)]
+    Submit(#[from] SubmitError),
+    /// This node is the metadata leader, and rejects the topic.
+    #[error(transparent)]
+    Rejected(#[from] MetadataError),
+    /// The error in the response of the metadata leader.
+    #[error("{}", message.as_deref().unwrap_or(code.name()))]
+    Response { code: ErrorCode, message: Option<String> },
+}
+
+impl CreateTopicError {
+    const MALFORMED: Self = CreateTopicError::Response { code: ErrorCode::UnknownServerError, message: None };
+
+    /// Returns whether a topic of that name exists already.
+    pub(crate) fn already_exists(&self) -> bool {
+        matches!(self, Self::Rejected(MetadataError::TopicAlreadyExists(_)) | Self::Response { code: ErrorCode::TopicAlreadyExists, .. })
+    }
+}
+
+/// Returns whether only the metadata leader serves this API.
 pub(crate) fn is_for_leader(api: ApiKey) -> bool {
     matches!(
         api,
@@ -47,18 +67,20 @@ pub(crate) fn is_for_leader(api: ApiKey) -> bool {
     )
 }
 
-/// The leader's answer to a request; nothing if this node is the leader now, or nobody answered in time: then it is served here,
-/// and who does not lead says so.
-pub(crate) async fn pass_on(node: &Node, cluster: &Cluster, frame: &Bytes, origin: Origin) -> Option<Bytes> {
-    let (frame, restricted_frame) = match origin.needs_acls(node) {
+impl ClusterClient {
+/// Forwards a request to the metadata leader, and returns its response. After `None` this node serves the request itself:
+/// it has become the leader, or no leader answered in time.
+pub(crate) async fn forward(&self, frame: &Bytes, origin: Origin) -> Option<Bytes> {
+    let cluster = self.cluster.as_ref()?;
+    let (frame, restricted_frame) = match origin.needs_acls(&self.metadata.image()) {
         // No ACL can allow the request yet, so this node denies it itself.
-        true if !node.metadata.image().is_level_5() => return None,
+        true if !self.metadata.image().is_level_5() => return None,
         true => (Bytes::new(), Some(frame.clone())),
         false => (frame.clone(), None),
     };
-    let addressee = Some(Addressee { cluster_id: node.cluster_id.clone(), node_id: None });
+    let addressee = Some(Addressee { cluster_id: cluster.cluster_id.clone(), node_id: None });
     let request = ForwardRequest { version: VERSION, frame, addressee, origin: Some(origin), restricted_frame };
-    let patience = Duration::from_millis(node.config.cluster.as_ref()?.rpc_timeout_ms);
+    let patience = Duration::from_millis(self.config.cluster.as_ref()?.rpc_timeout_ms);
     let deadline = Instant::now() + patience;
     while !cluster.leads() && Instant::now() < deadline {
         // What was asked may have been done when an answer is lost; clients know that of any broker.
@@ -79,23 +101,21 @@ pub(crate) async fn pass_on(node: &Node, cluster: &Cluster, frame: &Bytes, origi
 
 /// Creates topics that this node finds missing, wherever that is decided. One outcome for each.
 /// The caller has checked the rights of the client that needs them.
-pub(crate) async fn create_topics(reactor: &Rc<Reactor>, command: &CreateTopics) -> Result<Vec<Result<(), Failure>>, Failure> {
-    let node = &reactor.node;
-    let elsewhere = match &node.cluster {
-        Some(cluster) if !cluster.leads() => pass_on(node, cluster, &request(command)?, Origin::of_node()).await,
+pub(crate) async fn create_topics(&self, reactor: &Reactor, command: &CreateTopics) -> Result<Vec<Result<(), CreateTopicError>>, CreateTopicError> {
+    let elsewhere = match &self.cluster {
+        Some(cluster) if !cluster.leads() => self.forward(&request(command)?, Origin::of_node()).await,
         _ => None,
     };
     if let Some(answer) = elsewhere {
         return outcomes(command, answer);
     }
-    let results = node.metadata.submit(reactor, |controller| controller.create_topics(command)).await?;
-    if let Some(cluster) = &node.cluster {
-        metadata_leader::until_seen(node, cluster).await;
-    }
-    Ok(results.into_iter().map(|result| result.map(|_| ()).map_err(Failure::from)).collect())
+    let results = self.metadata.submit(reactor, |controller| controller.create_topics(command)).await?;
+    self.until_seen().await;
+    Ok(results.into_iter().map(|result| result.map(|_| ()).map_err(CreateTopicError::from)).collect())
+}
 }
 
-fn request(command: &CreateTopics) -> Result<Bytes, Failure> {
+fn request(command: &CreateTopics) -> Result<Bytes, CreateTopicError> {
     let topics = command.topics.iter().map(|topic| {
         let configs = topic.configs.iter().map(|(name, value)| {
             message!(CreatableTopicConfig { name: name.as_str().to_owned().into(), value: value.clone().map(StrBytes::from) })
@@ -109,21 +129,21 @@ fn request(command: &CreateTopics) -> Result<Bytes, Failure> {
     });
     let body = message!(CreateTopicsRequest { topics: topics.collect(), timeout_ms: 5000, validate_only: command.validate_only });
     let mut buffer = BytesMut::new();
-    chronik_wire::encode_request(&mut buffer, 0, None, &body, CREATE_TOPICS).map_err(|_| ErrorCode::UnknownServerError)?;
+    chronik_wire::encode_request(&mut buffer, 0, None, &body, CREATE_TOPICS).map_err(|_| CreateTopicError::MALFORMED)?;
     // Nodes pass on what follows the length.
     Ok(buffer.freeze().slice(4..))
 }
 
-fn outcomes(command: &CreateTopics, answer: Bytes) -> Result<Vec<Result<(), Failure>>, Failure> {
+fn outcomes(command: &CreateTopics, answer: Bytes) -> Result<Vec<Result<(), CreateTopicError>>, CreateTopicError> {
     let answer = answer.slice(4..);
     let (_, response): (_, CreateTopicsResponse) =
-        chronik_wire::decode_response(answer, CREATE_TOPICS).map_err(|_| ErrorCode::UnknownServerError)?;
+        chronik_wire::decode_response(answer, CREATE_TOPICS).map_err(|_| CreateTopicError::MALFORMED)?;
     let answered: FxHashMap<&str, _> = response.topics.iter().rev().map(|topic| (topic.name.as_str(), topic)).collect();
     let outcome = |name: &str| {
-        let topic = answered.get(name).ok_or(ErrorCode::UnknownServerError)?;
+        let topic = answered.get(name).ok_or(CreateTopicError::MALFORMED)?;
         match ErrorCode::from_code(topic.error_code) {
             Some(ErrorCode::None) => Ok(()),
-            code => Err(Failure { code: code.unwrap_or(ErrorCode::UnknownServerError), message: topic.error_message.as_ref().map(|message| message.as_str().to_owned()) }),
+            code => Err(CreateTopicError::Response { code: code.unwrap_or(ErrorCode::UnknownServerError), message: topic.error_message.as_ref().map(|message| message.as_str().to_owned()) }),
         }
     };
     Ok(command.topics.iter().map(|topic| outcome(&topic.name)).collect())

@@ -1,14 +1,8 @@
-//! What a node does as one of several: the metadata's Raft group, who lives, and requests that only the metadata leader serves.
-//!
-//! ```text
-//!   reactors ──submit──▶ raft ──messages──▶ links ──gRPC──▶ other nodes
-//!                           ▲                                       │
-//!                           └── control thread ◀── service ◀────────┘
-//! ```
-//! One thread, [`control`], owns it all: the clock of the Raft group, the connections to other nodes, the service for them. A node
-//! that is alone has none of this.
+//! The state that the threads of a node share about its cluster. A single node has none.
 
 mod contacts;
+pub(crate) mod disk;
+pub(crate) mod events;
 mod sessions;
 
 use std::collections::BTreeMap;
@@ -18,26 +12,31 @@ use std::sync::atomic::AtomicU32;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use chronik_consensus::{Membership, Message};
+use chronik_consensus::{Membership, Message, Role, Standing};
 use chronik_runtime::config::{ClusterConfig, HostPort};
 use chronik_runtime::metrics::Elections;
 use chronik_state::health::Shortage;
 use chronik_state::ids::{BrokerId, Offset};
+use chronik_state::metadata::members::raft_id;
 use chronik_state::metadata::{Image, LastRun};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tracing::info;
 
-use crate::controller::control;
-use crate::controller::messages::{ForwardRequest, ForwardResponse};
-use crate::controller::metadata::raft_id;
+use crate::controller::endpoints::RAFT_ENDPOINT;
+use crate::controller::messages::{
+    CommittedOffsets, ForwardRequest, ForwardResponse, GroupLagsRequest, GroupLagsResponse, VERSION,
+};
 use contacts::{Contact, Contacts};
+use events::Event;
 use sessions::Sessions;
 
-/// The name of a broker's listener for the Raft group, in the metadata.
-pub(crate) const RAFT_ENDPOINT: &str = "RAFT";
+/// How long an answer waits until every broker that is let in sees what was changed.
+const SEEN_WITHIN: Duration = Duration::from_millis(1000);
 
-/// What the node's threads share of its cluster.
+/// This node's view of its cluster: the members, the metadata leader, the brokers' sessions, and the control thread's queue.
 pub(crate) struct Cluster {
+    pub(crate) cluster_id: String,
     /// Fresh at every start of the process.
     pub(crate) incarnation_id: [u8; 16],
     pub(crate) raft_id: u64,
@@ -49,7 +48,7 @@ pub(crate) struct Cluster {
     pub(crate) first_offset: Offset,
     /// Where the configuration says that nodes are.
     pub(crate) peers: BTreeMap<BrokerId, HostPort>,
-    pub(crate) events: mpsc::UnboundedSender<control::Event>,
+    pub(crate) events: mpsc::UnboundedSender<Event>,
     pub(crate) inbox: Mutex<Option<Inbox>>,
     /// Where the others are, by their ids in the Raft group.
     pub(crate) members: RwLock<BTreeMap<u64, Member>>,
@@ -76,12 +75,12 @@ pub(crate) struct Cluster {
     /// Who led the metadata, and for how long nobody did.
     pub(crate) elections: Elections,
     /// Whether the disk of this node answers.
-    pub(crate) disk: Arc<crate::controller::disk_watch::DiskState>,
+    pub(crate) disk: Arc<disk::DiskState>,
 }
 
 /// What the control thread begins with.
 pub(crate) struct Inbox {
-    pub(crate) events: mpsc::UnboundedReceiver<control::Event>,
+    pub(crate) events: mpsc::UnboundedReceiver<Event>,
     pub(crate) outbox: mpsc::UnboundedReceiver<Message>,
     pub(crate) listener: TcpListener,
 }
@@ -101,7 +100,9 @@ pub(crate) struct Unanswered;
 
 impl Cluster {
     /// `first_offset`: where the metadata log ends as it was found. `outbox`: what the Raft member says to others. `listener`: where they say it to this node.
+    #[expect(clippy::too_many_arguments, reason = "each is a different fact that the start has found")]
     pub(crate) fn new(
+        cluster_id: String,
         directory_id: [u8; 16],
         last_run: LastRun,
         first_offset: Offset,
@@ -112,6 +113,7 @@ impl Cluster {
     ) -> Self {
         let (events, receiver) = mpsc::unbounded_channel();
         Cluster {
+            cluster_id,
             incarnation_id: chronik_runtime::ids::random_id(),
             raft_id: raft_id(directory_id),
             directory_id,
@@ -137,7 +139,7 @@ impl Cluster {
     }
 
     /// The brokers that the metadata knows, as members of the Raft group.
-    pub(crate) fn on_brokers(&self, image: &Image) {
+    fn on_brokers(&self, image: &Image) {
         let members = image.brokers().filter_map(|broker| {
             let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == RAFT_ENDPOINT)?;
             let recorded = HostPort { host: endpoint.host.clone(), port: endpoint.port };
@@ -256,7 +258,7 @@ impl Cluster {
     /// The node wants to stop: returns once others lead in its place, or it takes too long.
     pub(crate) async fn leave(&self) {
         let (tell, told) = oneshot::channel();
-        if self.events.send(control::Event::Leave { tell }).is_ok() {
+        if self.events.send(Event::Leave { tell }).is_ok() {
             // The control thread has ended if there is no answer.
             let _ = told.await;
         }
@@ -265,15 +267,83 @@ impl Cluster {
     /// Sends a client's request to the metadata leader, from any thread.
     pub(crate) async fn forward(&self, request: ForwardRequest) -> Result<ForwardResponse, Unanswered> {
         let (tell, told) = oneshot::channel();
-        self.events.send(control::Event::Forward { request, tell }).map_err(|_| Unanswered)?;
+        self.events.send(Event::Forward { request, tell }).map_err(|_| Unanswered)?;
         told.await.map_err(|_| Unanswered)
     }
 
     /// A block of producer ids from the metadata leader, from any thread.
     pub(crate) async fn allocate_producer_ids(&self) -> Result<chronik_state::metadata::ProducerIdBlock, Unanswered> {
         let (tell, told) = oneshot::channel();
-        self.events.send(control::Event::Allocate { tell }).map_err(|_| Unanswered)?;
+        self.events.send(Event::Allocate { tell }).map_err(|_| Unanswered)?;
         told.await.map_err(|_| Unanswered)
+    }
+
+    /// Asks `leader` from any thread. The receiver ends without a value if there is no answer.
+    pub(crate) fn ask_group_lags(
+        &self,
+        leader: BrokerId,
+        topics: Vec<CommittedOffsets>,
+    ) -> oneshot::Receiver<GroupLagsResponse> {
+        let (tell, told) = oneshot::channel();
+        let request = GroupLagsRequest { version: VERSION, topics };
+        // The control thread has ended if the event cannot be sent, and `tell` is gone with it.
+        let _ = self.events.send(Event::AskGroupLags { leader, request, tell });
+        told
+    }
+
+    /// Returns once every unfenced broker has applied `index`, or after a second.
+    pub(crate) async fn until_seen(&self, own_id: BrokerId, index: u64) {
+        let seen = async {
+            loop {
+                let heard = self.heard.notified();
+                let mut heard = std::pin::pin!(heard);
+                // Before looking: a heartbeat in between must not be missed.
+                heard.as_mut().enable();
+                if self.sessions.lock().all_applied(&self.known(), own_id, index) {
+                    return;
+                }
+                heard.await;
+            }
+        };
+        // One that is slow to hear does not hold up the answer for ever: what it answers is old, as it may be of any node.
+        let _ = tokio::time::timeout(SEEN_WITHIN, seen).await;
+    }
+
+    /// What the Raft member has come to, after each of its events.
+    ///
+    /// A leader that has not yet applied what came before it counts as none: it would tell brokers that it does not know them.
+    pub(crate) fn observe(&self, standing: Standing, decides: bool, applied_index: u64) {
+        let leader = if standing.role == Role::Leader { decides.then_some(self.raft_id) } else { standing.leader };
+        let changed = self.leader.send_if_modified(|known| {
+            let changed = *known != leader;
+            *known = leader;
+            changed
+        });
+        if changed {
+            self.contacts.lock().led(leader.is_some(), Instant::now());
+            self.elections.changed(leader.is_some());
+            match leader.map(|id| (id, self.node_of(id))) {
+                Some((id, _)) if id == self.raft_id => info!(term = standing.term, "this node is the metadata leader"),
+                Some((_, Some(node))) => info!(term = standing.term, node, "another node is the metadata leader"),
+                Some((id, None)) => info!(term = standing.term, id, "another node is the metadata leader"),
+                None => info!(term = standing.term, "there is no metadata leader"),
+            }
+        }
+        if standing.role == Role::Leader {
+            self.sessions.lock().begin(standing.term);
+        }
+        self.has_applied(applied_index);
+    }
+
+    /// More is known; `brokers_changed`: of brokers too.
+    pub(crate) fn on_image(&self, image: &Image, brokers_changed: bool) {
+        self.known.store(Arc::new(image.clone()));
+        if !brokers_changed {
+            return;
+        }
+        self.on_brokers(image);
+        // Nobody listens on a node that stops.
+        let _ = self.events.send(Event::BrokersChanged);
     }
 }
 

@@ -12,27 +12,25 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(control: Rc<Control>) {
     let Some(wait) = control.config.finalize_after_ms.map(Duration::from_millis) else { return };
-    let node = control.node();
-    let controller_id = node.config.node_id;
+    let controller_id = control.node_config.node_id;
     let mut since: Option<(i16, Instant)> = None;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
-        let image = control.cluster().known();
-        let understood = node.versions.understood(&image, controller_id);
+        let image = control.cluster.known();
+        let understood = control.versions.understood(&image, controller_id);
         // A node that is down may be on its way back to the old program.
         let levels = image.brokers().map(|broker| Some(understood.get(&broker.id).filter(|_| broker.may_lead())?.max));
-        let level =
-            levels.min().flatten().filter(|level| *level > image.chronik_version() && control.cluster().leads());
+        let level = levels.min().flatten().filter(|level| *level > image.chronik_version() && control.cluster.leads());
         since = level.map(|level| since.filter(|(known, _)| *known == level).unwrap_or((level, Instant::now())));
         let Some((level, _)) = since.filter(|(_, since)| since.elapsed() >= wait) else { continue };
         let raise = |controller: &Controller| {
             let direction = Some(FeatureDirection::Upgrade);
             let updates = vec![FeatureUpdate { name: CHRONIK_VERSION.to_owned(), level, direction }];
-            let understood = node.versions.understood(controller.image(), controller_id);
+            let understood = control.versions.understood(controller.image(), controller_id);
             controller.update_features(&UpdateFeatures { updates, validate_only: false, controller_id, understood })
         };
         // After a failure the next look tries again.
-        if let Ok(Ok(())) = node.metadata.submit(&control.reactor, raise).await {
+        if let Ok(Ok(())) = control.metadata.submit(&control.reactor, raise).await {
             info!("{CHRONIK_VERSION} was raised to {level}: all nodes have supported it for finalize_after");
             since = None;
         }

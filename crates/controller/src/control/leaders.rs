@@ -17,19 +17,19 @@ pub(super) async fn balance(control: Rc<Control>) {
     for look in 1u64.. {
         tokio::time::sleep(LOOK_EVERY).await;
         let before = std::mem::take(&mut overloaded);
-        if !control.cluster().leads() {
+        if !control.cluster.leads() {
             continue;
         }
-        let image = control.cluster().known();
+        let image = control.cluster.known();
         overloaded = image.overloaded_leaders();
         // At two looks in a row, so that a rolling restart moves no leadership more than it has to.
         let sheds = overloaded.iter().any(|id| before.contains(id));
         if !sheds && look % LOOKS_PER_PREFERRED_ELECTION != 0 {
             continue;
         }
-        let unheard = control.cluster().sessions.lock().unheard(&image);
+        let unheard = control.cluster.sessions.lock().unheard(&image);
         let elect = if sheds { Controller::shed_leaders } else { Controller::rebalance_leaders };
-        match control.node().metadata.submit(&control.reactor, |controller| elect(controller, &unheard)).await {
+        match control.metadata.submit(&control.reactor, |controller| elect(controller, &unheard)).await {
             Ok(0) => {}
             Ok(partitions) if sheds => {
                 info!(nodes = ?overloaded, partitions, "nodes led more than twice the average: leaderships have moved");

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use chronik_log::{Lsn, mark};
+use chronik_log::{Lsn, Storage, mark};
 use chronik_runtime::config::SyncPolicy;
 use chronik_runtime::metrics::Rpc;
 use chronik_state::health::Shortage;
@@ -13,6 +13,7 @@ use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::ProducerIdBlock;
 use chronik_state::metadata::hearing::Hearing;
 use chronik_state::partition::leader::{Outcome, Proposal};
+use futures_util::FutureExt;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Response, Status};
 use tracing::{info, warn};
@@ -24,8 +25,6 @@ use crate::controller::control::isolation::Dismissals;
 use crate::controller::control::{Control, Leader, metadata_leader};
 use crate::controller::messages::*;
 use crate::controller::waiting::Waiting;
-use crate::node::Node;
-use crate::replica::replication::settle_proposals;
 
 /// A metadata leader that stops has at least so long to hand over, however long it took until others led its partitions.
 const HANDOVER: Duration = Duration::from_millis(500);
@@ -48,15 +47,15 @@ pub(super) fn stale_directory(id: i32) -> String {
 /// Registers, then says every now and then that it lives.
 pub(super) async fn live(control: Rc<Control>) {
     register(&control).await;
-    if control.node().shutdown.has_failed() {
+    if control.shutdown.has_failed() {
         // A heartbeat would let it in, and its disk says that it was not.
         return;
     }
-    let mut joined = control.cluster().joined();
+    let mut joined = control.cluster.joined();
     // The sender lives as long as the node.
     let _ = joined.wait_for(|joined| *joined).await;
     let every = control.session_timeout() / 10;
-    let mut applied = control.cluster().applied.subscribe();
+    let mut applied = control.cluster.applied.subscribe();
     let mut synced = Synced::default();
     let mut dismissals = Dismissals::after(control.session_timeout(), Instant::now());
     loop {
@@ -66,7 +65,7 @@ pub(super) async fn live(control: Rc<Control>) {
         } else if dismissals.is_due(Instant::now()) {
             warn!("no metadata leader answers this node, and other nodes may lead its partitions now: disconnecting \
                    clients so that they reconnect to another node");
-            control.cluster().dismissals.fetch_add(1, Ordering::Relaxed);
+            control.cluster.dismissals.fetch_add(1, Ordering::Relaxed);
         }
         let news = async {
             let _ = applied.changed().await;
@@ -104,18 +103,17 @@ impl Synced {
 }
 
 async fn register(control: &Control) {
-    let node = control.node();
     let request = RegisterRequest {
         version: VERSION,
-        from: Some(introduction(&node.config, control.cluster().directory_id)),
-        incarnation_id: control.cluster().incarnation_id.to_vec(),
+        from: Some(introduction(&control.node_config, control.cluster.directory_id)),
+        incarnation_id: control.cluster.incarnation_id.to_vec(),
         rack: control.config.rack.clone(),
-        stopped_epoch: control.cluster().last_run.stopped_epoch,
-        cluster_id: node.cluster_id.clone(),
-        syncs_first: node.config.sync == SyncPolicy::Commit,
-        metadata_end_offset: control.cluster().last_run.metadata_end_offset,
-        min_in_sync_replicas: node.config.min_in_sync_replicas(),
-        listeners: super::listeners::of_config(&node.config),
+        stopped_epoch: control.cluster.last_run.stopped_epoch,
+        cluster_id: control.cluster.cluster_id.clone(),
+        syncs_first: control.node_config.sync == SyncPolicy::Commit,
+        metadata_end_offset: control.cluster.last_run.metadata_end_offset,
+        min_in_sync_replicas: control.node_config.min_in_sync_replicas(),
+        listeners: super::listeners::of_config(&control.node_config),
     };
     let mut waiting = Waiting::since(Instant::now());
     loop {
@@ -127,9 +125,9 @@ async fn register(control: &Control) {
         match response.map(|response| response.refusal()) {
             Some(Refusal::None) => {
                 // Before the first heartbeat, by which it is let in: from then on its disk has to know of this run.
-                return match mark::REGISTERS.take(node.storage.disk(), &node.config.data_dir) {
+                return match mark::REGISTERS.take(control.storage.disk(), &control.node_config.data_dir) {
                     Ok(_) => {}
-                    Err(error) => node.shutdown.fail(&format_args!("the file that marks a pending registration could not be removed: {error}")),
+                    Err(error) => control.shutdown.fail(&format_args!("the file that marks a pending registration could not be removed: {error}")),
                 };
             }
             Some(Refusal::Duplicate) => {
@@ -137,14 +135,14 @@ async fn register(control: &Control) {
                 sleep(Duration::from_secs(1)).await;
             }
             Some(Refusal::OtherCluster) => {
-                return node.shutdown.fail(&format_args!(
+                return control.shutdown.fail(&format_args!(
                     "the other nodes belong to a different cluster than this data directory, which belongs to \
                      cluster {}\n\n\
                      Fix: give this node the data directory of that cluster, or an empty one",
-                    node.cluster_id
+                    control.cluster.cluster_id
                 ));
             }
-            Some(Refusal::StaleDirectory) => return node.shutdown.fail(&stale_directory(node.config.node_id)),
+            Some(Refusal::StaleDirectory) => return control.shutdown.fail(&stale_directory(control.node_config.node_id)),
             Some(Refusal::NoMember) => return removal::stop(control),
             _ => {}
         }
@@ -162,30 +160,29 @@ async fn register(control: &Control) {
 
 /// One heartbeat; nothing if nobody heard it.
 async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Option<HeartbeatResponse> {
-    let node = control.node();
-    if node.disk.hangs() {
-        // It does not live for the others before its disk does (`disk.rs`).
+    if control.cluster.disk.hangs() {
+        // It does not live for the others before its disk does (`disk_watch.rs`).
         return None;
     }
     control.leaves.set(control.leaves.get() || shuts_down);
     let request = HeartbeatRequest {
         version: VERSION,
-        node_id: node.config.node_id,
-        broker_epoch: node.metadata.broker_epoch(),
-        applied_index: node.metadata.applied_index(),
+        node_id: control.node_config.node_id,
+        broker_epoch: control.metadata.broker_epoch(),
+        applied_index: control.metadata.applied_index(),
         shuts_down,
-        cluster_id: Some(node.cluster_id.clone()),
-        synced_offset: synced.answer(node.storage.durable_lsn()),
+        cluster_id: Some(control.cluster.cluster_id.clone()),
+        synced_offset: synced.answer(control.storage.durable_lsn()),
         levels: Some(Levels::OURS),
-        program: node.config.program.clone(),
+        program: control.node_config.program.clone(),
         disk_silence: None,
         stays: !control.leaves.get(),
-        hearing: Some(hearing(node)),
-        damaged: damaged_replicas(node),
-        directory_id: node.directory_id.to_vec(),
-        logs: control.reporter.next_page(&node.metadata.image(), node.config.node_id, |log| node.partitions.partition(log)?.report_log()),
-        shortage: chronik_runtime::commit::disk_shortage(&node.storage, node.config.disk_reserve_bytes).map(|Shortage { free_bytes, reserve_bytes }| DiskShortage {
-            node_id: node.config.node_id,
+        hearing: Some(hearing(control)),
+        damaged: damaged_replicas(&control.storage),
+        directory_id: control.cluster.directory_id.to_vec(),
+        logs: control.reporter.next_page(&control.metadata.image(), control.node_config.node_id, |log| control.replicas.report_log(log)),
+        shortage: chronik_runtime::commit::disk_shortage(&control.storage, control.node_config.disk_reserve_bytes).map(|Shortage { free_bytes, reserve_bytes }| DiskShortage {
+            node_id: control.node_config.node_id,
             free_bytes,
             reserve_bytes,
         }),
@@ -200,10 +197,10 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         }
         Leader::Nobody => return None,
     };
-    if response.refusal() == Refusal::StaleBrokerEpoch && !*node.shutdown.stopping().borrow() {
-        node.shutdown.fail(&format_args!(
+    if response.refusal() == Refusal::StaleBrokerEpoch && !*control.shutdown.stopping().borrow() {
+        control.shutdown.fail(&format_args!(
             "another process is registered as node {}\n\nTwo processes were started with the same node_id.\n\nFix: stop one of them",
-            node.config.node_id
+            control.node_config.node_id
         ));
     }
     if response.refusal() == Refusal::NoMember {
@@ -212,19 +209,19 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
     if response.refusal() == Refusal::None {
         let said = response.shortages.iter();
         let shortages = said.map(|said| (said.node_id, Shortage { free_bytes: said.free_bytes, reserve_bytes: said.reserve_bytes }));
-        *control.cluster().shortages.lock() = shortages.collect();
+        *control.cluster.shortages.lock() = shortages.collect();
     }
-    synced.ask(response.sync_offset, node.storage.appended_lsn());
+    synced.ask(response.sync_offset, control.storage.appended_lsn());
     Some(response)
 }
 
-fn hearing(node: &Node) -> HearingReport {
-    let Hearing { unheard, heard } = node.replication.shared.hearing();
+fn hearing(control: &Control) -> HearingReport {
+    let Hearing { unheard, heard } = control.replicas.hearing();
     HearingReport { unheard, heard: heard as u32 }
 }
 
-fn damaged_replicas(node: &Node) -> Vec<DamagedReplica> {
-    let mut segments = node.storage.damaged_segments();
+fn damaged_replicas(storage: &Storage) -> Vec<DamagedReplica> {
+    let mut segments = storage.damaged_segments();
     segments.retain(|segment| !segment.is_lost);
     let replica = |of_log: &[chronik_log::DamagedSegment]| {
         let (LogId { topic, partition }, is_unreplicated) = (of_log[0].log, of_log.iter().any(|segment| segment.is_unreplicated));
@@ -253,12 +250,12 @@ pub(super) async fn leave(control: &Control) {
             _ => sleep(PAUSE).await,
         }
     }
-    let voters = control.cluster().quorum().voters.clone();
+    let voters = control.cluster.quorum().voters.clone();
     if !control.config.enable_leadership_transfer || voters.len() < 2 {
         return;
     }
     let deadline = deadline.max(Instant::now() + HANDOVER);
-    while control.cluster().leads() && !control.lacks_majority() && Instant::now() < deadline {
+    while control.cluster.leads() && !control.lacks_majority() && Instant::now() < deadline {
         control
             .attend(|raft| {
                 let own = raft.member.id();
@@ -281,19 +278,20 @@ pub(super) async fn propose_in_sync(control: Rc<Control>) {
         Altered::SeeMetadata => Some(Outcome::Outdated),
         Altered::AskAgain => None,
     };
-    let decide = async |proposals: &[(LogId, Proposal)]| {
-        ask_for_in_sync(&control, proposals).await.unwrap_or_default().into_iter().map(heard).collect()
+    let control = &*control;
+    let alter = move |proposals: &[(LogId, Proposal)]| {
+        let proposals = proposals.iter().map(|(id, proposal)| message(*id, proposal)).collect();
+        FutureExt::boxed_local(async move { ask_for_in_sync(control, proposals).await.unwrap_or_default().into_iter().map(heard).collect() })
     };
-    settle_proposals(control.node(), decide).await;
+    control.replicas.settle_proposals(&alter).await;
 }
 
-async fn ask_for_in_sync(control: &Control, proposals: &[(LogId, Proposal)]) -> Option<Vec<Altered>> {
-    let node = control.node();
+async fn ask_for_in_sync(control: &Control, proposals: Vec<InSyncProposal>) -> Option<Vec<Altered>> {
     let request = AlterPartitionsRequest {
         version: VERSION,
-        node_id: node.config.node_id,
-        broker_epoch: node.metadata.broker_epoch(),
-        proposals: proposals.iter().map(|(id, proposal)| message(*id, proposal)).collect(),
+        node_id: control.node_config.node_id,
+        broker_epoch: control.metadata.broker_epoch(),
+        proposals,
     };
     let response = match control.leader() {
         Leader::Me => metadata_leader::alter_partitions(control, request).await,
@@ -326,13 +324,12 @@ pub(super) async fn forward(control: &Control, request: ForwardRequest) -> Optio
 
 /// A block of producer ids, as soon as somebody who leads gives one.
 pub(super) async fn allocate_producer_ids(control: &Control) -> Option<ProducerIdBlock> {
-    let node = control.node();
     let deadline = Instant::now() + rpc_timeout(&control.config);
     while Instant::now() < deadline {
         let request = AllocateProducerIdsRequest {
             version: VERSION,
-            node_id: node.config.node_id,
-            broker_epoch: node.metadata.broker_epoch(),
+            node_id: control.node_config.node_id,
+            broker_epoch: control.metadata.broker_epoch(),
         };
         let response = match control.leader() {
             Leader::Me => Some(metadata_leader::allocate_producer_ids(control, request).await),
@@ -353,7 +350,7 @@ pub(super) async fn allocate_producer_ids(control: &Control) -> Option<ProducerI
 pub(super) async fn asked<A>(control: &Control, rpc: Rpc, call: impl Future<Output = Result<Response<A>, Status>>) -> Option<A> {
     let began = Instant::now();
     let response = call.await;
-    control.node().metrics.rpc(rpc, response.as_ref().map(|_| began.elapsed()).map_err(|status| status.code() as usize));
+    control.metrics.rpc(rpc, response.as_ref().map(|_| began.elapsed()).map_err(|status| status.code() as usize));
     response.map(Response::into_inner).map_err(|status| tracing::debug!(%status, "a request to another node failed")).ok()
 }
 

@@ -6,45 +6,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_runtime::clock::steady_ms;
-use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TopicId};
+use chronik_runtime::reactor::Reactor;
+use chronik_state::ids::{BrokerId, LogId, PartitionIndex};
 use chronik_state::metadata::survey::{LogReport, Waits};
 use chronik_state::metadata::{ElectionType, Image, MetadataError};
-use chronik_state::partition::epochs::EpochStart;
-use prost::Message;
 use tracing::{debug, info, warn};
 
 use crate::controller::cluster::Cluster;
-use crate::controller::messages::HeartbeatRequest;
+use crate::controller::messages::{HeartbeatRequest, ReportedLog};
 use crate::controller::metadata::{Metadata, SubmitError};
-use crate::kafka::net::reactor::Reactor;
 
-/// An operator's unclean election waits this long for reports.
-pub(crate) const REPORTS_WITHIN: Duration = Duration::from_secs(5);
 /// The number of reports in one heartbeat, which keeps it below 2 MiB.
 const PAGE: usize = 5_000;
-
-/// A [`LogReport`] on the wire.
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct ReportedLog {
-    /// 16 bytes.
-    #[prost(bytes = "vec", tag = "1")]
-    topic_id: Vec<u8>,
-    #[prost(int32, tag = "2")]
-    partition: i32,
-    #[prost(int32, tag = "3")]
-    leader_epoch: i32,
-    #[prost(int64, tag = "4")]
-    start_offset: i64,
-    #[prost(int64, tag = "5")]
-    end_offset: i64,
-    #[prost(int32, repeated, tag = "6")]
-    epochs: Vec<i32>,
-    /// One for each of `epochs`.
-    #[prost(int64, repeated, tag = "7")]
-    epoch_start_offsets: Vec<i64>,
-    #[prost(bool, tag = "8")]
-    is_damaged: bool,
-}
 
 /// Sends the reports of one node page by page, and then again: a new metadata leader has none.
 #[derive(Default)]
@@ -124,36 +97,11 @@ pub(crate) async fn elect_unclean(
     decided.await
 }
 
-impl ReportedLog {
-    fn of(log: LogId, report: LogReport) -> Self {
-        ReportedLog {
-            topic_id: log.topic.0.to_vec(),
-            partition: log.partition,
-            leader_epoch: report.leader_epoch,
-            start_offset: report.offsets.start,
-            end_offset: report.offsets.end,
-            epochs: report.epochs.iter().map(|entry| entry.epoch).collect(),
-            epoch_start_offsets: report.epochs.iter().map(|entry| entry.start_offset).collect(),
-            is_damaged: report.is_damaged,
-        }
-    }
-
-    fn parse(&self) -> Option<(LogId, LogReport)> {
-        let log = LogId { topic: TopicId(self.topic_id.as_slice().try_into().ok()?), partition: self.partition };
-        let epochs = self.epochs.iter().zip(&self.epoch_start_offsets);
-        let report = LogReport {
-            leader_epoch: self.leader_epoch,
-            offsets: self.start_offset..self.end_offset,
-            epochs: epochs.map(|(&epoch, &start_offset)| EpochStart { epoch, start_offset }).collect(),
-            is_damaged: self.is_damaged,
-        };
-        (0..=self.end_offset).contains(&self.start_offset).then_some((log, report))
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use chronik_state::ids::TopicId;
     use chronik_state::metadata::record::{NO_LEADER, PartitionRecord, Record, TopicRecord};
+    use chronik_state::partition::epochs::EpochStart;
 
     use super::*;
 

@@ -24,23 +24,20 @@ use crate::controller::metadata::{SubmitError, offset_of};
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How often others are elected in the place of nodes that are not heard, while that lasts.
 const REPLACE_EVERY: Duration = Duration::from_secs(1);
-/// How long an answer waits until every broker that is let in sees what was changed.
-const SEEN_WITHIN: Duration = Duration::from_millis(1000);
 
 /// Gives a process its broker epoch (KIP-631).
 pub(super) async fn register(control: &Control, request: RegisterRequest) -> RegisterResponse {
     let refuse = |refusal: Refusal| RegisterResponse { refusal: refusal.into(), broker_epoch: -1 };
     let Some(registration) = registration(&request) else { return refuse(Refusal::OtherCluster) };
-    let node = control.node();
-    if request.cluster_id != node.cluster_id {
+    if request.cluster_id != control.cluster.cluster_id {
         return refuse(Refusal::OtherCluster);
     }
     let (id, now, timeout) = (registration.id, Instant::now(), control.session_timeout());
-    let lives = |epoch| control.cluster().sessions.lock().is_alive(id, epoch, timeout, now);
-    let start = ClusterStart { cluster_id: node.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
+    let lives = |epoch| control.cluster.sessions.lock().is_alive(id, epoch, timeout, now);
+    let start = ClusterStart { cluster_id: control.cluster.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
     let levels = Levels::said(request.from.as_ref().and_then(|from| from.levels));
     let last_run = LastRun { stopped_epoch: request.stopped_epoch, metadata_end_offset: request.metadata_end_offset };
-    let decided = node.metadata.submit_at(&control.reactor, |controller, offset| {
+    let decided = control.metadata.submit_at(&control.reactor, |controller, offset| {
         if !controller.image().is_member(id, registration.directory_id) {
             let refusal = if levels.contains(members::LEVEL) { Refusal::NoMember } else { Refusal::Duplicate };
             return Decision { records: Vec::new(), reply: Err(refusal) };
@@ -62,9 +59,9 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
     match decided.await {
         Ok(Ok(broker_epoch)) => {
             info!(node = id, broker_epoch, "broker registered");
-            warn_of_minimums(&control.cluster().known());
-            control.cluster().sessions.lock().heard(id, broker_epoch, 0, Instant::now());
-            node.versions.heard(id, broker_epoch, levels, request.from.map(|from| from.program).unwrap_or_default());
+            warn_of_minimums(&control.cluster.known());
+            control.cluster.sessions.lock().heard(id, broker_epoch, 0, Instant::now());
+            control.versions.heard(id, broker_epoch, levels, request.from.map(|from| from.program).unwrap_or_default());
             RegisterResponse { refusal: Refusal::None.into(), broker_epoch }
         }
         Ok(Err(refusal)) => refuse(refusal),
@@ -105,25 +102,24 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
     if let Some(silence) = &request.disk_silence {
         return relieve(control, id, silence).await.unwrap_or_else(refuse);
     }
-    if !control.cluster().leads() {
+    if !control.cluster.leads() {
         return refuse(Refusal::NotController);
     }
-    let node = control.node();
-    let image = control.cluster().known();
+    let image = control.cluster.known();
     let Some(broker) = image.broker(id).filter(|broker| broker.epoch == epoch).cloned() else {
         let is_removed = request.directory_id.as_slice().try_into().is_ok_and(|directory_id| !image.is_member(id, directory_id));
         return refuse(if is_removed { Refusal::NoMember } else { Refusal::StaleBrokerEpoch });
     };
-    node.versions.heard(id, epoch, Levels::said(request.levels), request.program.clone());
+    control.versions.heard(id, epoch, Levels::said(request.levels), request.program.clone());
     let shortages = {
-        let mut sessions = control.cluster().sessions.lock();
+        let mut sessions = control.cluster.sessions.lock();
         sessions.heard(id, epoch, request.applied_index, Instant::now());
         sessions.note_shortage(id, request.shortage)
     };
     let hearing = request.hearing.as_ref().map(|HearingReport { unheard, heard }| Hearing { unheard: unheard.clone(), heard: *heard as usize });
-    control.cluster().sessions.lock().hears(id, hearing);
-    control.cluster().heard.notify_waiters();
-    let metadata = &node.metadata;
+    control.cluster.sessions.lock().hears(id, hearing);
+    control.cluster.heard.notify_waiters();
+    let metadata = &control.metadata;
     let damaged = replicas_to_withdraw(&image, &request);
     if !damaged.is_empty() {
         warn!(node = id, partitions = damaged.len(), "records are damaged on the disk of the node: its affected replicas leave the in-sync sets until they are repaired");
@@ -150,9 +146,9 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
         Ok(Err(MetadataError::BrokerIdNotRegistered(_))) => refuse(Refusal::NotCommitted),
         Ok(Err(_)) => refuse(Refusal::StaleBrokerEpoch),
         Ok(Ok(())) => {
-            log_reports::elect(control.cluster(), metadata, &control.reactor, &request).await;
+            log_reports::elect(&control.cluster, metadata, &control.reactor, &request).await;
             let may_stop = request.shuts_down && metadata.may_stop(id).await && is_known_to_leave(control, id);
-            let fenced = control.cluster().known().broker(id).is_none_or(|broker| broker.fenced);
+            let fenced = control.cluster.known().broker(id).is_none_or(|broker| broker.fenced);
             let unsynced_at = broker.unsynced.as_ref().map(|unsynced| unsynced.at);
             let sync_offset = unsynced_at.filter(|at| is_known_to_all(control, &request, *at)).unwrap_or_default();
             HeartbeatResponse { refusal: Refusal::None.into(), fenced, may_stop, sync_offset, relief: None, shortages }
@@ -162,7 +158,7 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
 
 /// A broker lives, and its disk does not answer: others lead. It tells everybody, as it may be the one that leads the metadata.
 async fn relieve(control: &Control, id: BrokerId, silence: &DiskSilence) -> Result<HeartbeatResponse, Refusal> {
-    let (cluster, epoch) = (control.cluster(), silence.broker_epoch);
+    let (cluster, epoch) = (&control.cluster, silence.broker_epoch);
     if cluster.sessions.lock().disk_silent(id, epoch, silence.silent_ms, Instant::now()) {
         warn!(node = id, silent_ms = silence.silent_ms, "the disk of the node does not answer: in-sync replicas on other nodes become leaders where possible");
     }
@@ -176,9 +172,9 @@ async fn relieve(control: &Control, id: BrokerId, silence: &DiskSilence) -> Resu
     }
     let image = cluster.known();
     image.broker(id).filter(|broker| broker.epoch == epoch).ok_or(Refusal::StaleBrokerEpoch)?;
-    let relieved = control.node().metadata.submit(&control.reactor, |controller| controller.relieve_broker(id, epoch)).await;
+    let relieved = control.metadata.submit(&control.reactor, |controller| controller.relieve_broker(id, epoch)).await;
     let kept = relieved.map_err(|error| refusal(&error))?.map_err(|_| Refusal::StaleBrokerEpoch)?;
-    let relief = Relief { kept: kept as u64, applied_index: control.node().metadata.applied_index() };
+    let relief = Relief { kept: kept as u64, applied_index: control.metadata.applied_index() };
     Ok(HeartbeatResponse { relief: Some(relief), ..HeartbeatResponse::default() })
 }
 
@@ -197,7 +193,7 @@ fn replicas_to_withdraw(image: &Image, request: &HeartbeatRequest) -> Vec<LogId>
 async fn let_in(control: &Control, request: &HeartbeatRequest) -> Result<Result<(), MetadataError>, SubmitError> {
     let (id, epoch) = (request.node_id, request.broker_epoch);
     let applied_offset = offset_of(request.applied_index);
-    let metadata = &control.node().metadata;
+    let metadata = &control.metadata;
     if !metadata.may_be_let_in(id, epoch, applied_offset).await {
         return Ok(Ok(()));
     }
@@ -207,16 +203,16 @@ async fn let_in(control: &Control, request: &HeartbeatRequest) -> Result<Result<
 
 /// Has everybody applied the metadata log up to here: who asks, this node, and all who may lead?
 fn is_known_to_all(control: &Control, request: &HeartbeatRequest, offset: Offset) -> bool {
-    let (cluster, node) = (control.cluster(), control.node());
+    let cluster = &control.cluster;
     let index = index_at(offset);
-    request.applied_index.min(node.metadata.applied_index()) >= index && cluster.sessions.lock().all_applied(&cluster.known(), node.config.node_id, index)
+    request.applied_index.min(control.metadata.applied_index()) >= index && cluster.sessions.lock().all_applied(&cluster.known(), control.node_config.node_id, index)
 }
 
 /// Others lead what it led. Do all who are asked for leaders know?
 fn is_known_to_leave(control: &Control, id: BrokerId) -> bool {
-    let cluster = control.cluster();
-    let applied_index = control.node().metadata.applied_index();
-    cluster.sessions.lock().is_known_to_leave(&cluster.known(), control.node().config.node_id, id, applied_index)
+    let cluster = &control.cluster;
+    let applied_index = control.metadata.applied_index();
+    cluster.sessions.lock().is_known_to_leave(&cluster.known(), control.node_config.node_id, id, applied_index)
 }
 
 /// Fences brokers that have been silent for too long.
@@ -227,16 +223,16 @@ pub(super) async fn watch_sessions(control: Rc<Control>) {
     loop {
         let before = Instant::now();
         looks.tick().await;
-        if !control.cluster().leads() {
+        if !control.cluster.leads() {
             // No broker reports here. If this node leads on after its disk hung, every broker gets a whole session.
-            control.cluster().sessions.lock().forgive();
+            control.cluster.sessions.lock().forgive();
             continue;
         }
         let now = Instant::now();
-        let own = control.node().config.node_id;
-        let image = control.cluster().known();
+        let own = control.node_config.node_id;
+        let image = control.cluster.known();
         let silent = {
-            let mut sessions = control.cluster().sessions.lock();
+            let mut sessions = control.cluster.sessions.lock();
             if now.duration_since(before) > 5 * LOOK_EVERY {
                 // This process did not run itself: what the others said in that time is still to be read.
                 sessions.forgive();
@@ -254,12 +250,12 @@ pub(super) async fn watch_sessions(control: Rc<Control>) {
 
 /// Others lead in the place of those whose records do not arrive.
 async fn replace_unheard(control: &Control, replaced_at: &mut Instant, now: Instant) {
-    let unheard = control.cluster().sessions.lock().unheard(&control.cluster().known());
+    let unheard = control.cluster.sessions.lock().unheard(&control.cluster.known());
     if unheard.is_empty() || now.duration_since(*replaced_at) < REPLACE_EVERY {
         return;
     }
     *replaced_at = now;
-    match control.node().metadata.submit(&control.reactor, |controller| controller.replace_unheard(&unheard)).await {
+    match control.metadata.submit(&control.reactor, |controller| controller.replace_unheard(&unheard)).await {
         Ok(0) => {}
         Ok(partitions) => warn!(
             nodes = ?unheard, partitions,
@@ -274,7 +270,7 @@ async fn replace_unheard(control: &Control, replaced_at: &mut Instant, now: Inst
 
 /// The process behind a broker is gone for certain: nobody listens where it did.
 pub(super) async fn process_ended(control: &Control, id: BrokerId) {
-    let image = control.cluster().known();
+    let image = control.cluster.known();
     let Some(broker) = image.broker(id).filter(|broker| !broker.fenced) else { return };
     if fence(control, id, broker.epoch).await {
         warn!(node = id, "broker fenced: its process has ended");
@@ -283,8 +279,8 @@ pub(super) async fn process_ended(control: &Control, id: BrokerId) {
 
 /// Whether that is agreed on. If not, it is tried again at the next look.
 async fn fence(control: &Control, id: BrokerId, epoch: i64) -> bool {
-    control.cluster().sessions.lock().lost(id);
-    let fenced = control.node().metadata.submit(&control.reactor, |controller| controller.fence_broker(id, epoch)).await;
+    control.cluster.sessions.lock().lost(id);
+    let fenced = control.metadata.submit(&control.reactor, |controller| controller.fence_broker(id, epoch)).await;
     if let Err(error) = &fenced {
         // At every look while there is no majority, which other lines tell of.
         debug!(node = id, "broker could not be fenced: {error}");
@@ -300,14 +296,14 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
     };
     // A broker whose disk hangs has given its leaderships away; in an in-sync set it could get them back.
     let hangs = {
-        let (sessions, now) = (control.cluster().sessions.lock(), Instant::now());
+        let (sessions, now) = (control.cluster.sessions.lock(), Instant::now());
         let hangs = |id: BrokerId| id != request.node_id && sessions.disk_silent_since(id, now).is_some();
         let has_hung = |(_, _, proposal): &(_, _, Proposal)| proposal.in_sync.iter().any(|(id, _)| hangs(*id));
         proposals.iter().map(has_hung).collect::<Vec<bool>>()
     };
     let decided = proposals.into_iter().zip(&hangs).filter_map(|(proposal, hangs)| (!hangs).then_some(proposal)).collect();
     let command = AlterPartitions { broker_id: request.node_id, broker_epoch: request.broker_epoch, proposals: decided };
-    let metadata = &control.node().metadata;
+    let metadata = &control.metadata;
     match metadata.submit(&control.reactor, |controller| controller.alter_partitions(&command)).await {
         Ok(Ok(replies)) => {
             let mut decided = replies.iter().map(|reply| altered(outcome_of(reply)));
@@ -344,7 +340,7 @@ pub(super) async fn allocate_producer_ids(
 ) -> AllocateProducerIdsResponse {
     let refuse = |refusal: Refusal| AllocateProducerIdsResponse { refusal: refusal.into(), first: -1, count: 0 };
     let (id, epoch) = (request.node_id, request.broker_epoch);
-    let metadata = &control.node().metadata;
+    let metadata = &control.metadata;
     match metadata.submit(&control.reactor, |controller| controller.allocate_producer_ids(id, epoch)).await {
         Ok(Ok(block)) => {
             AllocateProducerIdsResponse { refusal: Refusal::None.into(), first: block.first, count: block.count }
@@ -363,39 +359,20 @@ pub(super) async fn forwarded(control: &Control, request: ForwardRequest) -> For
         return peer_request::answer(control, to, request.frame).await;
     }
     let refuse = |refusal: Refusal| ForwardResponse { refusal: refusal.into(), ..ForwardResponse::default() };
-    if !control.cluster().leads() {
+    if !control.cluster.leads() {
         return refuse(Refusal::NotController);
     }
     // Served by whoever leads: it is not passed on twice.
     let frame = request.restricted_frame.unwrap_or(request.frame);
-    match peer_request::serve(&control.reactor, &request.origin.unwrap_or_default(), frame).await {
+    match control.serve_request(request.origin.unwrap_or_default(), frame).await {
         Some(frame) => {
             // As for a client of this node's own: who is answered may ask any broker.
-            until_seen(control.node(), control.cluster()).await;
-            let applied_index = control.node().metadata.applied_index();
+            control.cluster.until_seen(control.node_config.node_id, control.metadata.applied_index()).await;
+            let applied_index = control.metadata.applied_index();
             ForwardResponse { refusal: Refusal::None.into(), frame, applied_index }
         }
         None => refuse(Refusal::NotCommitted),
     }
-}
-
-/// Returns once every broker that is let in sees what has been changed up to now, or after a second.
-pub(crate) async fn until_seen(node: &crate::node::Node, cluster: &crate::controller::cluster::Cluster) {
-    let index = node.metadata.applied_index();
-    let seen = async {
-        loop {
-            let heard = cluster.heard.notified();
-            let mut heard = std::pin::pin!(heard);
-            // Before looking: a heartbeat in between must not be missed.
-            heard.as_mut().enable();
-            if cluster.sessions.lock().all_applied(&cluster.known(), node.config.node_id, index) {
-                return;
-            }
-            heard.await;
-        }
-    };
-    // One that is slow to hear does not hold up the answer for ever: what it answers is old, as it may be of any node.
-    let _ = tokio::time::timeout(SEEN_WITHIN, seen).await;
 }
 
 fn refusal(error: &SubmitError) -> Refusal {
@@ -410,8 +387,7 @@ mod tests {
     use chronik_state::metadata::record::{BrokerRecord, PartitionRecord, Record, TopicRecord};
     use tokio::sync::oneshot;
 
-    use crate::controller::control::Event;
-    use crate::controller::rpc::service::Call;
+    use crate::controller::cluster::events::{Call, Event};
     use super::*;
     use crate::node::Node;
     use crate::testing::on_metadata_leader;

@@ -1,49 +1,61 @@
-//! The control thread: what happens in the cluster comes here as events, one after the other.
+//! The control thread of a cluster's member. It owns the clock of the metadata's Raft group, the connections to other nodes and
+//! the service for them, and handles their events one after the other.
+//!
+//! ```text
+//!   reactors ──submit──▶ raft ──messages──▶ links ──gRPC──▶ other nodes
+//!                           ▲                                       │
+//!                           └── control thread ◀── service ◀────────┘
+//! ```
 
 mod finalize;
-pub(crate) mod group_lags;
+mod group_lags;
 mod isolation;
 mod leaders;
 mod lifecycle;
 mod listeners;
 pub(crate) mod log_reports;
 pub(crate) mod members;
-pub(crate) mod metadata_leader;
-pub(crate) mod peer_request;
-pub(crate) mod share_state;
-pub(crate) mod tier;
+mod metadata_leader;
+mod peer_request;
+mod tier;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use chronik_consensus::{Message, NotTaken, Role, Standing};
+use chronik_consensus::{Message, NotTaken};
 use chronik_metadata_raft::{MetadataRaft, StepError};
-use chronik_runtime::config::ClusterConfig;
+use chronik_log::Storage;
+use chronik_runtime::config::{ClusterConfig, Config};
+use chronik_runtime::live::Live;
+use chronik_runtime::metrics::{Metrics, Rpc};
+use chronik_runtime::reactor::Reactor;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::thread::{self, event_loop};
+use chronik_security::nodes::Transport;
 use chronik_runtime::task::spawn_local;
 use chronik_state::ids::BrokerId;
-use chronik_state::metadata::{Image, ProducerIdBlock};
-use chronik_wire::members::{MemberCommand, MemberReport};
-use tokio::sync::{mpsc, oneshot};
+use chronik_state::metadata::Image;
+use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
+use crate::controller::cluster::events::{Call, Denied, Event};
+use crate::controller::handlers::{LocalReplicas, RequestHandler, ShareStateHandler, SnapshotStore};
+use crate::controller::versions::Versions;
 use crate::controller::bootstrap;
 use crate::controller::cluster::{Cluster, Inbox};
 use self::members::{Members, admission, commands, reconcile, removal, sizes};
 use crate::controller::messages::*;
-use crate::controller::metadata::TICK_MS;
+use crate::controller::metadata::{Metadata, TICK_MS};
 use crate::controller::rpc::links::{Links, carries_snapshot};
-use crate::controller::rpc::service::{self, Call, PeerClient, Service};
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::controller::rpc::service::{self, PeerClient, Service};
 
 /// Messages of the Raft group that are taken in before what comes of them is carried out.
 const MESSAGES_TOGETHER: usize = 64;
@@ -52,57 +64,45 @@ const BATCHES_MAX: usize = 64;
 /// How much later each member stands for election than the one before it, when all know at once that there is no leader.
 const STAGGER: Duration = Duration::from_millis(150);
 
-/// What may happen.
-pub(crate) enum Event {
-    Introduce(Call<IntroduceRequest, IntroduceResponse>),
-    Register(Call<RegisterRequest, RegisterResponse>),
-    Heartbeat(Call<HeartbeatRequest, HeartbeatResponse>),
-    AlterPartitions(Call<AlterPartitionsRequest, AlterPartitionsResponse>),
-    AllocateProducerIds(Call<AllocateProducerIdsRequest, AllocateProducerIdsResponse>),
-    /// A client's request that came from another node.
-    Forwarded(Call<ForwardRequest, ForwardResponse>),
-    /// Another node coordinates groups that read partitions of this node.
-    GroupLags(Call<GroupLagsRequest, GroupLagsResponse>),
-    /// Another node has a query for the share coordinator on this node.
-    ShareState(Call<ShareStateRequest, ShareStateResponse>),
-    /// This node has a query for the share coordinator on another node.
-    AskShareState { to: BrokerId, request: ShareStateRequest, tell: oneshot::Sender<Option<ShareStateResponse>> },
-    /// The metadata leader asks for the sizes of the replicas on this node.
-    ReplicaSizes(Call<ReplicaSizesRequest, ReplicaSizesResponse>),
-    Tier(tier::TierEvent),
-    /// An operator changes or lists the members.
-    MemberCommand(Call<MemberCommand, MemberReport>),
-    /// Raft messages come from a member that the metadata of this node does not name.
-    UnknownSender { id: u64, sender: Sender },
-    /// A connection broke, or could not be made; refused: no process listens there.
-    LinkDown { id: u64, refused: bool },
-    SnapshotSent { id: u64, arrived: bool },
-    /// A member does not listen to this node.
-    Denied { id: u64, because: Denied, why: String },
-    /// The metadata knows other brokers, or others of their addresses.
-    BrokersChanged,
-    /// A client's request of this node.
-    Forward { request: ForwardRequest, tell: oneshot::Sender<ForwardResponse> },
-    /// This node coordinates groups that read partitions of another one.
-    AskGroupLags { leader: BrokerId, request: GroupLagsRequest, tell: oneshot::Sender<GroupLagsResponse> },
-    /// This node has a Kafka request for another node.
-    AskPeer { to: BrokerId, frame: Bytes, tell: oneshot::Sender<Option<Bytes>> },
-    /// This node needs producer ids.
-    Allocate { tell: oneshot::Sender<ProducerIdBlock> },
-    /// This node wants to stop.
-    Leave { tell: oneshot::Sender<()> },
+/// The parts of the node that the control thread shares with other threads.
+pub(crate) struct ControlHandles {
+    pub(crate) config: Arc<Config>,
+    pub(crate) live: Arc<Live>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) versions: Arc<Versions>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) cluster: Arc<Cluster>,
 }
 
-/// Why another node does not listen to this one.
-#[derive(Clone, Copy)]
-pub(crate) enum Denied {
-    OtherCluster,
-    OtherVersion,
+/// The reactor of the control thread, and its ways into the layers above. They are created on that thread.
+pub(crate) struct ControlHandlers {
+    /// Its commit task has to run.
+    pub(crate) reactor: Rc<Reactor>,
+    pub(crate) requests: Rc<dyn RequestHandler>,
+    pub(crate) replicas: Box<dyn LocalReplicas>,
+    pub(crate) share_state: Box<dyn ShareStateHandler>,
+    pub(crate) snapshots: Box<dyn SnapshotStore>,
 }
 
 /// What the tasks of the control thread share.
 struct Control {
+    node_config: Arc<Config>,
+    live: Arc<Live>,
+    storage: Arc<Storage>,
+    shutdown: Arc<Shutdown>,
+    metrics: Arc<Metrics>,
+    transport: Arc<Transport>,
+    versions: Arc<Versions>,
+    metadata: Arc<Metadata>,
+    cluster: Arc<Cluster>,
     reactor: Rc<Reactor>,
+    requests: Rc<dyn RequestHandler>,
+    replicas: Box<dyn LocalReplicas>,
+    share_state: Box<dyn ShareStateHandler>,
+    snapshots: Box<dyn SnapshotStore>,
     config: ClusterConfig,
     members: Members,
     links: RefCell<Links>,
@@ -124,41 +124,30 @@ enum Leader {
     Nobody,
 }
 
-/// Starts the thread, on a node that is one of several. It ends when the node stops.
-pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Option<JoinHandle<()>>> {
-    let Some(inbox) = node.cluster.as_ref().and_then(|cluster| cluster.inbox.lock().take()) else { return Ok(None) };
-    let node = Arc::clone(node);
-    let thread = std::thread::Builder::new().name("control".to_owned()).spawn(move || {
-        let ended = catch_unwind(AssertUnwindSafe(|| match chronik_runtime::thread::event_loop() {
-            Ok(runtime) => runtime.block_on(run(Arc::clone(&node), inbox)),
-            Err(error) => node.shutdown.fail(&format_args!("the control thread could not create its event queue: {error}")),
-        }));
-        if ended.is_err() {
-            node.shutdown.fail(&"the control thread panicked; this is a bug, and the lines above show where");
-        }
-    })?;
-    Ok(Some(thread))
+/// Starts the control thread, once. It calls `handlers` in its event loop, and ends when the node stops.
+pub(crate) fn spawn(handles: ControlHandles, handlers: Box<dyn FnOnce() -> ControlHandlers + Send>) -> io::Result<JoinHandle<()>> {
+    let inbox = handles.cluster.inbox.lock().take().expect("a node has one control thread");
+    let shutdown = Arc::clone(&handles.shutdown);
+    let body = move || match event_loop() {
+        Ok(event_loop) => event_loop.block_on(async { run(Control::new(handles, handlers()), inbox).await }),
+        Err(error) => handles.shutdown.fail(&format_args!("the control thread could not create its event queue: {error}")),
+    };
+    thread::spawn("control".to_owned(), "the control thread", &shutdown, Box::new(body))
 }
 
-async fn run(node: Arc<Node>, inbox: Inbox) {
-    let config = node.config.cluster.clone().expect("a node that is one of several");
-    let reactor = Reactor::new(Arc::clone(&node), node.commit.signals().len() - 1);
-    // It serves no connection of its own, but commits, and waits for commits, as others do.
-    let (dealt, accepted) = mpsc::unbounded_channel();
-    let running = spawn_local(Rc::clone(&reactor).run(accepted));
-    let control = Rc::new(Control { reactor, members: Members::new(&config), config, links: RefCell::default(), denied: RefCell::default(), lack_told: Cell::default(), leaves: Cell::default(),
- reporter: Default::default(), gives_up: Cell::default() });
+async fn run(control: Rc<Control>, inbox: Inbox) {
     let Inbox { events, outbox, listener } = inbox;
     let (raft, messages) = mpsc::channel(BATCHES_MAX);
-    let (cluster, cluster_id) = (control.cluster(), control.node().cluster_id.clone());
+    let (cluster, cluster_id) = (&control.cluster, control.cluster.cluster_id.clone());
     let service = Service { events: cluster.events.clone(), raft, cluster_id, raft_id: cluster.raft_id, known: Arc::clone(&cluster.known) };
-    let mut stopping = node.shutdown.stopping();
+    let mut stopping = control.shutdown.stopping();
     let stopped = async move {
         let _ = stopping.wait_for(|stopping| *stopping).await;
     };
+    let (transport, shutdown) = (Arc::clone(&control.transport), Arc::clone(&control.shutdown));
     let serving = spawn_local(async move {
-        if let Err(error) = service::serve(service, Arc::clone(&node.transport), listener, stopped).await {
-            node.shutdown.fail(&format_args!("the gRPC service for other nodes failed: {error}"));
+        if let Err(error) = service::serve(service, transport, listener, stopped).await {
+            shutdown.fail(&format_args!("the gRPC service for other nodes failed: {error}"));
         }
     });
     control.update_links();
@@ -172,46 +161,78 @@ async fn run(node: Arc<Node>, inbox: Inbox) {
     let looking = {
         let control = Rc::clone(&control);
         let interval = Duration::from_millis(control.config.discovery_interval_ms);
-        spawn_local(async move { look_for_what_was_missed(control.node(), interval, || control.update_links()).await })
+        spawn_local(async move {
+            let on_brokers = |image: &Image| control.replicas.on_brokers(image);
+            look_for_what_was_missed(&control.metadata, interval, || control.update_links(), on_brokers).await;
+        })
     };
     let standing = spawn_local(stand_at_start(Rc::clone(&control)));
     control.attend_all(events, messages, outbox).await;
     // A round of the Raft group that has begun ends first, and no other begins: the tasks that are dropped below may be in one.
-    let metadata = &control.node().metadata;
+    let metadata = &control.metadata;
     let _quiet = metadata.quiet().await;
     for task in [living, watching, proposing, balancing, reconciling, watching_removal, finalizing, looking, standing] {
         task.abort();
     }
     serving.abort();
-    drop(dealt);
-    // A panic in there was told by whoever panicked.
-    let _ = running.await;
 }
 
-/// Where the brokers are arrives as an event; this is only a net under it.
-pub(crate) async fn look_for_what_was_missed(node: &Node, interval: Duration, update_links: impl Fn()) {
+/// Checks the brokers' addresses at every `interval`, in case the event about a change was lost.
+pub(crate) async fn look_for_what_was_missed(metadata: &Metadata, interval: Duration, update_links: impl Fn(), on_brokers: impl Fn(&Image)) {
     loop {
         tokio::time::sleep(interval).await;
         update_links();
-        node.replication.on_brokers(node.config.node_id, &node.metadata.image());
+        on_brokers(&metadata.image());
     }
 }
 
 /// All members come up at about the same time: one of them stands for election at once, so that nobody waits for a time-out.
 async fn stand_at_start(control: Rc<Control>) {
     tokio::time::sleep(Duration::from_millis(50) + control.rank(None) * STAGGER).await;
-    if control.cluster().leader.borrow().is_none() {
+    if control.cluster.leader.borrow().is_none() {
         control.attend(|raft| raft.member.campaign()).await;
     }
 }
 
 impl Control {
-    fn node(&self) -> &Arc<Node> {
-        &self.reactor.node
+    fn new(handles: ControlHandles, handlers: ControlHandlers) -> Rc<Self> {
+        let ControlHandles { config: node_config, live, storage, shutdown, metrics, transport, versions, metadata, cluster } = handles;
+        let ControlHandlers { reactor, requests, replicas, share_state, snapshots } = handlers;
+        let config = node_config.cluster.clone().expect("a member of a cluster");
+        Rc::new(Control {
+            node_config,
+            live,
+            storage,
+            shutdown,
+            metrics,
+            transport,
+            versions,
+            metadata,
+            cluster,
+            reactor,
+            requests,
+            replicas,
+            share_state,
+            snapshots,
+            members: Members::new(&config),
+            config,
+            links: RefCell::default(),
+            denied: RefCell::default(),
+            lack_told: Cell::default(),
+            leaves: Cell::default(),
+            reporter: log_reports::Reporter::default(),
+            gives_up: Cell::default(),
+        })
     }
 
-    fn cluster(&self) -> &Cluster {
-        self.node().cluster.as_ref().expect("a node that is one of several")
+    /// Serves a Kafka request that came without a client connection.
+    async fn serve_request(&self, origin: Origin, frame: Bytes) -> Option<Bytes> {
+        Rc::clone(&self.requests).serve(origin, frame).await
+    }
+
+    async fn ask_share_state(&self, to: BrokerId, request: ShareStateRequest) -> Option<ShareStateResponse> {
+        let mut client = self.peer(to)?;
+        lifecycle::asked(self, Rpc::ShareState, client.share_state(request)).await
     }
 
     fn leader(&self) -> Leader {
@@ -229,11 +250,11 @@ impl Control {
     }
 
     fn leader_by(&self, way: impl FnOnce(&Links, u64) -> Option<PeerClient<Channel>>) -> Leader {
-        let leader = *self.cluster().leader.borrow();
+        let leader = *self.cluster.leader.borrow();
         match leader {
             // Not known here before the disk answers.
-            _ if self.node().disk.hangs() => Leader::Nobody,
-            Some(id) if id == self.cluster().raft_id => Leader::Me,
+            _ if self.cluster.disk.hangs() => Leader::Nobody,
+            Some(id) if id == self.cluster.raft_id => Leader::Me,
             Some(id) => way(&self.links.borrow(), id).map_or(Leader::Nobody, Leader::Other),
             None => Leader::Nobody,
         }
@@ -241,7 +262,7 @@ impl Control {
 
     /// An event of the Raft group, with all that comes of it.
     async fn attend<R>(&self, event: impl FnOnce(&mut MetadataRaft) -> R) -> Option<R> {
-        self.node().metadata.attend(&self.reactor, event).await.ok()
+        self.metadata.attend(&self.reactor, event).await.ok()
     }
 
     async fn attend_all(
@@ -253,7 +274,7 @@ impl Control {
         let mut ticks = tokio::time::interval(Duration::from_millis(TICK_MS));
         // After a pause of the whole process it is not as if all that time had been waited for.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut stopping = self.node().shutdown.stopping();
+        let mut stopping = self.shutdown.stopping();
         while !*stopping.borrow_and_update() {
             tokio::select! {
                 biased;
@@ -269,7 +290,7 @@ impl Control {
     }
 
     async fn send(&self, message: Message) {
-        if self.node().disk.hangs() {
+        if self.cluster.disk.hangs() {
             // This member neither leads nor stands for election until then: the others elect another leader.
             return;
         }
@@ -314,11 +335,11 @@ impl Control {
                     answer(call, |request| metadata_leader::allocate_producer_ids(&control, request)).await;
                 }
                 Event::Forwarded(call) => answer(call, |request| metadata_leader::forwarded(&control, request)).await,
-                Event::GroupLags(call) => answer(call, |request| group_lags::answer(control.node(), request)).await,
-                Event::ShareState(call) => answer(call, |request| share_state::answer(&control.reactor, request)).await,
-                Event::AskShareState { to, request, tell } => _ = tell.send(share_state::send(&control, to, request).await),
+                Event::GroupLags(call) => answer(call, |request| group_lags::answer(&*control.replicas, request)).await,
+                Event::ShareState(call) => answer(call, |request| control.share_state.serve(request)).await,
+                Event::AskShareState { to, request, tell } => _ = tell.send(control.ask_share_state(to, request).await),
                 Event::Tier(event) => tier::serve(&control, event).await,
-                Event::ReplicaSizes(call) => answer(call, |_| sizes::answer(control.node())).await,
+                Event::ReplicaSizes(call) => answer(call, |_| sizes::answer(&control)).await,
                 Event::MemberCommand(call) => answer(call, |request| commands::serve(&control, request)).await,
                 Event::AskGroupLags { leader, request, tell } => {
                     if let Some(response) = group_lags::ask(&control, leader, request).await {
@@ -355,7 +376,7 @@ impl Control {
             messages.extend(batch);
         }
         {
-            let (mut contacts, now) = (self.cluster().contacts.lock(), Instant::now());
+            let (mut contacts, now) = (self.cluster.contacts.lock(), Instant::now());
             messages.iter().for_each(|message| contacts.heard(message.from, now));
         }
         // Who speaks to this node listens to it by now.
@@ -379,18 +400,18 @@ impl Control {
         if self.lack_told.replace(true) {
             return;
         }
-        warn!("{}", lifecycle::stale_directory(self.node().config.node_id));
+        warn!("{}", lifecycle::stale_directory(self.node_config.node_id));
     }
 
     /// If most of the nodes say so, it is this one that is wrong.
     fn on_denied(&self, id: u64, because: Denied, why: &str) {
         let mut denied = self.denied.borrow_mut();
         if denied.insert(id) {
-            let node_id = self.cluster().node_of(id);
+            let node_id = self.cluster.node_of(id);
             warn!(node = node_id, "another node rejects the connection of this one: {why}");
         }
-        denied.retain(|id| self.cluster().node_of(*id).is_some());
-        if denied.len() * 2 > self.cluster().members.read().len() && !self.has_live_leader() {
+        denied.retain(|id| self.cluster.node_of(*id).is_some());
+        if denied.len() * 2 > self.cluster.members.read().len() && !self.has_live_leader() {
             let (what, fix) = match because {
                 Denied::OtherCluster => (
                     "the other nodes belong to a different cluster than this data directory",
@@ -398,7 +419,7 @@ impl Control {
                 ),
                 Denied::OtherVersion => ("the other nodes run an incompatible version of chronik-server", "start this node with the same version"),
             };
-            self.node().shutdown.fail(&format_args!("{what}: {why}\n\nFix: {fix}"));
+            self.shutdown.fail(&format_args!("{what}: {why}\n\nFix: {fix}"));
         }
     }
 
@@ -407,13 +428,13 @@ impl Control {
         if !refused {
             return;
         }
-        self.cluster().contacts.lock().ended(id);
-        let Some(node_id) = self.cluster().node_of(id) else { return };
-        if self.cluster().leads() {
+        self.cluster.contacts.lock().ended(id);
+        let Some(node_id) = self.cluster.node_of(id) else { return };
+        if self.cluster.leads() {
             // Waits for the others' word, which comes in here.
             let control = Rc::clone(self);
             spawn_local(async move { metadata_leader::process_ended(&control, node_id).await });
-        } else if *self.cluster().leader.borrow() == Some(id) {
+        } else if *self.cluster.leader.borrow() == Some(id) {
             info!(node = node_id, "the process of the metadata leader has ended");
             let control = Rc::clone(self);
             spawn_local(async move { control.give_up_leader(id).await });
@@ -428,7 +449,7 @@ impl Control {
         }
         self.attend(|raft| raft.member.leader_gone()).await;
         tokio::time::sleep(self.rank(Some(id)) * STAGGER).await;
-        if self.cluster().leader.borrow().is_none() {
+        if self.cluster.leader.borrow().is_none() {
             self.attend(|raft| raft.member.campaign()).await;
         }
         self.gives_up.set(false);
@@ -436,15 +457,15 @@ impl Control {
 
     /// How many voters stand before this one, by their nodes' numbers, one left out.
     fn rank(&self, without: Option<u64>) -> u32 {
-        let own = self.node().config.node_id;
-        let (members, quorum) = (self.cluster().members.read(), self.cluster().quorum());
+        let own = self.node_config.node_id;
+        let (members, quorum) = (self.cluster.members.read(), self.cluster.quorum());
         let before = members.iter().filter(|(id, member)| quorum.voters.contains(id) && Some(**id) != without && member.node_id < own);
         before.count() as u32
     }
 
     /// Returns whether this node is the metadata leader, or has heard it lately. A learner never forgets its leader.
     fn has_live_leader(&self) -> bool {
-        let cluster = self.cluster();
+        let cluster = &self.cluster;
         let leader = *cluster.leader.borrow();
         leader.is_some_and(|id| id == cluster.raft_id || cluster.has_heard(id, self.session_timeout()))
     }
@@ -456,12 +477,12 @@ impl Control {
 
     /// Whether so many nodes are away that nothing can be decided.
     fn lacks_majority(&self) -> bool {
-        self.links.borrow().lacks_majority(self.cluster().raft_id, &self.cluster().quorum().voters)
+        self.links.borrow().lacks_majority(self.cluster.raft_id, &self.cluster.quorum().voters)
     }
 
     fn update_links(&self) {
-        let Introduction { node_id, raft, .. } = bootstrap::introduction(&self.node().config, self.cluster().directory_id);
-        self.links.borrow_mut().update(self.node(), self.cluster(), &self.config, &raft.map(|raft| Sender { node_id, raft }));
+        let Introduction { node_id, raft, .. } = bootstrap::introduction(&self.node_config, self.cluster.directory_id);
+        self.links.borrow_mut().update(&self.transport, &self.cluster, &self.config, &raft.map(|raft| Sender { node_id, raft }));
     }
 
     /// When a session that begins now ends.
@@ -476,41 +497,3 @@ async fn answer<Q, A, F: Future<Output = A>>(call: Call<Q, A>, serve: impl FnOnc
     let _ = call.answer.send(answer);
 }
 
-impl Cluster {
-    /// What the Raft member has come to, after each of its events.
-    ///
-    /// A leader that has not yet applied what came before it counts as none: it would tell brokers that it does not know them.
-    pub(crate) fn observe(&self, standing: Standing, decides: bool, applied_index: u64) {
-        let leader = if standing.role == Role::Leader { decides.then_some(self.raft_id) } else { standing.leader };
-        let changed = self.leader.send_if_modified(|known| {
-            let changed = *known != leader;
-            *known = leader;
-            changed
-        });
-        if changed {
-            self.contacts.lock().led(leader.is_some(), Instant::now());
-            self.elections.changed(leader.is_some());
-            match leader.map(|id| (id, self.node_of(id))) {
-                Some((id, _)) if id == self.raft_id => info!(term = standing.term, "this node is the metadata leader"),
-                Some((_, Some(node))) => info!(term = standing.term, node, "another node is the metadata leader"),
-                Some((id, None)) => info!(term = standing.term, id, "another node is the metadata leader"),
-                None => info!(term = standing.term, "there is no metadata leader"),
-            }
-        }
-        if standing.role == Role::Leader {
-            self.sessions.lock().begin(standing.term);
-        }
-        self.has_applied(applied_index);
-    }
-
-    /// More is known; `brokers_changed`: of brokers too.
-    pub(crate) fn on_image(&self, image: &Image, brokers_changed: bool) {
-        self.known.store(Arc::new(image.clone()));
-        if !brokers_changed {
-            return;
-        }
-        self.on_brokers(image);
-        // Nobody listens on a node that stops.
-        let _ = self.events.send(Event::BrokersChanged);
-    }
-}

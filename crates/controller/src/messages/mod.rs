@@ -5,14 +5,19 @@
 //! - A value that is added to an enumeration needs a level: who does not know it takes it for 0, which means that all is well.
 //! - The number of what is spoken, in every message, stays as it is: the released version does not listen to any other.
 
+mod log_report;
+mod origin;
+mod share_state;
+mod tier;
+
 use chronik_consensus::Message as RaftMessage;
 use chronik_state::metadata::LevelRange;
 use prost::Message;
 
-use crate::kafka::dispatch::origin::Origin;
-
-pub(crate) use crate::controller::control::share_state::{ShareStateRequest, ShareStateResponse};
-pub(crate) use crate::controller::control::tier::{AlterTierRequest, AlterTierResponse};
+pub(crate) use self::log_report::ReportedLog;
+pub(crate) use self::origin::Origin;
+pub(crate) use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
+pub(crate) use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
 
 /// What this program speaks.
 pub(crate) const VERSION: u32 = 1;
@@ -163,7 +168,7 @@ pub(crate) struct SnapshotRequest {
     pub(crate) cluster_id: String,
     /// The bytes of the snapshot are in the object store. From level 5 on.
     #[prost(message, optional, tag = "4")]
-    pub(crate) stored: Option<crate::replica::tier::snapshot::StoredSnapshot>,
+    pub(crate) stored: Option<StoredSnapshot>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -284,7 +289,7 @@ pub(crate) struct HeartbeatRequest {
     pub(crate) directory_id: Vec<u8>,
     /// Its logs of partitions without a leader.
     #[prost(message, repeated, tag = "40")]
-    pub(crate) logs: Vec<crate::controller::control::log_reports::ReportedLog>,
+    pub(crate) logs: Vec<ReportedLog>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub(crate) cluster_id: Option<String>,

@@ -37,9 +37,8 @@ use tracing::{info, warn};
 
 use super::snapshot::Snapshots;
 use super::{Metadata, raft_id};
-use crate::controller::bootstrap::peer_endpoints;
-use crate::controller::cluster::{Cluster, RAFT_ENDPOINT};
-use crate::replica::replication::wal_address;
+use crate::controller::cluster::Cluster;
+use crate::controller::endpoints::{RAFT_ENDPOINT, peer_endpoints, wal_address};
 
 /// Why the metadata could not be had.
 #[derive(Debug, Error)]

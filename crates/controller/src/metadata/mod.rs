@@ -27,6 +27,7 @@ use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::record::Record;
 use chronik_state::metadata::succession::NotFollowed;
 use chronik_state::metadata::{CHRONIK_VERSION, Controller, Decision, Image, LevelRange};
+use chronik_state::tier;
 use thiserror::Error;
 use tokio::sync::{MutexGuard, oneshot, watch};
 use tracing::info;
@@ -236,6 +237,12 @@ impl Metadata {
             self.commit(raft, reactor, &decision.records).await?;
         }
         Ok(decision.reply)
+    }
+
+    /// Decides and commits a change of a tiered log, on the metadata leader.
+    pub(crate) async fn alter_tier(&self, reactor: &Reactor, change: &tier::Change) -> tier::Outcome {
+        let decided = self.submit_at(reactor, |controller, offset| controller.alter_tier(change, offset));
+        decided.await.unwrap_or(tier::Outcome::Unanswered)
     }
 
     /// On a follower: what it knows becomes what its leader knows. On its disk when this returns, and its partitions are in their roles.

@@ -25,12 +25,11 @@ use tracing::{debug, info};
 use super::service::{MESSAGE_BYTES_MAX, PeerClient};
 use super::transport::{Endpoint, endpoint};
 use crate::controller::cluster::{Cluster, Member, rpc_timeout};
-use crate::controller::control::{Denied, Event};
+use crate::controller::cluster::events::{Denied, Event};
 use crate::controller::dns;
 use crate::controller::messages::{
     IntroduceRequest, Levels, RaftRequest, RaftResponse, Sender, SnapshotRequest, VERSION, not_understood,
 };
-use crate::node::Node;
 
 /// Messages that wait for a member; one that does not take them has to be told again anyway.
 const MESSAGES_MAX: usize = 256;
@@ -69,7 +68,7 @@ impl Drop for Link {
 
 impl Links {
     /// Connects to members that are new or have moved, and lets go of those that are gone.
-    pub(crate) fn update(&mut self, node: &Node, cluster: &Cluster, config: &ClusterConfig, own: &Option<Sender>) {
+    pub(crate) fn update(&mut self, transport: &Arc<Transport>, cluster: &Cluster, config: &ClusterConfig, own: &Option<Sender>) {
         let rpc_timeout = rpc_timeout(config);
         let mut members = cluster.members.read().clone();
         self.unknown_senders.retain(|id, (_, heard)| !members.contains_key(id) && heard.elapsed() < UNKNOWN_SENDER_KEPT);
@@ -80,7 +79,7 @@ impl Links {
                 continue;
             }
             let listed: Vec<_> = std::iter::once(&member.raft).chain(&member.also).cloned().collect();
-            let Some(first) = listed.iter().find_map(|address| endpoint(&node.transport, address)) else { continue };
+            let Some(first) = listed.iter().find_map(|address| endpoint(transport, address)) else { continue };
             let (messages, receiver) = mpsc::channel(MESSAGES_MAX);
             let connect = || Rc::new(RefCell::new(first.clone().timeout(rpc_timeout).connect_lazy()));
             let (channel, of_clients) = (connect(), connect());
@@ -95,8 +94,8 @@ impl Links {
                 listed,
                 dns: config.dns.clone(),
                 events: cluster.events.clone(),
-                transport: Arc::clone(&node.transport),
-                cluster_id: node.cluster_id.clone(),
+                transport: Arc::clone(transport),
+                cluster_id: cluster.cluster_id.clone(),
                 own: own.clone(),
                 refusal_told: Cell::default(),
             });
@@ -350,7 +349,7 @@ async fn pump(way: &Rc<Way>, channel: Channel, messages: &mut mpsc::Receiver<Mes
 async fn send_snapshot(way: Rc<Way>, channel: Channel, message: Message) {
     let request = SnapshotRequest { version: VERSION, message: Some(message), cluster_id: way.cluster_id.clone(), stored: None };
     let mut client = client(channel);
-    let through_store = match crate::controller::control::tier::by_reference(&way.events, &request).await {
+    let through_store = match super::snapshots::by_reference(&way.events, &request).await {
         Some(reference) => client.snapshot(reference).await.is_ok(),
         None => false,
     };

@@ -2,4 +2,5 @@
 
 pub(crate) mod links;
 pub(crate) mod service;
+mod snapshots;
 pub(crate) mod transport;

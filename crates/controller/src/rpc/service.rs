@@ -20,21 +20,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
+use super::snapshots;
+use crate::controller::cluster::events::{Call, Event, TierEvent};
 use super::transport::Connections;
-use crate::controller::control::Event;
-use crate::controller::control::tier::{self, TierEvent};
 use crate::controller::messages::*;
 
 /// The largest message between nodes: a snapshot of the metadata of a very large cluster.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 256 << 20;
 /// Calls of one connection at a time. Each transaction may have one call that waits for a commit.
 const CALLS_MAX: usize = 4096;
-
-/// A call that waits for its answer.
-pub(crate) struct Call<Q, A> {
-    pub(crate) request: Q,
-    pub(crate) answer: oneshot::Sender<A>,
-}
 
 /// See the module.
 #[derive(Clone)]
@@ -126,7 +120,7 @@ impl Peer for Service {
         let request = request.into_inner();
         Self::check_version(request.version)?;
         self.check_cluster(&request.cluster_id)?;
-        let request = tier::resolve(&self.events, request).await;
+        let request = snapshots::resolve(&self.events, request).await;
         let request = request.ok_or_else(|| Status::unavailable("the snapshot cannot be read from the object store"))?;
         let message = request.message.ok_or_else(|| Status::invalid_argument("no message"))?;
         self.raft.send(vec![message]).await.map_err(|_| stops())?;

@@ -17,7 +17,6 @@ use chronik_state::share::store::{Command, Entry, ShareStore, StateRecord};
 use chronik_wire::ErrorCode;
 
 use super::codec;
-use crate::controller::control::share_state;
 use crate::coordinator::internal_topic::{InternalTopic, SHARE_STATE};
 use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime, Shard};
 use crate::kafka::net::reactor::Reactor;
@@ -44,7 +43,7 @@ pub(crate) async fn ask(reactor: &Rc<Reactor>, group_id: &str, query: &Query) ->
     let leader = SHARE_STATE.leader_of(&node.metadata.image(), group_id);
     let entries = match leader {
         Some(leader) if leader == node.config.node_id => serve(reactor, group_id, query).await,
-        Some(leader) => share_state::ask(node, leader, group_id, query).await,
+        Some(leader) => super::remote::ask(&node.cluster_client, leader, group_id, query).await,
         None => None,
     };
     entries.ok_or(ErrorCode::CoordinatorNotAvailable)

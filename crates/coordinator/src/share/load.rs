@@ -16,7 +16,6 @@ use chronik_wire::{ApiKey, message};
 use super::coordinator::{self, Query};
 use super::find_led;
 use super::group::{LedShare, LocalGroup};
-use crate::controller::control::peer_request;
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
@@ -88,8 +87,12 @@ impl LocalGroup {
         let image = reactor.node.metadata.image();
         let request = message!(ShareGroupDescribeRequest { group_ids: vec![self.id.as_str().into()] });
         let version = ApiKey::ShareGroupDescribe.served().min;
-        let response =
-            peer_request::ask(reactor, OFFSETS.leader_of(&image, &self.id)?, &request, version).await.ok()?;
+        let response = reactor
+            .node
+            .cluster_client
+            .ask(Rc::<Reactor>::clone(reactor), OFFSETS.leader_of(&image, &self.id)?, &request, version)
+            .await
+            .ok()?;
         let names = response.groups.first()?.members.iter().flat_map(|member| &member.subscribed_topic_names);
         Some(names.filter_map(|name| Some(image.topic(name)?.id)).collect())
     }

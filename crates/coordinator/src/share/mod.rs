@@ -8,6 +8,7 @@ mod group;
 mod load;
 pub(crate) mod offsets;
 mod read;
+pub(crate) mod remote;
 pub(crate) mod session;
 
 use std::collections::BTreeMap;

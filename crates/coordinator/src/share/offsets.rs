@@ -8,7 +8,7 @@ use chronik_state::share::store::Command;
 use chronik_wire::ErrorCode;
 
 use super::coordinator::{self, Entries, Query};
-use crate::controller::messages::{CommittedOffsets, OffsetLag};
+use crate::controller::messages::CommittedOffsets;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 
@@ -20,7 +20,7 @@ pub(crate) async fn lags(node: &Node, entries: &Entries) -> BTreeMap<LogId, i64>
     for (&id, entry) in entries {
         let offset = entry.progress.start_offset();
         if let Ok(partition) = super::find_led(node, id) {
-            lags.push((id, OffsetLag::of_leader(&partition, offset)));
+            lags.push((id, partition.group_lag_as_leader(offset)));
         } else if let Some(agreed) = image.partition(id.topic, id.partition).filter(|agreed| agreed.leader >= 0) {
             let (ids, offsets) = remote.entry(agreed.leader).or_default();
             ids.push(id);
@@ -31,7 +31,7 @@ pub(crate) async fn lags(node: &Node, entries: &Entries) -> BTreeMap<LogId, i64>
             });
         }
     }
-    let ask = |(leader, (ids, offsets))| Some((ids, node.cluster.as_ref()?.ask_group_lags(leader, offsets)));
+    let ask = |(leader, (ids, offsets))| Some((ids, node.cluster_client.ask_group_lags(leader, offsets)?));
     let asked: Vec<(Vec<LogId>, _)> = remote.into_iter().filter_map(ask).collect();
     for (ids, answer) in asked {
         lags.extend(ids.into_iter().zip(answer.await.unwrap_or_default().lags));

@@ -15,7 +15,6 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::TransactionMachine;
-use crate::controller::control::peer_request;
 use crate::coordinator::runtime::Shard;
 use crate::kafka::net::reactor::Reactor;
 
@@ -55,7 +54,9 @@ async fn write_all(reactor: &Rc<Reactor>, shard: &Shard<TransactionMachine>, mar
         let mut calls = JoinSet::new();
         for (leader, partitions) in by_leader(&missing, &image) {
             let (reactor, request) = (Rc::clone(reactor), request(markers, shard.leader_epoch, partitions));
-            calls.spawn_local(async move { peer_request::ask(&reactor, leader, &request, VERSION).await });
+            calls.spawn_local(async move {
+                reactor.node.cluster_client.ask(Rc::<Reactor>::clone(&reactor), leader, &request, VERSION).await
+            });
         }
         let mut refusal = None;
         for response in calls.join_all().await.iter().flatten() {

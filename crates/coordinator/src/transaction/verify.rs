@@ -8,7 +8,6 @@ use chronik_wire::messages::AddPartitionsToTxnRequest;
 use chronik_wire::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use chronik_wire::{ErrorCode, message};
 
-use crate::controller::control::peer_request;
 use crate::coordinator::internal_topic::TRANSACTIONS;
 use crate::kafka::net::reactor::Reactor;
 
@@ -65,7 +64,8 @@ async fn ask(
         topics: topics.collect(),
     });
     let request = message!(AddPartitionsToTxnRequest { transactions: vec![transaction] });
-    let response = peer_request::ask(reactor, coordinator, &request, VERSION).await.ok()?;
+    let response =
+        reactor.node.cluster_client.ask(Rc::<Reactor>::clone(reactor), coordinator, &request, VERSION).await.ok()?;
     let results =
         response.results_by_transaction.first()?.topic_results.iter().flat_map(|topic| &topic.results_by_partition);
     let codes: Vec<_> = results.filter_map(|result| ErrorCode::from_code(result.partition_error_code)).collect();

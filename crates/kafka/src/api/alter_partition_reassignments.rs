@@ -18,7 +18,6 @@ use chronik_wire::messages::alter_partition_reassignments_response::{
 use chronik_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::controller::control::members::commands;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
@@ -28,7 +27,7 @@ serves!(AlterPartitionReassignments, Cluster(Alter));
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterPartitionReassignmentsRequest = request.decode()?;
     if let Some(command) = MemberCommand::from_fields(&body.unknown_tagged_fields).filter(|_| body.topics.is_empty()) {
-        let unknown_tagged_fields = commands::execute(request.node(), command).await.to_fields();
+        let unknown_tagged_fields = request.node().cluster_client.change_members(command).await.to_fields();
         return request
             .reply(&message!(AlterPartitionReassignmentsResponse { error_message: None, unknown_tagged_fields }));
     }

@@ -159,3 +159,12 @@ fn refused(name: &StrBytes, failure: Failure) -> CreatableTopicResult {
         configs: Some(Vec::new()),
     })
 }
+
+/// Creates topics that a request needs, on the metadata leader. The caller has checked the client's rights.
+pub(super) async fn create_missing(
+    request: &Request<'_>,
+    command: &CreateTopics,
+) -> Result<Vec<Result<(), Failure>>, Failure> {
+    let results = request.node().cluster_client.create_topics(request.reactor, command).await?;
+    Ok(results.into_iter().map(|result| result.map_err(Failure::from)).collect())
+}

@@ -19,7 +19,6 @@ use chronik_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message, of_disk_silence, of_leader_silence};
 
 use super::brokers::{leader_of_all, own, reachable};
-use crate::controller::control::members::commands;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
@@ -43,7 +42,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     };
     if MemberCommand::from_fields(&body.unknown_tagged_fields).is_some() {
         // This API only describes, whatever the field asks for.
-        response.unknown_tagged_fields = commands::execute(request.node(), MemberCommand::default()).await.to_fields();
+        response.unknown_tagged_fields =
+            request.node().cluster_client.change_members(MemberCommand::default()).await.to_fields();
     }
     request.reply(&response)
 }

@@ -19,7 +19,7 @@ use chronik_wire::messages::elect_leaders_response::{PartitionResult, ReplicaEle
 use chronik_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::controller::control::log_reports;
+use crate::controller::client::LOG_REPORTS_WITHIN;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
@@ -69,14 +69,9 @@ async fn elect(
     turns: &mut Turns,
 ) -> Vec<Result<(), Failure>> {
     let mut results = Vec::with_capacity(partitions.len());
-    let deadline = Instant::now() + log_reports::REPORTS_WITHIN;
+    let deadline = Instant::now() + LOG_REPORTS_WITHIN;
     for part in partitions.chunks(DECIDED_TOGETHER) {
-        let metadata = &request.node().metadata;
-        let cluster = request.node().cluster.as_ref().filter(|_| election == ElectionType::Unclean);
-        let elected = match cluster {
-            Some(cluster) => log_reports::elect_unclean(cluster, metadata, request.reactor, part, deadline).await,
-            None => metadata.submit(request.reactor, |controller| controller.elect_leaders(election, part)).await,
-        };
+        let elected = request.node().cluster_client.elect_leaders(request.reactor, election, part, deadline).await;
         match elected {
             Ok(elected) => results.extend(elected.into_iter().map(|result| result.map_err(Failure::from))),
             Err(error) => {

@@ -22,7 +22,6 @@ use chronik_wire::messages::{MetadataRequest, MetadataResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
-use crate::controller::client::forward::create_topics;
 use crate::coordinator::internal_topic::InternalTopic;
 use crate::kafka::authorizer::{Access, NOT_ASKED, Operation, Resource};
 use crate::kafka::errors::BadRequest;
@@ -194,7 +193,7 @@ async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes,
         return BTreeMap::new();
     }
     let command = CreateTopics { topics: missing.iter().map(with_defaults).collect(), validate_only: false };
-    let results = create_topics(request.reactor, &command).await;
+    let results = super::create_topics::create_missing(request, &command).await;
     request.audit_automatic_creation(&command, &results);
     match results {
         Ok(results) => {

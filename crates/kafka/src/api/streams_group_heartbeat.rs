@@ -21,7 +21,6 @@ use chronik_wire::messages::{
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::create_topics::hide_collision;
-use crate::controller::client::forward::create_topics;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::quota::mutations::Mutations;
@@ -97,7 +96,7 @@ async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), 
         configs: topic.configs.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
     });
     let command = CreateTopics { topics: topics.collect(), validate_only: false };
-    let results = create_topics(request.reactor, &command).await;
+    let results = super::create_topics::create_missing(request, &command).await;
     request.audit_automatic_creation(&command, &results);
     let results = results?;
     // The heartbeat of another member may have been faster.

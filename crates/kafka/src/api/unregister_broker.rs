@@ -9,7 +9,6 @@ use chronik_wire::members::{Action, Cause, MemberCommand};
 use chronik_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::controller::control::members::commands;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
@@ -19,7 +18,7 @@ serves!(UnregisterBroker, Cluster(Alter));
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let node_id = request.decode::<UnregisterBrokerRequest>()?.broker_id;
     let command = MemberCommand { action: Action::RemoveNode.into(), node_id, force: true, ..MemberCommand::default() };
-    let Some(refusal) = commands::execute(request.node(), command).await.refusal else {
+    let Some(refusal) = request.node().cluster_client.change_members(command).await.refusal else {
         return request.reply(&message!(UnregisterBrokerResponse { error_message: None }));
     };
     let is_registered = request.node().metadata.image().broker(node_id).is_some();

@@ -14,7 +14,6 @@ use chronik_wire::messages::update_features_response::UpdatableFeatureResult;
 use chronik_wire::messages::{ListGroupsRequest, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::controller::control::peer_request;
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
@@ -82,7 +81,7 @@ async fn check_only_classic_groups(request: &Request<'_>) -> Result<(), Failure>
     let coordinators: BTreeSet<_> = topic.partitions.values().map(|partition| partition.leader).collect();
     let list = message!(ListGroupsRequest { types_filter: vec!["consumer".into(), "streams".into()] });
     for coordinator in coordinators {
-        let listed = peer_request::ask(request.reactor, coordinator, &list, LIST_BY_TYPE).await;
+        let listed = request.reactor.node.cluster_client.ask(std::rc::Rc::<crate::kafka::net::reactor::Reactor>::clone(request.reactor), coordinator, &list, LIST_BY_TYPE).await;
         let why = match listed.ok().filter(|listed| listed.error_code == 0).map(|mut listed| listed.groups.pop()) {
             Some(None) => continue,
             Some(Some(group)) => format!(

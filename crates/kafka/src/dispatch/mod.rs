@@ -10,14 +10,13 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_wire::{ApiKey, FrameError};
 
-use crate::controller::client::forward;
-use crate::controller::control::metadata_leader;
+use crate::controller::client::is_for_leader;
 use crate::kafka::api::table;
 use crate::kafka::authorizer;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::net::reactor::Reactor;
 use crate::kafka::request::Rule;
-use origin::Origin;
+use origin::origin_of;
 pub(crate) use crate::kafka::context::{Caller, Connection, Gone};
 pub(crate) use crate::kafka::{errors, reply::Reply, request::Request};
 
@@ -28,16 +27,18 @@ pub(crate) fn is_produce(frame: &[u8]) -> bool {
 
 /// Serves any request but Produce.
 pub(crate) async fn serve(reactor: &Rc<Reactor>, connection: &mut Connection, frame: Bytes) -> Result<Reply, BadRequest> {
-    let Some(cluster) = &reactor.node.cluster else { return serve_alone(reactor, connection, frame).await };
+    if !reactor.node.cluster_client.is_in_cluster() {
+        return serve_alone(reactor, connection, frame).await;
+    }
     let (header, _) = chronik_wire::Request::split(&frame)?;
-    if !forward::is_for_leader(header.api_key) {
+    if !is_for_leader(header.api_key) {
         return serve_here(reactor, connection, frame).await;
     }
-    if let Some(answer) = forward::pass_on(&reactor.node, cluster, &frame, Origin::of(&reactor.node, connection)).await {
+    if let Some(answer) = reactor.node.cluster_client.forward(&frame, origin_of(&reactor.node, connection)).await {
         return Ok(Reply::Bytes(answer));
     }
     let reply = serve_here(reactor, connection, frame).await?;
-    metadata_leader::until_seen(&reactor.node, cluster).await;
+    reactor.node.cluster_client.until_seen().await;
     Ok(reply)
 }
 

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use chronik_wire::ApiKey;
 use tokio::time::timeout;
 
+use super::origin::origin_of;
 use crate::controller::client::client_port;
+use crate::controller::messages::Origin;
 use crate::kafka::api::brokers;
 use crate::kafka::context::Connection;
-use crate::kafka::dispatch::origin::Origin;
 use crate::node::Node;
 use crate::replica::replication::requests::LeaderLink;
 
@@ -48,7 +49,7 @@ pub(crate) fn is_for_coordinator(api: ApiKey) -> bool {
 pub(super) async fn ask_leader(node: &Node, connection: &Connection, frame: &Bytes) -> Option<Bytes> {
     let (gone, mut stopping) = (connection.gone(), node.shutdown.stopping());
     tokio::select! {
-        answer = timeout(ANSWERED_WITHIN, ask(node, Origin::of(node, connection), frame)) => answer.ok()?,
+        answer = timeout(ANSWERED_WITHIN, ask(node, origin_of(node, connection), frame)) => answer.ok()?,
         // This cancels the request on the leader, too.
         () = gone.wait() => None,
         // A rebalance may take minutes.
@@ -61,7 +62,7 @@ async fn ask(node: &Node, origin: Origin, frame: &Bytes) -> Option<Bytes> {
         return link.ask(frame.clone(), origin).await;
     }
     // On its client port the leader would not learn the principal.
-    if !client_port::is_usable(node) || origin.needs_acls(node) {
+    if !node.cluster_client.may_use_client_port() || origin.needs_acls(&node.metadata.image()) {
         return None;
     }
     let (host, port) = brokers::leader_of_all(node)?;

@@ -73,7 +73,7 @@ fn behind(node: &Node, image: &Image, group: &GroupNumbers) -> Vec<Behind> {
                 partition: committed.partition.to_string(),
                 committed: committed.offset,
                 complete: 0,
-                lag: held.map_or_else(OffsetLag::default, |held| OffsetLag::of_leader(&held, committed.offset)),
+                lag: held.map_or_else(OffsetLag::default, |held| held.group_lag_as_leader(committed.offset)),
             }
         }));
     }
@@ -91,7 +91,7 @@ fn of_share_groups(node: &Node, image: &Image) -> Vec<Behind> {
             partition: id.partition.to_string(),
             committed,
             complete: entry.progress.complete_count().unsigned_abs().into(),
-            lag: held.map_or_else(OffsetLag::default, |held| OffsetLag::of_leader(&held, committed)),
+            lag: held.map_or_else(OffsetLag::default, |held| held.group_lag_as_leader(committed)),
         })
     };
     let of_store = |store: &ShareStore| store.entries().filter_map(behind).collect::<Vec<_>>();
@@ -122,7 +122,7 @@ async fn ask_leaders(node: &Node, behind: &mut [Behind], offsets_max: usize) {
         let is_in_sync = behind.topic.partitions.get(&behind.index).is_some_and(|partition| partition.in_sync.contains(&own));
         let held = node.partitions.partition(LogId { topic: behind.topic.id, partition: behind.index });
         if let Some(held) = held.filter(|held| is_in_sync && held.leads_in().is_none()) {
-            behind.lag = OffsetLag::of_replica(&held, behind.committed);
+            behind.lag = held.group_lag(behind.committed);
         }
     }
 }

@@ -261,8 +261,8 @@ pub(crate) fn report(node: &Node) -> ClusterReport {
                 false => broker.and_then(|broker| node.versions.program(broker.id, broker.epoch)),
             },
             kafka: endpoint("PLAINTEXT"),
-            wal: endpoint(crate::replica::replication::ENDPOINT),
-            raft: endpoint(crate::controller::cluster::RAFT_ENDPOINT),
+            wal: endpoint(crate::controller::endpoints::WAL_ENDPOINT),
+            raft: endpoint(crate::controller::endpoints::RAFT_ENDPOINT),
             lag_records: lags.get(&health.id).copied(),
             own: (health.id == node.config.node_id).then(|| own(node)),
         }

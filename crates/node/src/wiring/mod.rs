@@ -1,3 +1,4 @@
 //! Implements the traits through which a lower layer calls a higher one.
 
+pub(crate) mod control;
 pub(crate) mod publisher;

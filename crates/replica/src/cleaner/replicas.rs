@@ -9,7 +9,6 @@ use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use chronik_wire::{StrBytes, decode_response, encode_request, message};
 use tokio::runtime::LocalRuntime;
 
-use crate::controller::control::peer_request;
 use crate::node::Node;
 
 /// The replica id of a ListOffsets request that any replica answers, with its log end (Kafka's `DEBUGGING_REPLICA_ID`).
@@ -70,7 +69,7 @@ impl<'a> Replicas<'a> {
 async fn ask(node: &Node, replica: BrokerId, request: &ListOffsetsRequest) -> Option<ListOffsetsResponse> {
     let mut buffer = bytes::BytesMut::new();
     encode_request(&mut buffer, 0, None, request, VERSION).ok()?;
-    let frame = peer_request::exchange_with_other(node, replica, buffer.freeze().slice(LENGTH_BYTES..)).await;
+    let frame = node.cluster_client.exchange_with_other(replica, buffer.freeze().slice(LENGTH_BYTES..)).await;
     let frame = frame.filter(|frame| frame.len() > LENGTH_BYTES)?.slice(LENGTH_BYTES..);
     decode_response(frame, VERSION).ok().map(|(_, response)| response)
 }

@@ -10,6 +10,7 @@ mod copy_source;
 pub(crate) mod examine;
 pub(crate) mod follow;
 mod gaps;
+mod lag;
 pub(crate) mod lead;
 pub(crate) mod probe;
 mod purged;

@@ -17,10 +17,10 @@ use tokio::time::timeout;
 
 use crate::controller::client::client_port;
 use crate::controller::dns;
-use crate::kafka::dispatch::origin::Origin;
+use crate::controller::endpoints::wal_address;
+use crate::controller::messages::Origin;
 use crate::node::Node;
 use crate::replica::replication::requests::{self, LeaderLink};
-use crate::replica::replication::wal_address;
 
 /// The replica id of a node that repairs its log. Kafka does not use it, and versions before 0.8 take it for a consumer.
 pub(crate) const REPAIRING_REPLICA: i32 = -10_010;
@@ -77,7 +77,7 @@ pub(super) async fn routes(node: &Node, broker: &BrokerRecord) -> Vec<Route> {
         let places = dns::places(dns, broker.id, dns::WAL, &[listed]).await;
         routes.extend(places.into_iter().map(|place| Route::WalPort(broker.id, place)));
     }
-    if client_port::is_usable(node) {
+    if node.cluster_client.may_use_client_port() {
         routes.extend(addresses(broker).into_iter().map(Route::ClientPort));
     }
     routes

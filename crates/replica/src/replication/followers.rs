@@ -24,7 +24,8 @@ use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, Parted, identity};
 use super::requests::Offer;
 use super::thread::Hub;
-use super::{ENDPOINT, settle_proposals, wal_address};
+use super::settle_proposals;
+use crate::controller::endpoints::{WAL_ENDPOINT, wal_address};
 use crate::controller::messages::Levels;
 use crate::controller::metadata::SubmitError;
 use crate::node::Node;
@@ -95,7 +96,7 @@ async fn admit(hub: &Hub, address: &HostPort, greeted: &Greeted) -> Result<Follo
         incarnation_id: identity(&greeted.incarnation_id)?,
         directory_id: identity(&greeted.directory_id)?,
         endpoints: vec![Endpoint {
-            name: ENDPOINT.to_owned(),
+            name: WAL_ENDPOINT.to_owned(),
             host: address.host.clone(),
             port: address.port,
             security_protocol: 0,

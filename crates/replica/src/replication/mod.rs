@@ -50,13 +50,11 @@ use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
+use crate::controller::endpoints::wal_address;
 use crate::node::Node;
 use crate::replica::partition::{LAG_MAX_MS, Partition};
 use crate::start::{ListenerKind, StartError};
 use thread::Times;
-
-/// The name of the endpoint at which a broker takes records of leaders.
-pub(crate) const ENDPOINT: &str = "WAL";
 
 /// Proposals that are decided upon together.
 const PROPOSALS_TOGETHER: usize = 1000;
@@ -278,12 +276,6 @@ pub(crate) async fn settle_proposals(node: &Node, decide: impl AsyncFn(&[(LogId,
             }
         }
     }
-}
-
-/// Where a broker takes records of leaders.
-pub(crate) fn wal_address(broker: &BrokerRecord) -> Option<HostPort> {
-    let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == ENDPOINT)?;
-    Some(HostPort { host: endpoint.host.clone(), port: endpoint.port })
 }
 
 impl Peers {

@@ -88,16 +88,7 @@ impl Tiered {
 
 /// Asks the metadata leader for a change, and waits until this node has applied it.
 pub(crate) async fn commit(reactor: &Reactor, change: &Change) -> Outcome {
-    match &reactor.node.cluster {
-        Some(cluster) => cluster.alter_tier(change).await,
-        None => decide(reactor, change).await,
-    }
-}
-
-/// Decides a change on the metadata leader.
-pub(crate) async fn decide(reactor: &Reactor, change: &Change) -> Outcome {
-    let decided = reactor.node.metadata.submit_at(reactor, |controller, offset| controller.alter_tier(change, offset));
-    decided.await.unwrap_or(Outcome::Unanswered)
+    reactor.node.cluster_client.alter_tier(reactor, change).await
 }
 
 /// Returns this node's replicas of tiered topics.

@@ -7,14 +7,15 @@ use chronik_runtime::config::HostPort;
 use chronik_state::metadata::Image;
 use tracing::{info, warn};
 
-use crate::controller::cluster::RAFT_ENDPOINT;
-use crate::controller::control::{Control, Event};
+use crate::controller::cluster::events::Event;
+use crate::controller::control::Control;
+use crate::controller::endpoints::RAFT_ENDPOINT;
 use crate::controller::messages::Introduction;
 use crate::controller::metadata::raft_id;
 
 /// Notes the address of a member that introduces itself. A member that is known to run keeps its address.
 pub(super) fn note(control: &Control, from: &Introduction) -> Option<()> {
-    let (cluster, raft) = (control.cluster(), from.raft.as_ref()?);
+    let (cluster, raft) = (&control.cluster, from.raft.as_ref()?);
     let id = raft_id(from.directory_id.as_slice().try_into().ok()?);
     let address = HostPort { host: raft.host.clone(), port: u16::try_from(raft.port).ok()? };
     if control.has_live_leader() && cluster.known().is_active(from.node_id) {
@@ -32,7 +33,7 @@ pub(super) fn note(control: &Control, from: &Introduction) -> Option<()> {
 
 /// Explains why a node that reaches other members gets no Raft message from any of them.
 pub(super) fn warn_unreached(control: &Control, image: &Image) -> Option<()> {
-    let (cluster, id) = (control.cluster(), control.node().config.node_id);
+    let (cluster, id) = (&control.cluster, control.node_config.node_id);
     let HostPort { host, port } = cluster.peers.get(&id)?;
     let recorded = image.broker(id)?.endpoints.iter().find(|endpoint| endpoint.name == RAFT_ENDPOINT)?;
     if (&recorded.host, recorded.port) != (host, *port) {

@@ -14,7 +14,6 @@ pub(in crate::controller::control) async fn introduce(
     control: &Control,
     request: IntroduceRequest,
 ) -> IntroduceResponse {
-    let node = control.node();
     let applicant = request.from.as_ref().and_then(applicant);
     if let Some(from) = request.from.as_ref().filter(|_| request.has_data) {
         super::addresses::note(control, from);
@@ -24,11 +23,11 @@ pub(in crate::controller::control) async fn introduce(
         None => None,
     };
     // In this order: the image is at least as new as the index.
-    let (applied_index, image) = (node.metadata.applied_index(), control.cluster().known());
+    let (applied_index, image) = (control.metadata.applied_index(), control.cluster.known());
     IntroduceResponse {
         version: VERSION,
-        from: Some(introduction(&node.config, control.cluster().directory_id)),
-        cluster_id: node.cluster_id.clone(),
+        from: Some(introduction(&control.node_config, control.cluster.directory_id)),
+        cluster_id: control.cluster.cluster_id.clone(),
         knows_you: applicant.as_ref().is_some_and(|sender| image.is_member(sender.id, sender.directory_id)),
         knows_your_number: Some(applicant.is_some_and(|sender| image.broker(sender.id).is_some())),
         refusal: refusal.map(|refusal| refusal.to_string()),
@@ -47,7 +46,7 @@ fn applicant(from: &Introduction) -> Option<Applicant> {
 
 /// The applicant asks again until it is a member, so a lost request needs no answer.
 async fn admit(control: &Control, applicant: &Applicant, request: &IntroduceRequest) -> Result<(), Refusal> {
-    let (image, id) = (control.cluster().known(), applicant.id);
+    let (image, id) = (control.cluster.known(), applicant.id);
     if image.is_member(id, applicant.directory_id) || image.cluster_id().is_none() {
         return Ok(());
     }
@@ -57,11 +56,11 @@ async fn admit(control: &Control, applicant: &Applicant, request: &IntroduceRequ
     }
     match (control.leader(), &checked) {
         (Leader::Me, Ok(())) => {
-            let metadata = &control.node().metadata;
+            let metadata = &control.metadata;
             if let Ok(admitted) = metadata.submit(&control.reactor, |it| it.admit_directory(applicant)).await {
                 admitted?;
                 info!(node = id, "the data directory of the node is admitted: it joins as a learner");
-                control.cluster().contacts.lock().heard(raft_id(applicant.directory_id), Instant::now());
+                control.cluster.contacts.lock().heard(raft_id(applicant.directory_id), Instant::now());
                 control.members.refused.borrow_mut().remove(&id);
             }
         }

@@ -12,12 +12,13 @@ use chronik_wire::members::{Action, Address, Addresses, Cause, MemberCommand, Me
 use tokio::sync::oneshot;
 use tracing::info;
 
-use super::report::{self, ENDPOINTS};
+use super::report;
 use super::sizes::{self, Answers};
-use crate::controller::control::{Control, Event};
+use crate::controller::cluster::Cluster;
+use crate::controller::cluster::events::{Call, Event};
+use crate::controller::control::Control;
+use crate::controller::endpoints::ENDPOINTS;
 use crate::controller::metadata::SubmitError;
-use crate::controller::rpc::service::Call;
-use crate::node::Node;
 
 /// The length of a DNS name.
 const NAME_BYTES_MAX: usize = 253;
@@ -25,8 +26,8 @@ const NAME_BYTES_MAX: usize = 253;
 const REFUSAL_HOLDS: Duration = Duration::from_secs(5);
 
 /// Carries out a command from any thread. The request has been forwarded already, if there is a metadata leader.
-pub(crate) async fn execute(node: &Node, request: MemberCommand) -> MemberReport {
-    let Some(cluster) = &node.cluster else {
+pub(crate) async fn execute(cluster: Option<&Cluster>, request: MemberCommand) -> MemberReport {
+    let Some(cluster) = cluster else {
         let refusal = Refusal::new(
             "this server is no member of a cluster that elects its leaders",
             "it was started without [[peers]]",
@@ -49,10 +50,10 @@ pub(in crate::controller::control) async fn serve(control: &Control, request: Me
 
 async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberReport, MemberRefusal> {
     let _one_at_a_time = control.members.serving.lock().await;
-    if !control.cluster().leads() {
+    if !control.cluster.leads() {
         return Err(unavailable(SubmitError::NotController));
     }
-    let image = control.cluster().known();
+    let image = control.cluster.known();
     let explain = |refusal| report::refusal(&image, refusal);
     let command = parse(request).map_err(explain)?;
     let needs_sizes = command.is_some() || image.has_member_changes();
@@ -77,25 +78,25 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
             has_changed = !decided.records.is_empty();
             Decision { records: if request.dry_run { Vec::new() } else { decided.records }, reply: decided.reply }
         };
-        control.node().metadata.submit(&control.reactor, decide).await.map_err(unavailable)?.map_err(explain)?;
+        control.metadata.submit(&control.reactor, decide).await.map_err(unavailable)?.map_err(explain)?;
         if has_changed && !request.dry_run {
             info!(?command, "command of an operator committed");
         }
     }
-    let (image, quorum) = (control.cluster().known(), control.cluster().quorum());
+    let (image, quorum) = (control.cluster.known(), control.cluster.quorum());
     let throttle = request.throttle_bytes_per_second.or(image.rebalance().throttle_bytes_per_second);
     // They name super users and secret files, which a principal that may only list the nodes must not learn.
     let shares_settings =
-        matches!(request.action(), Action::AddNode | Action::ReplaceNode) || !control.node().live.checks_acls();
+        matches!(request.action(), Action::AddNode | Action::ReplaceNode) || !control.live.checks_acls();
     let mut report = MemberReport {
-        metadata_leader: control.node().config.node_id,
+        metadata_leader: control.node_config.node_id,
         has_changed,
         throttle_bytes_per_second: throttle.unwrap_or(control.config.move_bytes_per_second),
         shared_settings: if shares_settings { control.config.shared_settings.clone() } else { String::new() },
         obstacles: refused_directories(control),
         ..MemberReport::default()
     };
-    let is_full = |id: &BrokerId| image.has_member_changes() && control.cluster().shortage(*id).is_some();
+    let is_full = |id: &BrokerId| image.has_member_changes() && control.cluster.shortage(*id).is_some();
     let full = image.brokers().filter(|broker| !broker.is_leaving()).map(|broker| broker.id).filter(is_full);
     report
         .obstacles
@@ -112,7 +113,7 @@ async fn carry_out(control: &Control, request: &MemberCommand) -> Result<MemberR
 
 /// Returns the nodes whose directories still take part in the Raft group.
 fn heard(control: &Control, image: &Image) -> Vec<BrokerId> {
-    let cluster = control.cluster();
+    let cluster = &control.cluster;
     let is_heard = |id: u64| id == cluster.raft_id || cluster.has_heard(id, control.session_timeout());
     image.brokers().filter(|broker| broker.raft_id().is_some_and(is_heard)).map(|broker| broker.id).collect()
 }

@@ -25,14 +25,14 @@ pub(in crate::controller::control) async fn run(control: Rc<Control>) {
     let (mut members, mut has_noted_peers, mut pause) = (Vec::new(), false, STEP_EVERY);
     loop {
         tokio::time::sleep(pause).await;
-        let (began, image) = (Instant::now(), control.cluster().known());
+        let (began, image) = (Instant::now(), control.cluster.known());
         // Before that, the image may be old.
-        if *control.cluster().joined().borrow() {
+        if *control.cluster.joined().borrow() {
             control.members.reconciler.borrow_mut().observe(&image, steady_ms());
             log_members(&control, &image, &mut members, &mut has_noted_peers);
         }
         let stepped =
-            if control.cluster().leads() { step(&control, image).await } else { Err(SubmitError::NotController) };
+            if control.cluster.leads() { step(&control, image).await } else { Err(SubmitError::NotController) };
         if let Err(error) = stepped {
             control.members.reconciler.borrow_mut().forget_plan();
             match error {
@@ -62,11 +62,11 @@ async fn step(control: &Control, image: Arc<Image>) -> Result<(), SubmitError> {
     if !image.has_member_changes() && !has_leftovers && image.brokers().all(|broker| !broker.fenced) {
         return Ok(());
     }
-    let unheard = control.cluster().sessions.lock().unheard(&image);
+    let unheard = control.cluster.sessions.lock().unheard(&image);
     let decide = |controller: &Controller, voters: Option<&[u64]>| {
         reconciler.borrow_mut().step(controller, voters, &unheard, steady_ms())
     };
-    if let Some(milestone) = control.node().metadata.submit_step(&control.reactor, decide).await? {
+    if let Some(milestone) = control.metadata.submit_step(&control.reactor, decide).await? {
         log_milestone(&image, milestone);
     }
     Ok(())
@@ -80,7 +80,7 @@ fn log_quorum_change(control: &Control, change: QuorumChange) {
         QuorumChange::RemoveLearner(id) => (id, "a removed data directory leaves the group"),
         QuorumChange::TransferLeadership(id) => (id, "this node is being removed, and transfers its leadership"),
     };
-    info!(node = control.cluster().node_of(id), "metadata Raft group: {text}");
+    info!(node = control.cluster.node_of(id), "metadata Raft group: {text}");
 }
 
 fn log_milestone(image: &Image, milestone: Milestone) {

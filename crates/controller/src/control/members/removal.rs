@@ -17,20 +17,20 @@ const UNREACHED_AFTER_ANSWERS: u32 = 8;
 
 /// Finds out whether this directory was removed, or left out by a recovery.
 pub(in crate::controller::control) async fn watch(control: Rc<Control>) {
-    let from = Some(introduction(&control.node().config, control.cluster().directory_id));
+    let from = Some(introduction(&control.node_config, control.cluster.directory_id));
     let request = IntroduceRequest { version: VERSION, from, has_data: true, is_forwarded: false };
     tokio::join!(watch_membership(&control, &request), super::superseded::watch(&control, &request));
 }
 
 /// No metadata leader contacts a removed node, so a node without one asks the others.
 async fn watch_membership(control: &Control, request: &IntroduceRequest) {
-    let (node, cluster) = (control.node(), control.cluster());
+    let cluster = &control.cluster;
     let mut answers = 0;
     for turn in 0.. {
         sleep(ASK_EVERY).await;
         let known = control.attend(|raft| (raft.applied().clone(), raft.applied_index())).await;
         let Some((image, applied_index)) = known.filter(|(image, _)| image.cluster_id().is_some()) else { continue };
-        if image.chronik_version() >= LEVEL && !image.is_member(node.config.node_id, cluster.directory_id) {
+        if image.chronik_version() >= LEVEL && !image.is_member(control.node_config.node_id, cluster.directory_id) {
             return stop(control);
         }
         if image.brokers().filter_map(|broker| broker.raft_id()).any(|id| cluster.has_heard(id, 2 * ASK_EVERY)) {
@@ -47,10 +47,13 @@ async fn watch_membership(control: &Control, request: &IntroduceRequest) {
         if let Ok(Ok(answer)) = timeout(ASK_EVERY, peer.introduce(request.clone())).await {
             let answer = answer.into_inner();
             // This directory was a member at `applied_index`, and a directory never becomes one again.
-            if answer.cluster_id == node.cluster_id && answer.applied_index > applied_index && !answer.knows_you {
+            if answer.cluster_id == control.cluster.cluster_id
+                && answer.applied_index > applied_index
+                && !answer.knows_you
+            {
                 return stop(control);
             }
-            if answer.cluster_id == node.cluster_id
+            if answer.cluster_id == control.cluster.cluster_id
                 && answer.knows_you
                 && *cluster.leader.borrow() != Some(cluster.raft_id)
             {
@@ -65,19 +68,18 @@ async fn watch_membership(control: &Control, request: &IntroduceRequest) {
 
 /// Stops the node, since its clients would get metadata that is never updated. The end of a removal is no error.
 pub(in crate::controller::control) fn stop(control: &Control) {
-    let node = control.node();
-    let (id, directory) = (node.config.node_id, node.config.data_dir.display());
-    if *node.shutdown.stopping().borrow() {
+    let (id, directory) = (control.node_config.node_id, control.node_config.data_dir.display());
+    if *control.shutdown.stopping().borrow() {
         return;
     }
-    let is_leaving = control.cluster().known().broker(id).is_none_or(|own| own.is_leaving() && own.raft_id().is_some());
-    if is_leaving && *control.cluster().joined().borrow() {
+    let is_leaving = control.cluster.known().broker(id).is_none_or(|own| own.is_leaving() && own.raft_id().is_some());
+    if is_leaving && *control.cluster.joined().borrow() {
         info!(
             "node {id} was removed from the cluster and stops: its machine can be shut down, and {directory} deleted"
         );
-        return node.shutdown.stop();
+        return control.shutdown.stop();
     }
-    node.shutdown.fail(&format_args!(
+    control.shutdown.fail(&format_args!(
         "the data directory {directory} is no longer a member of the cluster\n\n\
          Node {id} was removed or replaced, and a directory cannot return after that.\n\n\
          Fix: leave this node stopped, or start it with an empty data directory; it then prints the command that admits it"

@@ -11,11 +11,8 @@ use chronik_wire::members::{
 use rustc_hash::FxHashMap;
 
 use super::sizes::Answers;
-use crate::controller::cluster::RAFT_ENDPOINT;
-use crate::replica::replication::ENDPOINT as WAL_ENDPOINT;
+use crate::controller::endpoints::ENDPOINTS;
 
-/// The names of a node's listeners in the metadata: for clients, for records, and for the Raft group.
-pub(crate) const ENDPOINTS: [&str; 3] = ["PLAINTEXT", WAL_ENDPOINT, RAFT_ENDPOINT];
 /// Moves or partitions that one report lists.
 const LISTED_MAX: usize = 10_000;
 

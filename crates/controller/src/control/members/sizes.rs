@@ -12,7 +12,6 @@ use tokio::time::timeout;
 
 use crate::controller::control::Control;
 use crate::controller::messages::{ReplicaSizesRequest, ReplicaSizesResponse, TopicSizes, VERSION};
-use crate::node::Node;
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// A plan leaves this share of a disk free, beside `disk_reserve`: partitions grow while they move.
@@ -23,25 +22,24 @@ const FREE_SHARE_DIVISOR: u64 = 50;
 pub(super) struct Answers(Vec<(BrokerId, ReplicaSizesResponse)>);
 
 /// Returns the sizes on this node.
-pub(in crate::controller::control) async fn answer(node: &Node) -> ReplicaSizesResponse {
+pub(in crate::controller::control) async fn answer(control: &Control) -> ReplicaSizesResponse {
     let (mut topics, mut turns) = (BTreeMap::<TopicId, TopicSizes>::new(), Turns::default());
-    for log in node.partitions.ids() {
-        if let Some(partition) = node.partitions.partition(log) {
+    for log in control.replicas.ids() {
+        if let Some(size) = control.replicas.size(log) {
             let new = || TopicSizes { topic_id: log.topic.0.to_vec(), ..TopicSizes::default() };
             let topic = topics.entry(log.topic).or_insert_with(new);
             topic.partitions.push(log.partition);
-            topic.bytes.push(partition.log.size_bytes());
-            let end_offset = partition.log.log_end_offset();
-            topic.last_epochs.push(partition.log.epoch_at(end_offset - 1).unwrap_or(-1));
-            topic.end_offsets.push(end_offset);
+            topic.bytes.push(size.bytes);
+            topic.last_epochs.push(size.last_epoch);
+            topic.end_offsets.push(size.end_offset);
         }
         turns.step().await;
     }
-    let free_bytes = node.storage.disk_space().ok().map(|space| {
-        let usable_bytes = space.usable_bytes.saturating_sub(node.config.disk_reserve_bytes);
+    let free_bytes = control.storage.disk_space().ok().map(|space| {
+        let usable_bytes = space.usable_bytes.saturating_sub(control.node_config.disk_reserve_bytes);
         usable_bytes.saturating_sub(space.total_bytes / FREE_SHARE_DIVISOR)
     });
-    let unreachable = node.replication.shared.observations.unreachable(&node.metadata.image());
+    let unreachable = control.replicas.unreachable(&control.metadata.image());
     ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable }
 }
 
@@ -55,7 +53,7 @@ pub(super) async fn ask(control: &Control, image: &Image) -> Answers {
             Some((id, answer.ok()?.ok()?.into_inner()))
         }));
     }
-    let mut answers = vec![(control.node().config.node_id, answer(control.node()).await)];
+    let mut answers = vec![(control.node_config.node_id, answer(control).await)];
     for call in calls {
         answers.extend(call.await.ok().flatten());
     }

@@ -18,7 +18,6 @@ use crate::controller::bootstrap::ask_at;
 use crate::controller::bootstrap::callers::CALL_EVERY;
 use crate::controller::control::Control;
 use crate::controller::messages::{IntroduceRequest, IntroduceResponse};
-use crate::node::Node;
 
 /// Members that are asked in one turn.
 const ASKED_MAX: usize = 8;
@@ -51,16 +50,16 @@ pub(super) async fn watch(control: &Control, request: &IntroduceRequest) {
         let Some(recovered) = found.as_mut().filter(|recovered| !recovered.is_outlived) else { continue };
         if control.has_live_leader() {
             recovered.is_outlived = true;
-            warn_of_two_clusters(control.node(), recovered);
+            warn_of_two_clusters(control, recovered);
         } else if recovered.first_seen.elapsed() >= patience {
-            return stop(control.node(), recovered);
+            return stop(control, recovered);
         }
     }
 }
 
 /// Asks the fenced members for their cluster, in the background; without a metadata leader, all members.
 fn ask_absent_members(control: &Control, request: &IntroduceRequest, turn: usize, found: &Found) {
-    let (cluster, has_leader) = (control.cluster(), control.has_live_leader());
+    let (cluster, has_leader) = (&control.cluster, control.has_live_leader());
     let (image, members) = (cluster.known(), cluster.members.read());
     let others = members.iter().filter(|(id, _)| **id != cluster.raft_id);
     let absent: Vec<_> = others.filter(|(_, member)| !has_leader || !image.is_active(member.node_id)).collect();
@@ -69,14 +68,15 @@ fn ask_absent_members(control: &Control, request: &IntroduceRequest, turn: usize
     let places =
         asked.flat_map(|(id, member)| [&member.raft].into_iter().chain(&member.also).map(|at| (*id, at.clone())));
     for (id, address) in places {
-        let (request, node, found) = (request.clone(), Arc::clone(control.node()), Rc::clone(found));
+        let (request, found, own_cluster_id) = (request.clone(), Rc::clone(found), cluster.cluster_id.clone());
+        let (transport, metadata) = (Arc::clone(&control.transport), Arc::clone(&control.metadata));
         spawn_local(async move {
-            let answer = ask_at(&node.transport, &address, &request).await;
+            let answer = ask_at(&transport, &address, &request).await;
             let Some(IntroduceResponse { from: Some(from), cluster_id, applied_index, .. }) = answer else { return };
             // Only a recovery takes a directory to another cluster. The index tells which of the two is the old one.
             let is_member = from.directory_id.as_slice().try_into().is_ok_and(|directory| raft_id(directory) == id);
-            let is_newer = is_after_recovery(applied_index, node.metadata.applied_index());
-            if is_member && is_newer && cluster_id != node.cluster_id {
+            let is_newer = is_after_recovery(applied_index, metadata.applied_index());
+            if is_member && is_newer && cluster_id != own_cluster_id {
                 let (node_id, now) = (from.node_id, Instant::now());
                 let new = Recovered { node_id, cluster_id, first_seen: now, last_seen: now, is_outlived: false };
                 found.borrow_mut().get_or_insert(new).last_seen = now;
@@ -85,28 +85,28 @@ fn ask_absent_members(control: &Control, request: &IntroduceRequest, turn: usize
     }
 }
 
-fn warn_of_two_clusters(node: &Node, Recovered { node_id, cluster_id, .. }: &Recovered) {
+fn warn_of_two_clusters(control: &Control, Recovered { node_id, cluster_id, .. }: &Recovered) {
     warn!(
         "two clusters run: `cluster recover` has made node {node_id} a member of cluster {cluster_id}, but cluster {} still \
          has a majority and keeps serving. Clients that connect to node {node_id} use the other cluster. If the recovery was \
          a mistake or a rehearsal, stop node {node_id}, start it with an empty data directory, and run: chronik-server \
          cluster replace-node {node_id}. If the recovered cluster is to replace this one, stop the nodes of this one",
-        node.cluster_id
+        control.cluster.cluster_id
     );
 }
 
-fn stop(node: &Node, Recovered { node_id, cluster_id, .. }: &Recovered) {
-    if node.shutdown.has_failed() {
+fn stop(control: &Control, Recovered { node_id, cluster_id, .. }: &Recovered) {
+    if control.shutdown.has_failed() {
         return;
     }
-    node.shutdown.fail(&format_args!(
+    control.shutdown.fail(&format_args!(
         "the cluster was recovered without this data directory\n\n\
          `cluster recover` has made node {node_id} a member of cluster {cluster_id}. This directory still belongs to cluster \
          {}, which has no metadata leader, and may hold records that the recovery has given up.\n\n\
          Fix: if the recovery was a mistake or a rehearsal, stop that node and start this one again. If it \
          rewrote a copy of this directory, start this node with that copy. Otherwise \
          move {} away, and start this node with an empty data directory",
-        node.cluster_id,
-        node.config.data_dir.display()
+        control.cluster.cluster_id,
+        control.node_config.data_dir.display()
     ));
 }

@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Call, HANDSHAKE_MAX, Hub, Parted, RESPONSE_BYTES_MAX, decode, exchange, guide, open};
-use crate::kafka::dispatch::origin::Origin;
+use crate::controller::messages::Origin;
 use crate::node::Node;
 
 /// Sends a request of this node over a new connection. The response has its length, the request does not.

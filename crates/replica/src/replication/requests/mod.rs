@@ -29,7 +29,7 @@ use super::connect::HANDSHAKE_MAX;
 use super::frame::Message;
 use super::guide::{self, Parted};
 use super::thread::{Hub, Times};
-use crate::kafka::dispatch::origin::Origin;
+use crate::controller::messages::Origin;
 use crate::node::Node;
 pub(crate) use ask::{LeaderLink, ask_at};
 pub(super) use serve::Offer;

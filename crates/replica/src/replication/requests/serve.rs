@@ -82,7 +82,7 @@ pub(super) async fn serve(hub: &Rc<Hub>, stream: NodeStream) -> Result<Infallibl
             calls.get(&id).into_iter().for_each(|gone| gone.set());
             return Ok(());
         }
-        let connection = origin.unwrap_or_default().connection();
+        let connection = crate::kafka::dispatch::origin::connection_of(&origin.unwrap_or_default());
         if calls.len() >= calls_max || calls.insert(id, connection.gone()).is_some() {
             return Err(Parted::OutOfPlace);
         }

@@ -127,7 +127,7 @@ impl Cluster {
             directory_id: [id as u8; 16],
             endpoints: vec![
                 endpoint("PLAINTEXT", running.kafka),
-                endpoint(replication::ENDPOINT, seat.proxy.address()),
+                endpoint(crate::controller::endpoints::WAL_ENDPOINT, seat.proxy.address()),
             ],
             rack: seat.rack.clone(),
             restart: Restart::Crash,

@@ -120,7 +120,7 @@ fn a_node_that_does_not_know_where_another_is_looks_again() {
         cluster.produce(1, log, impatient).error_code == code(ErrorCode::RequestTimedOut)
     });
     chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let looking = look_for_what_was_missed(&node, Duration::from_millis(10), || {});
+        let looking = look_for_what_was_missed(&node.metadata, Duration::from_millis(10), || {}, |image| node.replication.on_brokers(1, image));
         assert!(tokio::time::timeout(Duration::from_millis(100), looking).await.is_err(), "it looks for as long as the node runs");
     });
     cluster.wait("the follower has everything", |cluster| {

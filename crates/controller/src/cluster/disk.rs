@@ -1,0 +1,64 @@
+//! The state of the disk, as the disk watch finds it.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use crate::controller::messages::Relief;
+
+/// Tells whether this node's disk hangs, and whether other nodes lead its partitions because of that.
+#[derive(Default)]
+pub(crate) struct DiskState {
+    pub(crate) hangs: AtomicBool,
+    /// For how long the disk has not answered.
+    pub(crate) silent_ms: AtomicU64,
+    /// Others lead since this entry of the metadata log; 0 if they do not. Until it is applied here this node does not know what it leads.
+    pub(crate) relieved_at: AtomicU64,
+    /// This node still leads partitions that no other replica can lead.
+    pub(crate) keeps: AtomicBool,
+}
+
+impl DiskState {
+    /// The disk does not answer: this node does not count as alive.
+    pub(crate) fn hangs(&self) -> bool {
+        self.hangs.load(Ordering::Acquire)
+    }
+
+    /// For how long the disk has not answered, if it hangs.
+    pub(crate) fn silent_ms(&self) -> Option<u64> {
+        self.hangs().then(|| self.silent_ms.load(Ordering::Relaxed))
+    }
+
+    /// Whether clients are better served elsewhere, now that the metadata is known up to `applied_index`.
+    pub(crate) fn sends_clients_away(&self, applied_index: u64) -> bool {
+        let relieved_at = self.relieved_at.load(Ordering::Acquire);
+        relieved_at > 0
+            && match self.hangs() {
+                true => !self.keeps.load(Ordering::Relaxed),
+                false => applied_index < relieved_at,
+            }
+    }
+
+    pub(crate) fn relieved(&self, relief: &Relief) {
+        self.keeps.store(relief.kept > 0, Ordering::Relaxed);
+        self.relieved_at.store(relief.applied_index.max(1), Ordering::Release);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_are_let_in_again_once_the_node_knows_what_was_decided() {
+        let disk = DiskState::default();
+        assert!(!disk.sends_clients_away(0));
+        disk.hangs.store(true, Ordering::Release);
+        assert!(!disk.sends_clients_away(0), "nobody else leads yet");
+        disk.relieved(&Relief { kept: 2, applied_index: 70 });
+        assert!(!disk.sends_clients_away(60), "it leads what only it has");
+        disk.relieved(&Relief { kept: 0, applied_index: 80 });
+        assert!(disk.sends_clients_away(90));
+        disk.hangs.store(false, Ordering::Release);
+        assert!(disk.sends_clients_away(79));
+        assert!(!disk.sends_clients_away(80));
+    }
+}

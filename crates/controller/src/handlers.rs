@@ -1,0 +1,74 @@
+//! The calls from this layer to the layers above it. Each object belongs to one thread.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use chronik_state::ids::{LeaderEpoch, LogId, Offset};
+use chronik_state::metadata::Image;
+use chronik_state::metadata::hearing::Hearing;
+use chronik_state::metadata::survey::LogReport;
+use chronik_state::partition::leader::{Outcome, Proposal};
+use chronik_wire::members::UnreachableNode;
+use futures_util::future::LocalBoxFuture;
+
+use crate::controller::messages::{OffsetLag, Origin, ShareStateRequest, ShareStateResponse, StoredSnapshot};
+
+/// Serves Kafka requests that arrive without a client connection: forwarded ones, and those between nodes.
+pub(crate) trait RequestHandler {
+    /// Takes a request without its length, and returns the response with its length; `None` if the request is malformed.
+    fn serve(self: Rc<Self>, origin: Origin, frame: Bytes) -> LocalBoxFuture<'static, Option<Bytes>>;
+}
+
+/// Serves the queries of other nodes to the share coordinator on this node.
+pub(crate) trait ShareStateHandler {
+    /// Answers once the commands of `request` are committed.
+    fn serve(&self, request: ShareStateRequest) -> LocalBoxFuture<'_, ShareStateResponse>;
+}
+
+/// Passes metadata snapshots through the object store.
+pub(crate) trait SnapshotStore {
+    /// Uploads the snapshot that ends at `index`. Returns `None` if it has to be sent directly.
+    fn store(&self, index: u64, data: Bytes) -> LocalBoxFuture<'_, Option<StoredSnapshot>>;
+
+    /// Downloads a snapshot. Returns `None` if the sender has to send it directly.
+    fn load(&self, stored: StoredSnapshot) -> LocalBoxFuture<'_, Option<Bytes>>;
+}
+
+/// Sends proposed in-sync sets to the metadata leader, as Kafka's AlterPartition does, and returns their outcomes in order.
+/// A proposal without an outcome has to be sent again.
+pub(crate) type AlterPartition<'a> = dyn Fn(&[(LogId, Proposal)]) -> LocalBoxFuture<'a, Vec<Option<Outcome>>> + 'a;
+
+/// The size and the end of one replica.
+pub(crate) struct ReplicaSize {
+    pub(crate) bytes: u64,
+    /// The leader epoch of its last record, or −1.
+    pub(crate) last_epoch: LeaderEpoch,
+    pub(crate) end_offset: Offset,
+}
+
+/// The replicas on this node, as far as heartbeats and the requests of other nodes need them.
+pub(crate) trait LocalReplicas {
+    /// Returns the ids of all replicas.
+    fn ids(&self) -> Vec<LogId>;
+
+    /// Returns `None` if this node has no such replica.
+    fn size(&self, log: LogId) -> Option<ReplicaSize>;
+
+    /// Returns the lag of a group that has committed `offset`. It is unknown unless this node leads the partition.
+    fn lag(&self, log: LogId, offset: Offset) -> OffsetLag;
+
+    /// Returns the log of a replica whose partition has no leader, for an election.
+    fn report_log(&self, log: LogId) -> Option<LogReport>;
+
+    /// Returns the leaders whose records do not arrive here, and the number of those whose records do.
+    fn hearing(&self) -> Hearing;
+
+    /// Returns the nodes whose `wal` address this node cannot reach.
+    fn unreachable(&self, image: &Image) -> Vec<UnreachableNode>;
+
+    /// Makes the replication connections fit the brokers of `image`.
+    fn on_brokers(&self, image: &Image);
+
+    /// Passes the in-sync sets that leaders propose to `alter`, and the outcomes back, for as long as the node runs.
+    fn settle_proposals<'a>(&'a self, alter: &'a AlterPartition<'a>) -> LocalBoxFuture<'a, ()>;
+}

@@ -1,0 +1,36 @@
+//! The requests of tiering between nodes.
+
+use chronik_metadata_raft::codec::TierChange;
+use prost::Message;
+
+/// The leader of a partition asks the metadata leader for a change. From level 5 on.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AlterTierRequest {
+    #[prost(uint32, tag = "1")]
+    pub(crate) version: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) cluster_id: String,
+    #[prost(message, required, tag = "3")]
+    pub(crate) change: TierChange,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AlterTierResponse {
+    /// False if the change was refused; absent if its fate is unknown.
+    #[prost(bool, optional, tag = "1")]
+    pub(crate) is_committed: Option<bool>,
+    #[prost(uint64, tag = "2")]
+    pub(crate) applied_index: u64,
+}
+
+/// Names a metadata snapshot in the object store.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(crate) struct StoredSnapshot {
+    /// Its last entry of the metadata log.
+    #[prost(uint64, tag = "1")]
+    pub(crate) index: u64,
+    #[prost(fixed32, tag = "2")]
+    pub(crate) checksum: u32,
+    #[prost(uint32, tag = "3")]
+    pub(crate) bytes: u32,
+}

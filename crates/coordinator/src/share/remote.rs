@@ -1,0 +1,102 @@
+//! Queries to the share coordinator on another node. Needs level 4.
+
+use std::rc::Rc;
+
+use chronik_state::ids::{BrokerId, LogId, TopicId};
+use chronik_state::share::store::{Command, Entry, Epochs};
+
+use super::codec::{decode_entry, encode_entry};
+use super::coordinator::{self, Entries, Query};
+use crate::controller::client::ClusterClient;
+use crate::controller::messages::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
+use crate::kafka::net::reactor::Reactor;
+
+/// Asks node `to`, from any thread.
+pub(crate) async fn ask(client: &ClusterClient, to: BrokerId, group_id: &str, query: &Query) -> Option<Entries> {
+    let request = ShareStateRequest {
+        group_id: group_id.into(),
+        lists: *query == Query::List,
+        commands: match query {
+            Query::List => Vec::new(),
+            Query::Run(commands) => commands.iter().map(|(id, command)| item_of_command(*id, command)).collect(),
+        },
+        ..ShareStateRequest::default()
+    };
+    let response = client.ask_share_state(to, request).await.filter(|response| response.is_committed)?;
+    response.entries.iter().map(|item| id_of(item).zip(decode_entry(item.entry.as_deref()).ok()?)).collect()
+}
+
+/// Serves the query of another node.
+pub(crate) async fn answer(reactor: &Rc<Reactor>, request: ShareStateRequest) -> ShareStateResponse {
+    let commands: Option<Vec<_>> = request.commands.iter().map(|item| id_of(item).zip(command_of(item))).collect();
+    // The key of a record has an int16 for the length of the group id.
+    let Some(commands) = commands.filter(|_| i16::try_from(request.group_id.len()).is_ok()) else {
+        return ShareStateResponse::default();
+    };
+    let query = if request.lists { Query::List } else { Query::Run(commands) };
+    let served = coordinator::serve(reactor, &request.group_id, &query).await;
+    let entries = served.iter().flatten().map(|(id, entry)| item_of_entry(*id, Some(entry))).collect();
+    ShareStateResponse { is_committed: served.is_some(), entries }
+}
+
+fn item_of_entry(id: LogId, entry: Option<&Entry>) -> ShareStateItem {
+    let entry = entry.map(|entry| encode_entry(entry, 0));
+    ShareStateItem { topic_id: id.topic.0.to_vec(), partition: id.partition, entry, ..ShareStateItem::default() }
+}
+
+fn item_of_command(id: LogId, command: &Command) -> ShareStateItem {
+    let (action, epochs, progress) = match command {
+        Command::Claim { leader_epoch, initial } => {
+            (ShareStateAction::Claim, Epochs { state: 0, leader: *leader_epoch }, initial.as_ref())
+        }
+        Command::Write { epochs, progress } => (ShareStateAction::Write, *epochs, Some(progress)),
+        Command::Reset(progress) => (ShareStateAction::Reset, Epochs::default(), Some(progress)),
+        Command::Delete => (ShareStateAction::Delete, Epochs::default(), None),
+    };
+    let entry = progress.map(|progress| Entry {
+        epochs,
+        progress: progress.clone(),
+        is_initial: false,
+        first_partition_count: None,
+    });
+    ShareStateItem { action: action.into(), leader_epoch: epochs.leader, ..item_of_entry(id, entry.as_ref()) }
+}
+
+fn id_of(item: &ShareStateItem) -> Option<LogId> {
+    Some(LogId { topic: TopicId(item.topic_id.as_slice().try_into().ok()?), partition: item.partition })
+}
+
+fn command_of(item: &ShareStateItem) -> Option<Command> {
+    let (epochs, progress) =
+        decode_entry(item.entry.as_deref()).ok()?.map(|entry| (entry.epochs, entry.progress)).unzip();
+    Some(match ShareStateAction::try_from(item.action).ok()? {
+        ShareStateAction::Claim => Command::Claim { leader_epoch: item.leader_epoch, initial: progress },
+        ShareStateAction::Write => Command::Write { epochs: epochs?, progress: progress? },
+        ShareStateAction::Reset => Command::Reset(progress?),
+        ShareStateAction::Delete => Command::Delete,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_state::share::{DeliveryState, Progress, StateRange};
+    use prost::Message;
+
+    use super::*;
+
+    #[test]
+    fn share_commands_survive_their_encoding() {
+        let range = StateRange { first_offset: 9, last_offset: 11, state: DeliveryState::Archived, delivery_count: 3 };
+        let progress = Progress::new(7, vec![range]).unwrap();
+        for command in [
+            Command::Claim { leader_epoch: 4, initial: None },
+            Command::Claim { leader_epoch: 4, initial: Some(progress.clone()) },
+            Command::Write { epochs: Epochs { state: 5, leader: 6 }, progress: progress.clone() },
+            Command::Reset(progress),
+            Command::Delete,
+        ] {
+            let item = &ShareStateItem::decode(&*item_of_command(LogId::METADATA, &command).encode_to_vec()).unwrap();
+            assert_eq!(id_of(item).zip(command_of(item)), Some((LogId::METADATA, command)));
+        }
+    }
+}
