@@ -8,104 +8,135 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_runtime::config::Config;
+use chronik_runtime::live::Live;
 use chronik_state::access::Principal;
-use chronik_state::access::acl::{AclSettings, Client, Verdict};
+use chronik_state::access::acl::{AclSettings, Client, ResourceType, Verdict};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::{Image, Topic};
 use chronik_wire::ErrorCode;
 
+use crate::controller::metadata::Metadata;
+use crate::kafka::audit::Audit;
 use crate::kafka::context::{Caller, Connection};
 use crate::kafka::errors::BadRequest;
-use crate::node::Node;
 pub(crate) use chronik_state::access::acl::{Operation, Resource};
-pub(crate) use denials::Denials;
+use denials::Denials;
 
 /// Stands for the authorized operations if the client did not ask for them.
 pub(crate) const NOT_ASKED: i32 = i32::MIN;
 /// How long a request waits for the first metadata of a node that has just started.
 const METADATA_WAIT: Duration = Duration::from_secs(3);
 
+/// Decides whether a principal may run an operation on a resource, and reports denials.
+pub(crate) struct Authorizer {
+    live: Arc<Live>,
+    metadata: Arc<Metadata>,
+    audit: Arc<Audit>,
+    /// The configuration enables or disables ACLs, whatever the cluster has stored.
+    is_configured: bool,
+    denials: Denials,
+}
+
 /// The rights of a caller. Each check applies the newest ACLs; one that succeeds takes no lock.
 #[derive(Clone, Copy)]
 pub(crate) struct Access<'a> {
-    node: &'a Node,
+    authorizer: &'a Authorizer,
     /// None if nothing is checked: ACLs are disabled, or the caller is a node.
     client: Option<Client<'a>>,
     connection: Option<&'a Connection>,
 }
 
-/// Checks an operation of the caller on `connection`. Logs and counts a denial.
-pub(crate) fn may(node: &Node, connection: &Connection, operation: Operation, resource: Resource<'_>) -> bool {
-    Access::of(node, connection).check(operation, resource).is_ok()
-}
-
-/// Like [`may`], for a caller without a Kafka connection.
-pub(crate) fn principal_may(
-    node: &Node,
-    principal: &Principal,
-    address: IpAddr,
-    operation: Operation,
-    resource: Resource<'_>,
-) -> bool {
-    let client = is_enabled(node).then_some(Client { principal: principal.as_str(), address });
-    Access { node, client, connection: None }.check(operation, resource).is_ok()
-}
-
-/// Tells whether this node checks requests, by its configuration or because of [`follow_stored_acls`].
-pub(crate) fn is_enabled(node: &Node) -> bool {
-    node.live.checks_acls()
-}
-
-/// Tells whether this node refuses the requests that the ACLs do not allow.
-pub(crate) fn is_enforced(node: &Node) -> bool {
-    is_enabled(node) && !node.live.load().acl.log_only
-}
-
-pub(crate) fn is_super_user(node: &Node, principal: &Principal) -> bool {
-    node.live.load().acl.super_users.contains(principal.as_str())
-}
-
-/// Holds back a request while the ACLs of this node may be out of date. Clients retry after a closed connection, but give up
-/// after an authorization error. Only the follower of a configured leader accepts connections in that state.
-pub(crate) async fn until_current(node: &Node, connection: &Connection) -> Result<(), BadRequest> {
-    let is_checked =
-        |principal| connection.forwarder_acl.is_some() || (is_enforced(node) && !is_super_user(node, principal));
-    match &connection.caller {
-        Caller::Client(principal) if !node.metadata.is_current() && is_checked(principal) => {
-            let current = Box::pin(tokio::time::timeout(METADATA_WAIT, node.metadata.until_current()));
-            current.await.map_err(|_| BadRequest::StaleAcls)
+impl Authorizer {
+    /// Creates an authorizer that finds the ACLs in `metadata`, and the super users in `live`.
+    pub(crate) fn new(config: &Config, live: &Arc<Live>, metadata: &Arc<Metadata>, audit: &Arc<Audit>) -> Self {
+        Authorizer {
+            live: Arc::clone(live),
+            metadata: Arc::clone(metadata),
+            audit: Arc::clone(audit),
+            is_configured: config.acl.enabled || config.security.ignores_stored_acls,
+            denials: Denials::default(),
         }
-        _ => Ok(()),
     }
-}
 
-/// Enables ACLs on a node whose configuration says nothing about them, if the cluster has some. Call it before `image` is
-/// published. Deleting the last ACL does not open a running node.
-pub(crate) fn follow_stored_acls(node: &Node, image: &Image) {
-    let (has_acls, is_current) = (!image.acls().is_empty(), node.metadata.is_current());
-    let is_decided = node.config.acl.enabled || node.config.security.ignores_stored_acls;
-    if is_decided || has_acls == is_enabled(node) || (is_current && !has_acls) {
-        return;
-    }
-    node.live.switch_acls(has_acls);
-    if has_acls {
-        tracing::warn!(
-            "the cluster has ACLs, so this node enforces them, although its configuration does not enable them"
-        );
-    }
-}
-
-impl<'a> Access<'a> {
-    pub(crate) fn of(node: &'a Node, connection: &'a Connection) -> Self {
+    /// Returns the rights of the caller on `connection`.
+    pub(crate) fn access<'a>(&'a self, connection: &'a Connection) -> Access<'a> {
         let client = match &connection.caller {
-            Caller::Client(principal) if is_enabled(node) || connection.forwarder_acl.is_some() => {
+            Caller::Client(principal) if self.is_enabled() || connection.forwarder_acl.is_some() => {
                 Some(Client { principal: principal.as_str(), address: connection.peer.ip() })
             }
             _ => None,
         };
-        Access { node, client, connection: Some(connection) }
+        Access { authorizer: self, client, connection: Some(connection) }
     }
 
+    /// Returns the number of denials on resources of this type.
+    pub(crate) fn denial_count(&self, resource_type: ResourceType) -> u64 {
+        self.denials.count(resource_type)
+    }
+
+    /// Checks an operation of the caller on `connection`. Logs and counts a denial.
+    pub(crate) fn may(&self, connection: &Connection, operation: Operation, resource: Resource<'_>) -> bool {
+        self.access(connection).check(operation, resource).is_ok()
+    }
+
+    /// Like [`Authorizer::may`], for a caller without a Kafka connection.
+    pub(crate) fn principal_may(
+        &self,
+        principal: &Principal,
+        address: IpAddr,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> bool {
+        let client = self.is_enabled().then_some(Client { principal: principal.as_str(), address });
+        Access { authorizer: self, client, connection: None }.check(operation, resource).is_ok()
+    }
+
+    /// Tells whether this node checks requests, by its configuration or because of [`Authorizer::follow_stored_acls`].
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.live.checks_acls()
+    }
+
+    /// Tells whether this node refuses the requests that the ACLs do not allow.
+    pub(crate) fn is_enforced(&self) -> bool {
+        self.is_enabled() && !self.live.load().acl.log_only
+    }
+
+    pub(crate) fn is_super_user(&self, principal: &Principal) -> bool {
+        self.live.load().acl.super_users.contains(principal.as_str())
+    }
+
+    /// Holds back a request while the ACLs of this node may be out of date. Clients retry after a closed connection, but give up
+    /// after an authorization error. Only the follower of a configured leader accepts connections in that state.
+    pub(crate) async fn until_current(&self, connection: &Connection) -> Result<(), BadRequest> {
+        let is_checked =
+            |principal| connection.forwarder_acl.is_some() || (self.is_enforced() && !self.is_super_user(principal));
+        match &connection.caller {
+            Caller::Client(principal) if !self.metadata.is_current() && is_checked(principal) => {
+                let current = Box::pin(tokio::time::timeout(METADATA_WAIT, self.metadata.until_current()));
+                current.await.map_err(|_| BadRequest::StaleAcls)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Enables ACLs on a node whose configuration says nothing about them, if the cluster has some. Call it before `image` is
+    /// published. Deleting the last ACL does not open a running node.
+    pub(crate) fn follow_stored_acls(&self, image: &Image) {
+        let (has_acls, is_current) = (!image.acls().is_empty(), self.metadata.is_current());
+        if self.is_configured || has_acls == self.is_enabled() || (is_current && !has_acls) {
+            return;
+        }
+        self.live.switch_acls(has_acls);
+        if has_acls {
+            tracing::warn!(
+                "the cluster has ACLs, so this node enforces them, although its configuration does not enable them"
+            );
+        }
+    }
+}
+
+impl<'a> Access<'a> {
     /// Returns the caller's principal if its requests are checked.
     pub(crate) fn principal(&self) -> Option<&'a str> {
         self.client.map(|client| client.principal)
@@ -156,7 +187,7 @@ impl<'a> Access<'a> {
 
     /// A producer gets an id if it may write to any topic (KIP-679).
     pub(crate) fn check_idempotent_write(&self) -> Result<(), ErrorCode> {
-        let Node { live, metadata, .. } = self.node;
+        let Authorizer { live, metadata, .. } = self.authorizer;
         match self.client.is_none_or(|client| live.load().acl.may_write_any_topic(metadata.image().acls(), client)) {
             true => Ok(()),
             false => self.check(Operation::IdempotentWrite, Resource::Cluster),
@@ -202,7 +233,7 @@ impl<'a> Access<'a> {
 
     fn verdict(&self, operation: Operation, resource: Resource<'_>) -> Verdict {
         let Some(client) = self.client else { return Verdict::Allowed };
-        let (live, metadata) = (self.node.live.load(), &self.node.metadata);
+        let (live, metadata) = (self.authorizer.live.load(), &self.authorizer.metadata);
         if !metadata.is_current() && !live.acl.super_users.contains(client.principal) {
             return Verdict::NotAllowed;
         }
@@ -210,13 +241,13 @@ impl<'a> Access<'a> {
         let evaluate = |acl: &AclSettings| acl.evaluate(image.acls(), client, operation, resource);
         let Some(connection) = self.connection else { return evaluate(&live.acl) };
         match connection.forwarder_acl.as_deref().map(evaluate) {
-            Some(verdict) if verdict != Verdict::Allowed || !is_enforced(self.node) => verdict,
+            Some(verdict) if verdict != Verdict::Allowed || !self.authorizer.is_enforced() => verdict,
             _ => connection.last_grant.evaluate((&live, &image), client, operation, resource),
         }
     }
 
     fn only_logs(&self) -> bool {
-        self.node.live.load().acl.log_only
+        self.authorizer.live.load().acl.log_only
             && self.connection.is_none_or(|connection| connection.forwarder_acl.is_none())
     }
 
@@ -229,8 +260,8 @@ impl<'a> Access<'a> {
         verdict: Verdict,
     ) -> Result<(), ErrorCode> {
         let is_served = self.only_logs();
-        self.node.audit.denial(client, (operation, resource), verdict, is_served);
-        denials::Denial { client, operation, resource, verdict, is_served }.report(self.node);
+        self.authorizer.audit.denial(client, (operation, resource), verdict, is_served);
+        denials::Denial { client, operation, resource, verdict, is_served }.report(self.authorizer);
         if is_served {
             return Ok(());
         }

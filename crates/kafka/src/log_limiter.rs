@@ -7,8 +7,6 @@ use std::time::Duration;
 use chronik_runtime::task::spawn_local;
 use tracing::warn;
 
-use crate::node::Node;
-
 /// How often a sum is logged, as long as there is anything to add.
 const INTERVAL: Duration = Duration::from_secs(60);
 
@@ -30,9 +28,9 @@ pub(crate) enum Event {
     FailedLogin,
 }
 
-/// The tallies of a node.
+/// Limits the log lines about refused connections and failed logins, for all threads of a node.
 #[derive(Default)]
-pub(crate) struct Tallies([Tally; 5]);
+pub(crate) struct LogLimiter([Tally; 5]);
 
 /// One kind of event.
 #[derive(Default)]
@@ -63,36 +61,38 @@ impl Tally {
     }
 }
 
-/// Counts an event on a thread that runs the node's tasks. `log` writes the line if it is the first for a while.
-pub(crate) fn count(node: &Arc<Node>, event: Event, log: impl FnOnce()) {
-    let tally = &node.tallies.0[event as usize];
-    if !tally.begins() {
-        if matches!(event, Event::FailedLogin) && tally.more.load(Ordering::Relaxed) < FAILED_LOGINS_LOGGED {
-            log();
-        }
-        return;
-    }
-    log();
-    let node = Arc::clone(node);
-    spawn_local(async move {
-        loop {
-            tokio::time::sleep(INTERVAL).await;
-            let Some(more) = node.tallies.0[event as usize].sum() else { return };
-            match event {
-                Event::Refused => {
-                    warn!(more, "connections refused in the last minute: the limit of connections is reached")
-                }
-                Event::AddressRefused => {
-                    warn!(more, "connections refused in the last minute by a limit of their address")
-                }
-                Event::Tls => warn!(more, "connections closed in the last minute because of a TLS handshake"),
-                Event::FailedLogin => {
-                    warn!(more, "authentications failed in the last minute; log level debug shows each")
-                }
-                Event::Sasl => warn!(more, "SASL handshakes rejected in the last minute"),
+impl LogLimiter {
+    /// Counts an event on a thread that runs the node's tasks. `log` writes the line if it is the first for a while.
+    pub(crate) fn count(self: &Arc<Self>, event: Event, log: impl FnOnce()) {
+        let tally = &self.0[event as usize];
+        if !tally.begins() {
+            if matches!(event, Event::FailedLogin) && tally.more.load(Ordering::Relaxed) < FAILED_LOGINS_LOGGED {
+                log();
             }
+            return;
         }
-    });
+        log();
+        let limiter = Arc::clone(self);
+        spawn_local(async move {
+            loop {
+                tokio::time::sleep(INTERVAL).await;
+                let Some(more) = limiter.0[event as usize].sum() else { return };
+                match event {
+                    Event::Refused => {
+                        warn!(more, "connections refused in the last minute: the limit of connections is reached")
+                    }
+                    Event::AddressRefused => {
+                        warn!(more, "connections refused in the last minute by a limit of their address")
+                    }
+                    Event::Tls => warn!(more, "connections closed in the last minute because of a TLS handshake"),
+                    Event::FailedLogin => {
+                        warn!(more, "authentications failed in the last minute; log level debug shows each")
+                    }
+                    Event::Sasl => warn!(more, "SASL handshakes rejected in the last minute"),
+                }
+            }
+        });
+    }
 }
 
 #[cfg(test)]

@@ -5,24 +5,34 @@
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind, IoSlice};
 use std::path::Path;
+use std::sync::Arc;
 
+use chronik_log::Storage;
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_runtime::config::Config;
 use chronik_runtime::config::security::{DEFAULT_LISTENER, ListenerConfig};
+use chronik_runtime::live::Live;
 use chronik_security::nodes::Mode;
 use chronik_security::tls::ClientCertificates;
 use chronik_state::access::acl::AclSettings;
 use parking_lot::Mutex;
 use tracing::warn;
 
-use crate::node::Node;
+use crate::controller::metadata::Metadata;
+use crate::kafka::audit::Audit;
 
 const FILE_NAME: &str = "protections";
 const FILE_BYTES_MAX: usize = 64 << 10;
 
-/// The findings of this run.
-#[derive(Default)]
-pub(crate) struct Protections(Mutex<Findings>);
+/// Warns about protections that a change of the configuration has ended, and about stored ACLs and users without effect.
+pub(crate) struct ProtectionMonitor {
+    config: Arc<Config>,
+    live: Arc<Live>,
+    storage: Arc<Storage>,
+    metadata: Arc<Metadata>,
+    audit: Arc<Audit>,
+    findings: Mutex<Findings>,
+}
 
 #[derive(Default)]
 struct Findings {
@@ -30,69 +40,89 @@ struct Findings {
     logged: Vec<String>,
 }
 
-/// Compares the protections with those before the start or the reload, and logs each new warning.
-pub(crate) fn review(node: &Node) {
-    let (disk, directory) = (node.storage.disk(), &node.config.data_dir);
-    let before = read(disk, directory).unwrap_or_else(|error| {
-        warn!("the node cannot compare its protections with those of its last run: {FILE_NAME}: {error}");
-        BTreeSet::new()
-    });
-    let (mut held, mut lacking) = (BTreeSet::new(), BTreeSet::new());
-    for (protection, holds) in protections(&node.config, &node.live.load().acl) {
-        if holds { &mut held } else { &mut lacking }.insert(protection);
+impl ProtectionMonitor {
+    /// Creates a monitor without findings. [`ProtectionMonitor::review`] reads those of the last run.
+    pub(crate) fn new(
+        config: &Arc<Config>,
+        live: &Arc<Live>,
+        storage: &Arc<Storage>,
+        metadata: &Arc<Metadata>,
+        audit: &Arc<Audit>,
+    ) -> Self {
+        ProtectionMonitor {
+            config: Arc::clone(config),
+            live: Arc::clone(live),
+            storage: Arc::clone(storage),
+            metadata: Arc::clone(metadata),
+            audit: Arc::clone(audit),
+            findings: Mutex::default(),
+        }
     }
-    before.intersection(&lacking).for_each(|protection| node.audit.protection_ended(protection));
-    let findings = &node.security.protections.0;
-    findings.lock().ended.retain(|protection| lacking.contains(protection));
-    findings.lock().ended.extend(before.intersection(&lacking).cloned());
-    let warnings = warnings(node);
-    let logged = std::mem::replace(&mut findings.lock().logged, warnings.clone());
-    warnings.iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
-    if held != before
-        && let Err(error) = write(disk, directory, &held)
-    {
-        warn!("the next start cannot notice a protection that has ended: {FILE_NAME}: {error}");
-    }
-}
 
-/// Returns the warnings that hold now, each with its fix.
-pub(crate) fn warnings(node: &Node) -> Vec<String> {
-    let (config, image, live) = (&node.config, node.metadata.image(), node.live.load());
-    let (has_acls, has_users) = (!image.acls().is_empty(), image.users().decoy_key().is_some());
-    let demands_login = config.listeners().iter().any(ListenerConfig::authenticates);
-    let standing = [
-        (
-            live.acl.enabled && live.acl.log_only,
-            "ACLs are not enforced: denied requests are logged and served. Fix: remove `log_only` from [acl]",
-        ),
-        (
-            has_acls && !live.acl.enabled,
-            "the cluster has ACLs, but this node allows all requests. Fix: set `enabled = true` in [acl]",
-        ),
-        (
-            live.acl.enabled && !config.acl.enabled,
-            "this node enforces ACLs only because the cluster has stored some, and would stop after a restart without \
-             them. Fix: set `enabled` and `super_users` in [acl]",
-        ),
-        (
-            has_users && !live.acl.enabled && !config.security.ignores_stored_acls,
-            "the cluster has users, but ACLs are disabled: every user may do everything. Fix: set `enabled` in [acl] to \
-             true, or to false to accept that",
-        ),
-        (
-            has_users && !demands_login,
-            "the cluster has users, but no listener of this node demands a login. Fix: set `protocol` in [security]",
-        ),
-    ];
-    let standing = standing.into_iter().filter(|(holds, _)| *holds).map(|(_, warning)| warning.to_owned());
-    let ended = node.security.protections.0.lock().ended.clone();
-    let ended = ended.into_iter().map(|protection| {
-        format!(
-            "a change of the configuration has ended this protection: {protection}. Fix: undo the change; if it is \
-             intended, the next start ends this warning"
-        )
-    });
-    standing.chain(ended).collect()
+    /// Compares the protections with those before the start or the reload, and logs each new warning.
+    pub(crate) fn review(&self) {
+        let (disk, directory) = (self.storage.disk(), &self.config.data_dir);
+        let before = read(disk, directory).unwrap_or_else(|error| {
+            warn!("the node cannot compare its protections with those of its last run: {FILE_NAME}: {error}");
+            BTreeSet::new()
+        });
+        let (mut held, mut lacking) = (BTreeSet::new(), BTreeSet::new());
+        for (protection, holds) in protections(&self.config, &self.live.load().acl) {
+            if holds { &mut held } else { &mut lacking }.insert(protection);
+        }
+        before.intersection(&lacking).for_each(|protection| self.audit.protection_ended(protection));
+        let findings = &self.findings;
+        findings.lock().ended.retain(|protection| lacking.contains(protection));
+        findings.lock().ended.extend(before.intersection(&lacking).cloned());
+        let warnings = self.warnings();
+        let logged = std::mem::replace(&mut findings.lock().logged, warnings.clone());
+        warnings.iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
+        if held != before
+            && let Err(error) = write(disk, directory, &held)
+        {
+            warn!("the next start cannot notice a protection that has ended: {FILE_NAME}: {error}");
+        }
+    }
+
+    /// Returns the warnings that hold now, each with its fix.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let (config, image, live) = (&self.config, self.metadata.image(), self.live.load());
+        let (has_acls, has_users) = (!image.acls().is_empty(), image.users().decoy_key().is_some());
+        let demands_login = config.listeners().iter().any(ListenerConfig::authenticates);
+        let standing = [
+            (
+                live.acl.enabled && live.acl.log_only,
+                "ACLs are not enforced: denied requests are logged and served. Fix: remove `log_only` from [acl]",
+            ),
+            (
+                has_acls && !live.acl.enabled,
+                "the cluster has ACLs, but this node allows all requests. Fix: set `enabled = true` in [acl]",
+            ),
+            (
+                live.acl.enabled && !config.acl.enabled,
+                "this node enforces ACLs only because the cluster has stored some, and would stop after a restart without \
+                 them. Fix: set `enabled` and `super_users` in [acl]",
+            ),
+            (
+                has_users && !live.acl.enabled && !config.security.ignores_stored_acls,
+                "the cluster has users, but ACLs are disabled: every user may do everything. Fix: set `enabled` in [acl] to \
+                 true, or to false to accept that",
+            ),
+            (
+                has_users && !demands_login,
+                "the cluster has users, but no listener of this node demands a login. Fix: set `protocol` in [security]",
+            ),
+        ];
+        let standing = standing.into_iter().filter(|(holds, _)| *holds).map(|(_, warning)| warning.to_owned());
+        let ended = self.findings.lock().ended.clone();
+        let ended = ended.into_iter().map(|protection| {
+            format!(
+                "a change of the configuration has ended this protection: {protection}. Fix: undo the change; if it is \
+                 intended, the next start ends this warning"
+            )
+        });
+        standing.chain(ended).collect()
+    }
 }
 
 /// Returns each protection that can apply to this configuration, and whether it holds. A removed listener has none.

@@ -19,7 +19,8 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::kafka::api::table;
-use crate::kafka::net::reactor::{Accepted, Reactor};
+use crate::kafka::net::processor::Accepted;
+use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::start;
 
@@ -54,7 +55,11 @@ async fn live(disk: Arc<dyn Disk>, config: Config, connections: &[&[u8]]) -> Res
     let (node, _, _) = start::bring_up_on(disk, config).map_err(|error| error.to_string())?;
     let reactor = Reactor::new(Arc::clone(&node), 0);
     let (dealt, accepted) = mpsc::unbounded_channel();
-    let running = tokio::task::spawn_local(Rc::clone(&reactor).run(accepted));
+    let running = tokio::task::spawn_local(crate::wiring::reactors::run(
+        Arc::clone(&reactor.node),
+        Rc::clone(&reactor),
+        accepted,
+    ));
     let mut answers = Vec::new();
     for (index, requests) in connections.iter().enumerate() {
         if index > 0 {
@@ -80,7 +85,7 @@ async fn talk(node: &Node, dealt: &UnboundedSender<Accepted>, requests: &[u8]) -
     ours.set_nonblocking(true).expect("sockets can be told not to block");
     // What the reactor does with a stream it does with any.
     let stream = TcpStream::from(OwnedFd::from(theirs));
-    assert!(node.connection_begins(), "every connection before it has ended");
+    assert!(node.socket_server.try_add_connection(), "every connection before it has ended");
     let address = SocketAddr::from(ADDRESS);
     assert!(
         dealt.send(Accepted { stream, peer: address, local: address, listener: 0, permit: None }).is_ok(),

@@ -19,7 +19,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc::{self, UnboundedSender};
 
-use crate::kafka::net::reactor::{Accepted, Reactor};
+use crate::kafka::net::processor::Accepted;
+use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::start;
 
@@ -54,7 +55,11 @@ impl Bench {
         let runtime = chronik_runtime::thread::event_loop().unwrap();
         let (dealt, accepted) = mpsc::unbounded_channel();
         let client = runtime.block_on(async {
-            tokio::task::spawn_local(Reactor::new(Arc::clone(&node), 0).run(accepted));
+            tokio::task::spawn_local(crate::wiring::reactors::run(
+                Arc::clone(&node),
+                Reactor::new(Arc::clone(&node), 0),
+                accepted,
+            ));
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             client.set_nodelay(true).unwrap();

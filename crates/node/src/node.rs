@@ -1,12 +1,11 @@
 //! A running node: what its threads share, how they are told things, and how it ends.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_log::Storage;
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::commit::GroupCommit;
-use chronik_runtime::config::{Advertise, Config};
+use chronik_runtime::config::Config;
 use chronik_runtime::live::Live;
 use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
@@ -26,12 +25,14 @@ use crate::coordinator::groups::Coordinator;
 use crate::coordinator::runtime::Runtime;
 use crate::coordinator::share::Shares;
 use crate::coordinator::transaction::TransactionMachine;
-use crate::kafka::authentication::Security;
-use crate::kafka::context::Connection;
+use crate::kafka::audit::Audit;
+use crate::kafka::authentication::Authenticator;
+use crate::kafka::authorizer::Authorizer;
 use crate::kafka::fetch_sessions::FetchSessions;
-use crate::kafka::log_limiter::Tallies;
-use crate::kafka::net::advertised_check::Guests;
-use crate::kafka::net::memory::RequestMemory;
+use crate::kafka::listeners::ClientListeners;
+use crate::kafka::log_limiter::LogLimiter;
+use crate::kafka::net::server::SocketServer;
+use crate::kafka::protections::ProtectionMonitor;
 use crate::kafka::quota::QuotaManager;
 use crate::kafka::sockets::Sockets;
 use crate::replica::cleaner::Cleaner;
@@ -45,7 +46,6 @@ pub(crate) struct Node {
     pub(crate) config: Arc<Config>,
     pub(crate) live: Arc<Live>,
     pub(crate) settings: Arc<Settings>,
-    pub(crate) security: Security,
     pub(crate) storage: Arc<Storage>,
     pub(crate) metadata: Arc<Metadata>,
     /// What its data directory is called (KIP-858).
@@ -63,14 +63,18 @@ pub(crate) struct Node {
     pub(crate) versions: Arc<Versions>,
     pub(crate) coordinator: Coordinator,
     pub(crate) transactions: Runtime<TransactionMachine>,
-    pub(crate) fetch_sessions: FetchSessions,
+    pub(crate) fetch_sessions: Arc<FetchSessions>,
+    pub(crate) audit: Arc<Audit>,
+    pub(crate) log_limiter: Arc<LogLimiter>,
+    pub(crate) listeners: Arc<ClientListeners>,
+    pub(crate) authenticator: Arc<Authenticator>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) protections: Arc<ProtectionMonitor>,
+    pub(crate) quotas: Arc<QuotaManager>,
+    pub(crate) sockets: Arc<Sockets>,
+    pub(crate) socket_server: Arc<SocketServer>,
     pub(crate) shares: Shares,
-    pub(crate) request_memory: RequestMemory,
-    pub(crate) denials: crate::kafka::authorizer::Denials,
-    pub(crate) audit: Arc<crate::kafka::audit::Audit>,
-    pub(crate) quotas: QuotaManager,
     pub(crate) dynamic: Arc<chronik_runtime::dynamic::Dynamic>,
-    pub(crate) tallies: Tallies,
     pub(crate) commit: Arc<GroupCommit>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) wal_compactions: Arc<crate::replica::upkeep::WalCompactions>,
@@ -80,11 +84,7 @@ pub(crate) struct Node {
     pub(crate) cleaner: Cleaner,
     /// `None` without an object store.
     pub(crate) tier: Option<Arc<Tier>>,
-    pub(crate) connections: AtomicUsize,
     pub(crate) metrics: Arc<Metrics>,
-    /// Clients, by whether they come where they are told.
-    pub(crate) guests: Guests,
-    pub(crate) sockets: Sockets,
     /// Whether its disk answers.
     pub(crate) disk: Arc<DiskState>,
 }
@@ -100,45 +100,10 @@ impl Node {
         self.commit.signals().len() - 1 - usize::from(self.cluster.is_some())
     }
 
-    /// The host and port that the client on `connection` is told to come to.
-    pub(crate) fn advertised(&self, connection: &Connection) -> (String, u16) {
-        match &self.security.listener_of(connection).config.advertise {
-            Advertise::Fixed { host, port } => (host.clone(), *port),
-            Advertise::FollowConnection => {
-                let name = connection.server_name.as_deref().map(str::to_owned);
-                (name.unwrap_or_else(|| connection.local.ip().to_canonical().to_string()), connection.local.port())
-            }
-        }
-    }
-
-    /// How often clients were sent away: who came before the last time is to go (ADR 0024).
-    pub(crate) fn dismissals(&self) -> u32 {
-        self.cluster.as_ref().map_or(0, |cluster| cluster.dismissals.load(Ordering::Relaxed))
-    }
-
     /// Deletes what the topics' configurations no longer keep, of the partitions that this node leads: its followers do the same.
     pub(crate) fn retain_records(&self, now_ms: i64) -> Result<(), chronik_log::UpkeepError> {
         let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.leads_in().is_some());
         self.storage.retention(now_ms, leads)
-    }
-
-    /// Returns the limit of connections that applies now.
-    pub(crate) fn connections_max(&self) -> usize {
-        self.dynamic.connections_max(self.live.load().connections_max)
-    }
-
-    /// Counts a connection in, unless there are too many.
-    pub(crate) fn connection_begins(&self) -> bool {
-        let allowed = self.connections.fetch_add(1, Ordering::Relaxed) < self.connections_max();
-        if !allowed {
-            self.connection_ended();
-        }
-        allowed
-    }
-
-    /// Counts it out.
-    pub(crate) fn connection_ended(&self) {
-        self.connections.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

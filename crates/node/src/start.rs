@@ -5,7 +5,6 @@ use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::thread::JoinHandle;
 
 use chronik_log::disk::{Disk, RealDisk, is_full};
@@ -34,14 +33,15 @@ use crate::controller::bootstrap::{self, Bootstrapped};
 use crate::controller::cluster::Cluster;
 use crate::controller::metadata::{self, Metadata, MetadataHandles, directory_id};
 use crate::coordinator::groups::Coordinator;
-use crate::kafka::authentication::Security;
+use crate::kafka::authentication::{Authenticator, CredentialFiles};
+use crate::kafka::authorizer::Authorizer;
 use crate::kafka::fetch_sessions::FetchSessions;
-use crate::kafka::log_limiter::Tallies;
-use crate::kafka::net::advertised_check::Guests;
-use crate::kafka::net::listener;
-use crate::kafka::net::memory::RequestMemory;
-use crate::kafka::net::reactor::{Accepted, Reactor};
-use crate::kafka::sockets::Sockets;
+use crate::kafka::listeners::ClientListeners;
+use crate::kafka::net::processor::Accepted;
+use crate::kafka::net::reactor::Reactor;
+use crate::kafka::net::server::{SocketServer, SocketServerHandles};
+use crate::kafka::protections::ProtectionMonitor;
+use crate::kafka::quota::QuotaManager;
 use crate::local;
 use crate::node::Node;
 use crate::observe::{Observer, Phase};
@@ -171,7 +171,8 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let control = crate::wiring::control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = crate::wiring::control::spawn_disk_monitor(&node).map_err(StartError::System)?;
     let repair = repair::spawn(&node).map_err(StartError::System)?;
-    runtime.spawn_local(boxed(crate::kafka::authentication::admitted::end_withdrawn(Arc::clone(&node))));
+    let (authenticator, sockets, stopping) = (Arc::clone(&node.authenticator), Arc::clone(&node.sockets), node.shutdown.stopping());
+    runtime.spawn_local(boxed(async move { authenticator.close_revoked_connections(&sockets, stopping).await }));
     runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
     let audit = Arc::clone(&node.audit);
     runtime.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
@@ -187,11 +188,11 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     });
     let accepting: Vec<_> = listeners
         .into_iter()
-        .map(|listener| runtime.spawn_local(boxed(listener::accept_loop(Arc::clone(&node), listener, dealt.clone()))))
+        .map(|listener| runtime.spawn_local(boxed(Arc::clone(&node.socket_server).accept(listener, dealt.clone()))))
         .collect();
     drop(dealt);
     observer.enter(Phase::Serving);
-    crate::kafka::protections::review(&node);
+    node.protections.review();
     crate::coordinator::groups::begin(&node);
     // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
     runtime.block_on(async {
@@ -363,7 +364,8 @@ struct Prepared {
     recovered: Recovered,
     config: Config,
     settings: Settings,
-    security: Security,
+    client_listeners: Arc<ClientListeners>,
+    credentials: CredentialFiles,
     transport: Arc<Transport>,
     identity: Identity,
     listeners: Listeners,
@@ -381,10 +383,11 @@ impl Prepared {
         let bind = |address: SocketAddr, listener| {
             chronik_runtime::socket::bind(address).map_err(|source| StartError::Listen { address, listener, source })
         };
-        let security = Security::new(&config)?;
+        let client_listeners = Arc::new(ClientListeners::new(&config)?);
+        let credentials = CredentialFiles::open(&config)?;
         let transport = Arc::new(config.security.nodes.as_ref().map(Transport::open).transpose()?.unwrap_or_default());
         let mut listeners = Vec::new();
-        for (index, listener) in security.listeners.iter().enumerate() {
+        for (index, listener) in client_listeners.iter().enumerate() {
             for address in &listener.config.listen {
                 listeners.push((index, bind(*address, if index == 0 { ListenerKind::Kafka } else { ListenerKind::Named })?));
             }
@@ -398,7 +401,7 @@ impl Prepared {
             config.node_id = found.or(drawn).unwrap_or(config.node_id);
         }
         let (identity, storage, recovered) = open_directory(disk, &config)?;
-        Ok(Prepared { storage, recovered, config, settings, security, transport, identity, listeners, listening, peers, replication })
+        Ok(Prepared { storage, recovered, config, settings, client_listeners, credentials, transport, identity, listeners, listening, peers, replication })
     }
 
     /// Waits until there is a cluster to be part of. At once where this was so before, or the node is alone.
@@ -423,7 +426,7 @@ impl Prepared {
     }
 
     fn assemble(self, founded: Option<Bootstrapped>) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
-        let Prepared { storage, recovered, mut config, settings, security, transport, identity, listeners, listening, peers, replication } = self;
+        let Prepared { storage, recovered, mut config, settings, client_listeners, credentials, transport, identity, listeners, listening, peers, replication } = self;
         if config.sync == SyncPolicy::Interval {
             // Tools that copy a topic copy what is no default, and other brokers do not know this name.
             config.kafka.entry("chronik.sync".to_owned()).or_insert_with(|| "interval".to_owned());
@@ -470,7 +473,32 @@ impl Prepared {
             recovered_entries: recovered.entries,
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
-        let (config, metadata) = (Arc::new(config), Arc::new(metadata.in_cluster(cluster.clone())));
+        let (config, settings, directory_id) = (Arc::new(config), Arc::new(settings), directory_id(&identity.directory_id));
+        let (live, dynamic) = (Arc::new(Live::new(&config)), Arc::new(chronik_runtime::dynamic::Dynamic::new(&config)));
+        let commit = GroupCommit::new(Arc::clone(&storage), Arc::clone(&shutdown), Arc::clone(&metrics), Arc::clone(&upkeep));
+        let metadata = Arc::new(metadata.in_cluster(cluster.clone()));
+        let disk = cluster.as_ref().map(|cluster| Arc::clone(&cluster.disk)).unwrap_or_default();
+        let (audit, log_limiter, sockets) = (Arc::default(), Arc::default(), Arc::default());
+        let authenticator = Arc::new(Authenticator::new(&config, credentials, directory_id, &metadata, &client_listeners, &audit, &log_limiter));
+        let authorizer = Arc::new(Authorizer::new(&config, &live, &metadata, &audit));
+        let protections = Arc::new(ProtectionMonitor::new(&config, &live, &storage, &metadata, &audit));
+        let quotas = Arc::new(QuotaManager::new(&config, &live, &dynamic, &log_limiter));
+        let socket_server = Arc::new(SocketServer::new(&SocketServerHandles {
+            config: &config,
+            live: &live,
+            dynamic: &dynamic,
+            settings: &settings,
+            shutdown: &shutdown,
+            commit: &commit,
+            metadata: &metadata,
+            disk: &disk,
+            authenticator: &authenticator,
+            quotas: &quotas,
+            log_limiter: &log_limiter,
+            sockets: &sockets,
+            cluster: cluster.as_ref(),
+            listeners: &client_listeners,
+        }));
         let node = Arc::new(Node {
             cluster_client: Arc::new(ClusterClient::new(Arc::clone(&config), Arc::clone(&metadata), cluster.clone(), Arc::clone(&transport))),
             partitions: Arc::new(PartitionRegistry::new(config.follows())),
@@ -478,39 +506,39 @@ impl Prepared {
             versions: Arc::default(),
             coordinator: Coordinator::default(),
             transactions: Default::default(),
-            quotas: crate::kafka::quota::QuotaManager::new(&config.kafka),
-            dynamic: Arc::new(chronik_runtime::dynamic::Dynamic::new(&config)),
-            fetch_sessions: FetchSessions::new(settings.fetch_session_slots),
+            fetch_sessions: Arc::new(FetchSessions::new(settings.fetch_session_slots)),
             shares: Default::default(),
-            request_memory: RequestMemory::new(config.request_memory_bytes),
-            denials: Default::default(),
-            audit: Arc::default(),
-            tallies: Tallies::default(),
-            commit: GroupCommit::new(Arc::clone(&storage), Arc::clone(&shutdown), Arc::clone(&metrics), Arc::clone(&upkeep)),
             wal_compactions: Arc::new(upkeep::WalCompactions::new(Arc::clone(&upkeep))),
             examiner: Arc::default(),
             shutdown,
             upkeep,
             cleaner: Default::default(),
             tier,
-            connections: AtomicUsize::new(0),
             metrics,
-            guests: Guests::new(&config),
-            sockets: Sockets::default(),
-            disk: cluster.as_ref().map(|cluster| Arc::clone(&cluster.disk)).unwrap_or_default(),
-            live: Arc::new(Live::new(&config)),
             config,
-            settings: Arc::new(settings),
-            security,
+            settings,
+            live,
+            dynamic,
+            commit,
+            metadata,
+            disk,
+            audit,
+            log_limiter,
+            authenticator,
+            authorizer,
+            protections,
+            quotas,
+            sockets,
+            socket_server,
+            listeners: client_listeners,
             transport,
             storage,
-            metadata,
-            directory_id: directory_id(&identity.directory_id),
+            directory_id,
             cluster_id,
             cluster,
         });
         node.metadata.set_publisher(Arc::<Node>::downgrade(&node));
-        crate::kafka::authorizer::follow_stored_acls(&node, &node.metadata.image());
+        node.authorizer.follow_stored_acls(&node.metadata.image());
         Ok((node, listeners, ready))
     }
 }
@@ -614,7 +642,7 @@ pub(crate) fn spawn_reactors(node: &Arc<Node>) -> io::Result<(Threads, Vec<Unbou
         let node = Arc::clone(node);
         let thread = std::thread::Builder::new().name(format!("reactor-{index}")).spawn(move || {
             let ended = catch_unwind(AssertUnwindSafe(|| match event_loop() {
-                Ok(runtime) => runtime.block_on(Reactor::new(Arc::clone(&node), index).run(receiver)),
+                Ok(runtime) => runtime.block_on(crate::wiring::reactors::run(Arc::clone(&node), Reactor::new(Arc::clone(&node), index), receiver)),
                 Err(error) => node.shutdown.fail(&format_args!("a thread could not create its event queue: {error}")),
             }));
             if ended.is_err() {

@@ -62,7 +62,11 @@ fn run(node: Arc<Node>, test: impl AsyncFnOnce(&Rc<Reactor>)) {
     chronik_runtime::thread::event_loop().unwrap().block_on(async {
         let reactor = Reactor::new(node, 0);
         let (dealt, accepted) = mpsc::unbounded_channel();
-        let running = tokio::task::spawn_local(Rc::clone(&reactor).run(accepted));
+        let running = tokio::task::spawn_local(crate::wiring::reactors::run(
+            Arc::clone(&reactor.node),
+            Rc::clone(&reactor),
+            accepted,
+        ));
         test(&reactor).await;
         reactor.node.shutdown.stop();
         drop(dealt);

@@ -24,7 +24,7 @@ serves!(AlterConfigs, InHandler);
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterConfigsRequest = request.decode()?;
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
-    let stores = Stores { node_id: request.node().config.node_id, listeners: &request.node().security.listeners };
+    let stores = Stores { node_id: request.node().config.node_id, listeners: &request.node().listeners };
     for item in &body.resources {
         let values = item.configs.iter().map(|config| (&config.name, &config.value));
         let resource = alterable(&request, item.resource_type, &item.resource_name, values).await;

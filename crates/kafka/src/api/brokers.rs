@@ -41,7 +41,7 @@ pub(crate) fn active(request: &Request<'_>, image: &Image) -> Vec<Reachable> {
 
 /// The node that was asked.
 pub(crate) fn own(request: &Request<'_>) -> Reachable {
-    let (host, port) = request.node().advertised(request.connection);
+    let (host, port) = request.node().listeners.advertised(request.connection);
     Reachable { id: request.node().config.node_id, host: host.into(), port: port.into(), rack: None, fenced: false }
 }
 
@@ -66,9 +66,9 @@ pub(crate) fn leader_of_all(node: &Node) -> Option<(String, u16)> {
 
 /// Where the client on `connection` reaches `broker`; none if that lacks the client's listener.
 pub(crate) fn reachable(node: &Node, connection: &Connection, broker: &BrokerRecord) -> Option<Reachable> {
-    let listener = &node.security.listener_of(connection).config.name;
+    let listener = &node.listeners.of(connection).config.name;
     let (host, port) = match broker.id == node.config.node_id {
-        true => node.advertised(connection),
+        true => node.listeners.advertised(connection),
         false => broker.endpoints.iter().find(|endpoint| endpoint.name == *listener).map(|endpoint| (endpoint.host.clone(), endpoint.port))?,
     };
     Some(Reachable {

@@ -15,7 +15,6 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::kafka::authorizer::Operation;
 use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::quota::mutations::Mutations;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
 
@@ -33,7 +32,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
             .map(|assignments| assignments.iter().map(|assignment| assignment.broker_ids.clone()).collect()),
     });
     let command = CreatePartitions { topics: topics.collect(), validate_only: body.validate_only };
-    let mut mutations = Mutations::of(&request);
+    let mut mutations = request.mutation_quota();
     let metadata = &request.node().metadata;
     let results = metadata
         .submit(request.reactor, |controller| mutations.limit(controller, controller.create_partitions(&command)))

@@ -35,7 +35,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let denied: Vec<_> =
         body.topics.extract_if(.., |topic| request.access().check_create_topic(&topic.name).is_err()).collect();
     let command = CreateTopics { topics: body.topics.iter().map(wanted).collect(), validate_only: body.validate_only };
-    let mut mutations = Mutations::of(&request);
+    let mut mutations = request.mutation_quota();
     let mut turns = Turns::default();
     let results = create(&request, &command, &mut mutations, &mut turns).await;
     let (mut answered, mut topics) = (BTreeSet::new(), Vec::new());

@@ -34,7 +34,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         false
     });
     let keys: Vec<TopicKey> = asked.iter().filter_map(|topic| topic.key().ok()).collect();
-    let mut mutations = Mutations::of(&request);
+    let mut mutations = request.mutation_quota();
     let mut deleted = delete(&request, &keys, &mut mutations).await.into_iter();
     for topic in &asked {
         let result = topic.key().and_then(|_| deleted.next().expect("one result a key"));

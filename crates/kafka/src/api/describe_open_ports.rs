@@ -4,7 +4,6 @@ use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigTy
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::configs::resource;
-use crate::kafka::protections;
 use crate::node::Node;
 
 pub(super) fn configs(node: &Node, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
@@ -22,7 +21,7 @@ pub(super) fn configs(node: &Node, asked: &DescribeConfigsResource) -> Vec<Confi
         ),
         (
             "chronik.security.warnings",
-            protections::warnings(node).join("\n"),
+            node.protections.warnings().join("\n"),
             ConfigType::String,
             "Protections that have ended or have no effect, one a line.",
         ),

@@ -80,7 +80,7 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
             }
             voter.replica_directory_id = Uuid::from_bytes(broker.directory_id);
             let listener = reachable(node, request.connection, broker).map(|reachable| {
-                let name = node.security.listener_of(request.connection).config.name.as_str().into();
+                let name = node.listeners.of(request.connection).config.name.as_str().into();
                 message!(Listener {
                     name,
                     host: reachable.host,

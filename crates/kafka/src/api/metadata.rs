@@ -25,7 +25,6 @@ use super::brokers;
 use crate::coordinator::internal_topic::InternalTopic;
 use crate::kafka::authorizer::{Access, NOT_ASKED, Operation, Resource};
 use crate::kafka::errors::BadRequest;
-use crate::kafka::quota::mutations::Mutations;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
 
@@ -187,7 +186,7 @@ async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes,
         image.topic(name).is_none() && topic_name::validate(name).is_ok() && !topic_name::is_internal(name)
     };
     let mut missing: Vec<StrBytes> = names.iter().filter(can_be_created).cloned().collect();
-    let mut mutations = Mutations::of(request);
+    let mut mutations = request.mutation_quota();
     missing.retain(|_| mutations.admit(request.node().settings.default_partitions as usize));
     if missing.is_empty() {
         return BTreeMap::new();

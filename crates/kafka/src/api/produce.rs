@@ -38,7 +38,6 @@ use crate::kafka::authorizer::{Access, Operation, Resource};
 use crate::kafka::context::Connection;
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::net::reactor::Reactor;
-use crate::kafka::quota::requests::charge_produce;
 use crate::node::Node;
 use crate::replica::partition::Waiter;
 use crate::replica::partition::append::{Refused, Taken};
@@ -143,7 +142,7 @@ pub(crate) async fn serve(
     }
     // The verification and the appends must see the same partitions.
     let image = reactor.node.metadata.image();
-    let access = Access::of(&reactor.node, connection);
+    let access = reactor.node.authorizer.access(connection);
     let refusal = refusal(access, &request, &image);
     let verified = match request.transactional_id() {
         Some(id) if begun.is_none() && refusal.is_none() => {
@@ -186,7 +185,7 @@ pub(crate) async fn serve(
         return Ok(Produced::TakesLong(Box::new(Begun { since, examined, verified, position, open, partitions })));
     }
     tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
-    let throttle_time_ms = charge_produce(&reactor.node, connection, &header, frame.len());
+    let throttle_time_ms = reactor.node.quotas.charge_produce(connection, &header, frame.len());
     work.answer(connection, &request, &header, throttle_time_ms, answers, waiter)
 }
 

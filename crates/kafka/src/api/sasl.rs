@@ -10,9 +10,8 @@ pub(crate) mod handshake {
     use chronik_wire::{ErrorCode, message};
     use tracing::warn;
 
-    use crate::kafka::authentication::sasl;
     use crate::kafka::errors::BadRequest;
-    use crate::kafka::log_limiter::{self, Event};
+    use crate::kafka::log_limiter::Event;
     use crate::kafka::reply::Reply;
     use crate::kafka::request::Request;
     use crate::kafka::request::serves;
@@ -22,17 +21,17 @@ pub(crate) mod handshake {
     async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let body: SaslHandshakeRequest = request.decode()?;
         let (node, version) = (&request.reactor.node, request.version());
-        let listener = node.security.listener_of(request.connection);
+        let listener = node.listeners.of(request.connection);
         // The command line asks with an empty name whether a listener has SASL.
         if request.connection.sasl.is_none() && !body.mechanism.is_empty() {
-            log_limiter::count(node, Event::Sasl, || {
+            node.log_limiter.count(Event::Sasl, || {
                 let mechanism: String = body.mechanism.chars().take(32).collect();
                 warn!(peer = %request.connection.peer, client = request.client_id(), mechanism,
                     "a client requests SASL, but this listener has no SASL. Fix: set `security.protocol={}` in the client",
                     listener.config.protocol.name());
             });
         }
-        let error = sasl::handshake(node, request.connection, &body.mechanism, version).err();
+        let error = node.authenticator.sasl_handshake(request.connection, &body.mechanism, version).err();
         error.inspect(|_| request.connection.note_failure());
         request.reply(&message!(SaslHandshakeResponse {
             error_code: error.unwrap_or(ErrorCode::None).code(),
@@ -45,7 +44,6 @@ pub(crate) mod authenticate {
     use chronik_wire::message;
     use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
-    use crate::kafka::authentication::sasl;
     use crate::kafka::errors::BadRequest;
     use crate::kafka::reply::Reply;
     use crate::kafka::request::Request;
@@ -56,7 +54,7 @@ pub(crate) mod authenticate {
     async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let body: SaslAuthenticateRequest = request.decode()?;
         let mut response = message!(SaslAuthenticateResponse { error_message: None });
-        match sasl::authenticate(&request.reactor.node, request.connection, &body.auth_bytes).await {
+        match request.reactor.node.authenticator.sasl_authenticate(request.connection, &body.auth_bytes).await {
             Ok(challenge) => {
                 response.auth_bytes = challenge.message.into();
                 response.session_lifetime_ms =

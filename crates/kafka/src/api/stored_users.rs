@@ -9,7 +9,6 @@ use chronik_wire::messages::{AlterUserScramCredentialsResponse, DescribeUserScra
 use chronik_wire::stored_users::{StoredCredential, StoredUsers};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::authorizer;
 use crate::kafka::context::Caller;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
@@ -71,7 +70,7 @@ async fn create(request: &Request<'_>, users: StoredUsers) -> Result<(), Failure
 
 fn check_super_user(request: &Request<'_>, action: &str) -> Result<(), Failure> {
     match &request.connection.caller {
-        Caller::Client(principal) if authorizer::is_super_user(request.node(), principal) => {
+        Caller::Client(principal) if request.node().authorizer.is_super_user(principal) => {
             tracing::info!(principal = principal.as_str(), peer = %request.connection.peer, "{action} of the stored SCRAM credentials");
             Ok(())
         }

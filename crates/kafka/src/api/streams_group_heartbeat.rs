@@ -23,7 +23,6 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use super::create_topics::hide_collision;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::quota::mutations::Mutations;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
 
@@ -78,7 +77,7 @@ async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), 
         partitions += i64::from(topic.partitions);
         partitions <= CREATED_PARTITIONS_MAX
     });
-    let mut mutations = Mutations::of(request);
+    let mut mutations = request.mutation_quota();
     let admitted = missing
         .iter()
         .take(fitting.count().max(1))

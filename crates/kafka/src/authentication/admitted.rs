@@ -15,12 +15,13 @@ use chronik_state::access::users::{MECHANISMS, Users};
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use rustix::net::Shutdown;
+use tokio::sync::watch;
 use tracing::info;
 
-use super::Security;
+use super::Authenticator;
 use crate::kafka::context::{Caller, Connection};
+use crate::kafka::listeners::ClientListeners;
 use crate::kafka::sockets::Sockets;
-use crate::node::Node;
 
 /// Between two looks at the TLS files. For this long a connection may also send its last responses, such as that to
 /// a request that deletes its own user.
@@ -64,52 +65,52 @@ struct Standing {
     trusts: Vec<Option<Arc<Trust>>>,
 }
 
-/// Adds a connection after its login.
-///
-/// # Errors
-/// The credentials were withdrawn during the login, and the task has not seen the connection yet.
-pub(crate) fn admit(node: &Node, socket: RawFd, grounds: Grounds) -> Result<Admission<'_>, String> {
-    let (admitted, grounds) = (&node.security.admitted, Arc::new(grounds));
-    admitted.open.lock().insert(socket, Arc::clone(&grounds));
-    let admission = Admission(admitted, socket);
-    let standing = Standing::of(node);
-    // The task misses a change that is undone before its next look, and this login may rest on such a change.
-    admitted.compared.lock().take_if(|compared| !compared.is_same(&standing));
-    standing.objection(&grounds).map_or(Ok(admission), Err)
-}
-
-/// Runs until the node stops.
-pub(crate) async fn end_withdrawn(node: Arc<Node>) {
-    if node.security.listeners.iter().all(|listener| listener.certificates.is_none() && listener.mechanisms.is_empty())
-    {
-        return;
+impl Authenticator {
+    /// Adds a connection after its login.
+    ///
+    /// # Errors
+    /// The credentials were withdrawn during the login, and the task has not seen the connection yet.
+    pub(crate) fn track_credentials(&self, socket: RawFd, grounds: Grounds) -> Result<Admission<'_>, String> {
+        let (admitted, grounds) = (&self.admitted, Arc::new(grounds));
+        admitted.open.lock().insert(socket, Arc::clone(&grounds));
+        let admission = Admission(admitted, socket);
+        let standing = Standing::of(self);
+        // The task misses a change that is undone before its next look, and this login may rest on such a change.
+        admitted.compared.lock().take_if(|compared| !compared.is_same(&standing));
+        standing.objection(&grounds).map_or(Ok(admission), Err)
     }
-    let (mut published, mut stopping, admitted) =
-        (node.metadata.published(), node.shutdown.stopping(), &node.security.admitted);
-    let mut ending = Vec::new();
-    let mut ticks = tokio::time::interval(INTERVAL);
-    loop {
-        tokio::select! {
-            _ = ticks.tick() => admitted.shut_down(&node.sockets, &std::mem::take(&mut ending), Shutdown::Both),
-            Ok(()) = published.changed() => {}
-            _ = stopping.wait_for(|stopping| *stopping) => return,
+
+    /// Closes the connections whose credentials are withdrawn, until the node stops.
+    pub(crate) async fn close_revoked_connections(&self, sockets: &Sockets, mut stopping: watch::Receiver<bool>) {
+        if self.listeners.iter().all(|listener| listener.certificates.is_none() && listener.mechanisms.is_empty()) {
+            return;
         }
-        let standing = Arc::new(Standing::of(&node));
-        let last = admitted.compared.lock().replace(Arc::clone(&standing));
-        if last.is_none_or(|last| !last.is_same(&standing)) {
-            let withdrawn = admitted.withdrawn(&node.security, &standing).await;
-            admitted.shut_down(&node.sockets, &withdrawn, Shutdown::Read);
-            if ending.is_empty() {
-                ticks.reset();
+        let (mut published, admitted) = (self.metadata.published(), &self.admitted);
+        let mut ending = Vec::new();
+        let mut ticks = tokio::time::interval(INTERVAL);
+        loop {
+            tokio::select! {
+                _ = ticks.tick() => admitted.shut_down(sockets, &std::mem::take(&mut ending), Shutdown::Both),
+                Ok(()) = published.changed() => {}
+                _ = stopping.wait_for(|stopping| *stopping) => return,
             }
-            ending.extend(withdrawn);
+            let standing = Arc::new(Standing::of(self));
+            let last = admitted.compared.lock().replace(Arc::clone(&standing));
+            if last.is_none_or(|last| !last.is_same(&standing)) {
+                let withdrawn = admitted.withdrawn(&self.listeners, &standing).await;
+                admitted.shut_down(sockets, &withdrawn, Shutdown::Read);
+                if ending.is_empty() {
+                    ticks.reset();
+                }
+                ending.extend(withdrawn);
+            }
         }
     }
 }
 
 impl Admitted {
     /// Returns the connections that have to end, and logs one line for each principal and reason.
-    async fn withdrawn(&self, security: &Security, standing: &Standing) -> Vec<(RawFd, Arc<Grounds>)> {
+    async fn withdrawn(&self, listeners: &ClientListeners, standing: &Standing) -> Vec<(RawFd, Arc<Grounds>)> {
         let all: Vec<_> = self.open.lock().iter().map(|(socket, grounds)| (*socket, Arc::clone(grounds))).collect();
         let (mut withdrawn, mut counts, mut turns) = (Vec::new(), BTreeMap::new(), Turns::default());
         for (socket, grounds) in all {
@@ -120,7 +121,7 @@ impl Admitted {
             turns.step().await;
         }
         for ((listener, principal, why), connections) in counts {
-            let listener = &security.listeners[listener].config.name;
+            let listener = &listeners[listener].config.name;
             info!(listener, principal = principal.as_str(), connections, "closing the connections of a client: {why}");
         }
         withdrawn
@@ -158,12 +159,12 @@ impl Drop for Admission<'_> {
 }
 
 impl Standing {
-    fn of(node: &Node) -> Standing {
-        let listeners = node.security.listeners.iter();
+    fn of(authenticator: &Authenticator) -> Standing {
+        let listeners = authenticator.listeners.iter();
         Standing {
-            users: node.metadata.image().users().clone(),
-            admin: node.config.security.admin.as_ref().map(|(name, _)| name.clone()),
-            reserved_user: node.security.reserved_user.load_full(),
+            users: authenticator.metadata.image().users().clone(),
+            admin: authenticator.config.security.admin.as_ref().map(|(name, _)| name.clone()),
+            reserved_user: authenticator.reserved_user.load_full(),
             trusts: listeners.map(|listener| listener.certificates.as_ref()?.trust()).collect(),
         }
     }

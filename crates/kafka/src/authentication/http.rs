@@ -1,7 +1,6 @@
 //! Authenticates and authorizes HTTP requests. The credentials are those that a listener accepts from Kafka clients.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::config::Config;
@@ -15,12 +14,11 @@ use chronik_state::access::Principal;
 use tokio::time::{Instant, sleep_until};
 use tracing::warn;
 
+use super::Authenticator;
 use super::sasl::REFUSAL_DELAY;
-use super::{check_password, has_users, principal_of_certificate};
 use crate::kafka::audit::Login;
-use crate::kafka::authorizer::{self, Operation, Resource};
-use crate::kafka::log_limiter::{self, Event};
-use crate::node::Node;
+use crate::kafka::authorizer::{Authorizer, Operation, Resource};
+use crate::kafka::log_limiter::Event;
 
 /// The sender of a request, as far as the request shows.
 #[derive(Clone, Debug)]
@@ -55,70 +53,74 @@ pub enum HttpRefusal {
     Forbidden(String),
 }
 
-/// Checks the credentials, then the right to describe the cluster.
-pub(crate) async fn admit(node: &Arc<Node>, client: &HttpClient) -> Result<(), HttpRefusal> {
-    if matches!(client.login, Some(HttpLogin::Basic(..))) && !has_users(node) {
-        return Err(HttpRefusal::Starting);
+impl Authenticator {
+    /// Checks the credentials, then the right to describe the cluster.
+    pub(crate) async fn admit_http(&self, authorizer: &Authorizer, client: &HttpClient) -> Result<(), HttpRefusal> {
+        if matches!(client.login, Some(HttpLogin::Basic(..))) && !self.has_users() {
+            return Err(HttpRefusal::Starting);
+        }
+        let Some(principal) = self.log_in_http(client).await? else { return Err(HttpRefusal::Unauthenticated) };
+        if authorizer.principal_may(&principal, client.peer.ip(), Operation::Describe, Resource::Cluster) {
+            return Ok(());
+        }
+        Err(match self.metadata.is_current() {
+            true => HttpRefusal::Forbidden(principal.as_str().to_owned()),
+            false => HttpRefusal::Starting,
+        })
     }
-    let Some(principal) = log_in(node, client).await? else { return Err(HttpRefusal::Unauthenticated) };
-    if authorizer::principal_may(node, &principal, client.peer.ip(), Operation::Describe, Resource::Cluster) {
-        return Ok(());
+
+    /// Authenticates within the limit on guessing, and reports the result. Returns none for a request without credentials.
+    async fn log_in_http(&self, client: &HttpClient) -> Result<Option<Principal>, HttpRefusal> {
+        let (peer, deadline, guesses) = (client.peer, Instant::now() + REFUSAL_DELAY, &self.http_guesses);
+        let (mechanism, user) = match &client.login {
+            Some(HttpLogin::Basic(user, _)) => ("Basic", Some(&user[..user.floor_char_boundary(128)])),
+            Some(HttpLogin::Bearer(_)) => ("Bearer", None),
+            None => ("certificate", None),
+        };
+        let login = Login { peer, listener: "HTTP", mechanism: Some(mechanism) };
+        let is_allowed = || client.login.is_none() || guesses.lock().allows(peer.ip(), steady_ms());
+        let checked = if is_allowed() { Some(self.authenticate_http(client).await) } else { None };
+        // Requests that were checked meanwhile may have reached the limit. One thread serves HTTP, so no other one comes
+        // between this check and the count.
+        let refusal = match checked.filter(|_| is_allowed()) {
+            Some(Ok(principal)) => {
+                return Ok(principal.inspect(|principal| self.audit.login(&login, principal.as_str())));
+            }
+            Some(Err(why)) => {
+                client.login.iter().for_each(|_| guesses.lock().count_failure(peer.ip(), steady_ms()));
+                self.failed_http_logins.add(1);
+                self.audit.failed_login(&login, user, &why);
+                let log = || warn!(%peer, protocol = "HTTP", user, "authentication failed: {why}");
+                self.log_limiter.count(Event::FailedLogin, log);
+                HttpRefusal::Unauthenticated
+            }
+            None => {
+                self.audit.failed_login(&login, user, &"the address has sent too many wrong credentials");
+                HttpRefusal::TooManyFailures
+            }
+        };
+        sleep_until(deadline).await;
+        Err(refusal)
     }
-    Err(match node.metadata.is_current() {
-        true => HttpRefusal::Forbidden(principal.as_str().to_owned()),
-        false => HttpRefusal::Starting,
-    })
-}
 
-/// Authenticates within the limit on guessing, and reports the result. Returns none for a request without credentials.
-async fn log_in(node: &Arc<Node>, client: &HttpClient) -> Result<Option<Principal>, HttpRefusal> {
-    let (peer, deadline, guesses) = (client.peer, Instant::now() + REFUSAL_DELAY, &node.security.http_guesses);
-    let (mechanism, user) = match &client.login {
-        Some(HttpLogin::Basic(user, _)) => ("Basic", Some(&user[..user.floor_char_boundary(128)])),
-        Some(HttpLogin::Bearer(_)) => ("Bearer", None),
-        None => ("certificate", None),
-    };
-    let login = Login { peer, listener: "HTTP", mechanism: Some(mechanism) };
-    let is_allowed = || client.login.is_none() || guesses.lock().allows(peer.ip(), steady_ms());
-    let checked = if is_allowed() { Some(authenticate(node, client).await) } else { None };
-    // Requests that were checked meanwhile may have reached the limit. One thread serves HTTP, so no other one comes
-    // between this check and the count.
-    let refusal = match checked.filter(|_| is_allowed()) {
-        Some(Ok(principal)) => {
-            return Ok(principal.inspect(|principal| node.audit.login(&login, principal.as_str())));
-        }
-        Some(Err(why)) => {
-            client.login.iter().for_each(|_| guesses.lock().count_failure(peer.ip(), steady_ms()));
-            node.security.failed_http_logins.add(1);
-            node.audit.failed_login(&login, user, &why);
-            let log = || warn!(%peer, protocol = "HTTP", user, "authentication failed: {why}");
-            log_limiter::count(node, Event::FailedLogin, log);
-            HttpRefusal::Unauthenticated
-        }
-        None => {
-            node.audit.failed_login(&login, user, &"the address has sent too many wrong credentials");
-            HttpRefusal::TooManyFailures
-        }
-    };
-    sleep_until(deadline).await;
-    Err(refusal)
-}
-
-/// Returns none for a request without credentials.
-async fn authenticate(node: &Node, client: &HttpClient) -> Result<Option<Principal>, String> {
-    let principal = match (&client.login, &client.certificate) {
-        (None, None) => return Ok(None),
-        _ if !is_accepted_kind(&node.config, client) => Err("no listener accepts credentials of this kind".to_owned()),
-        (Some(HttpLogin::Basic(user, password)), _) => {
-            check_password(node, user, password.clone()).await.map_err(|error| error.to_string())
-        }
-        (Some(HttpLogin::Bearer(token)), _) => {
-            let valid = node.security.check_token(token).await;
-            valid.map(|valid| Principal::user(&valid.user)).map_err(|error| error.to_string())
-        }
-        (None, Some(certificate)) => principal_of_certificate(node, certificate),
-    };
-    principal.map(Some)
+    /// Returns none for a request without credentials.
+    async fn authenticate_http(&self, client: &HttpClient) -> Result<Option<Principal>, String> {
+        let principal = match (&client.login, &client.certificate) {
+            (None, None) => return Ok(None),
+            _ if !is_accepted_kind(&self.config, client) => {
+                Err("no listener accepts credentials of this kind".to_owned())
+            }
+            (Some(HttpLogin::Basic(user, password)), _) => {
+                self.check_password(user, password.clone()).await.map_err(|error| error.to_string())
+            }
+            (Some(HttpLogin::Bearer(token)), _) => {
+                let valid = self.check_token(token).await;
+                valid.map(|valid| Principal::user(&valid.user)).map_err(|error| error.to_string())
+            }
+            (None, Some(certificate)) => self.principal_of_certificate(certificate),
+        };
+        principal.map(Some)
+    }
 }
 
 /// HTTP must not ask for less than the listeners do, which may demand a certificate and a login together.
@@ -144,7 +146,7 @@ mod tests {
     use chronik_security::tls::TlsFiles;
 
     use super::*;
-    use crate::SecurityConfig;
+    use chronik_runtime::config::security::SecurityConfig;
 
     fn config(protocol: Protocol, client_certificates: ClientCertificates) -> Config {
         let files = TlsFiles {

@@ -12,7 +12,7 @@ use chronik_state::access::users::{Credential, MECHANISMS, Users};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::node::Node;
+use super::Authenticator;
 
 /// Passwords that are hashed at one time. Guessing takes no more cores than this from the other clients.
 static HASHING: Semaphore = Semaphore::const_new(2);
@@ -39,61 +39,64 @@ impl Passwords {
     }
 }
 
-/// Tells whether the node has its users. Until then it would refuse all of them, and accept a password from
-/// `sasl.admin_password_file` that a stored one has replaced.
-pub(crate) fn has_users(node: &Node) -> bool {
-    node.metadata.is_current() || node.metadata.image().cluster_id().is_some()
-}
+impl Authenticator {
+    /// Tells whether the node has its users. Until then it would refuse all of them, and accept a password from
+    /// `sasl.admin_password_file` that a stored one has replaced.
+    pub(super) fn has_users(&self) -> bool {
+        self.metadata.is_current() || self.metadata.image().cluster_id().is_some()
+    }
 
-/// Checks a password in clear text against the user's SCRAM credential.
-pub(crate) async fn check_password(node: &Node, user: &str, password: Secret) -> Result<Principal, LoginError> {
-    let turn = HASHING.acquire().await;
-    let image = node.metadata.image();
-    let own = Hash::ALL.into_iter().find(|hash| image.users().credential(user, *hash as i8).is_some());
-    let usual = Hash::ALL.into_iter().find(|hash| image.users().of_mechanism(*hash as i8).next().is_some());
-    let hash = own.or(usual).unwrap_or(Hash::Sha256);
-    let verifier = verifier(node, image.users(), user, hash);
-    let check = move || {
-        let _turn = turn;
-        verifier.accepts(hash, &password)
-    };
-    on_another_thread(check).await.then(|| Principal::user(user)).ok_or(LoginError::Credentials)
-}
-
-/// Returns the stored verifier, else that of the configured administrator, else a decoy. Computes all three for every name.
-pub(super) fn verifier(node: &Node, users: &Users, user: &str, hash: Hash) -> Verifier {
-    let model = users.of_mechanism(hash as i8).next().map(|(_, credential)| of_credential(credential));
-    let key = users.decoy_key().map_or(&node.directory_id[..], |key| &key.0);
-    let decoy = |name| Verifier::decoy(hash, key, name, model.as_ref());
-    let passwords = &node.security.passwords;
-    let admin = passwords.admin.as_ref().and_then(|(name, file)| {
-        let (form, password) = (decoy(name), file.current());
-        let mut cached = passwords.cached[usize::from(hash == Hash::Sha512)].lock();
-        if !Arc::ptr_eq(&cached.0, &password) || !has_same_salt(&cached.1, &form) {
-            cached.1 = Verifier::of_password(hash, &password, &form.salt, form.iterations);
-            cached.0 = password;
+    /// Returns when the node has its users. A new follower accepts connections before its first copy of the metadata.
+    pub(crate) async fn until_users_loaded(&self) {
+        if !self.has_users() {
+            self.metadata.until_current().await;
         }
-        let verifier = cached.1.clone();
-        passwords.of_file(users, user).map(|_| verifier)
-    });
-    users.credential(user, hash as i8).map(of_credential).or(admin).unwrap_or(decoy(user))
-}
+    }
 
-/// Returns the current verifier for the second message of SCRAM. The salt of the configured administrator follows the stored
-/// users, and may have changed since the client got that of `challenged`.
-pub(super) fn verifier_for_proof(
-    node: &Node,
-    users: &Users,
-    user: &str,
-    hash: Hash,
-    challenged: &Verifier,
-) -> Verifier {
-    let current = verifier(node, users, user, hash);
-    match node.security.passwords.of_file(users, user) {
-        Some(password) if !has_same_salt(&current, challenged) => {
-            Verifier::of_password(hash, &password, &challenged.salt, challenged.iterations)
+    /// Checks a password in clear text against the user's SCRAM credential.
+    pub(crate) async fn check_password(&self, user: &str, password: Secret) -> Result<Principal, LoginError> {
+        let turn = HASHING.acquire().await;
+        let image = self.metadata.image();
+        let own = Hash::ALL.into_iter().find(|hash| image.users().credential(user, *hash as i8).is_some());
+        let usual = Hash::ALL.into_iter().find(|hash| image.users().of_mechanism(*hash as i8).next().is_some());
+        let hash = own.or(usual).unwrap_or(Hash::Sha256);
+        let verifier = self.verifier(image.users(), user, hash);
+        let check = move || {
+            let _turn = turn;
+            verifier.accepts(hash, &password)
+        };
+        on_another_thread(check).await.then(|| Principal::user(user)).ok_or(LoginError::Credentials)
+    }
+
+    /// Returns the stored verifier, else that of the configured administrator, else a decoy. Computes all three for every name.
+    pub(super) fn verifier(&self, users: &Users, user: &str, hash: Hash) -> Verifier {
+        let model = users.of_mechanism(hash as i8).next().map(|(_, credential)| of_credential(credential));
+        let key = users.decoy_key().map_or(&self.directory_id[..], |key| &key.0);
+        let decoy = |name| Verifier::decoy(hash, key, name, model.as_ref());
+        let passwords = &self.passwords;
+        let admin = passwords.admin.as_ref().and_then(|(name, file)| {
+            let (form, password) = (decoy(name), file.current());
+            let mut cached = passwords.cached[usize::from(hash == Hash::Sha512)].lock();
+            if !Arc::ptr_eq(&cached.0, &password) || !has_same_salt(&cached.1, &form) {
+                cached.1 = Verifier::of_password(hash, &password, &form.salt, form.iterations);
+                cached.0 = password;
+            }
+            let verifier = cached.1.clone();
+            passwords.of_file(users, user).map(|_| verifier)
+        });
+        users.credential(user, hash as i8).map(of_credential).or(admin).unwrap_or(decoy(user))
+    }
+
+    /// Returns the current verifier for the second message of SCRAM. The salt of the configured administrator follows the stored
+    /// users, and may have changed since the client got that of `challenged`.
+    pub(super) fn verifier_for_proof(&self, users: &Users, user: &str, hash: Hash, challenged: &Verifier) -> Verifier {
+        let current = self.verifier(users, user, hash);
+        match self.passwords.of_file(users, user) {
+            Some(password) if !has_same_salt(&current, challenged) => {
+                Verifier::of_password(hash, &password, &challenged.salt, challenged.iterations)
+            }
+            _ => current,
         }
-        _ => current,
     }
 }
 

@@ -1,7 +1,6 @@
 //! The SASL exchange of one connection, for its first login and for later ones.
 
 use std::fmt::Display;
-use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_runtime::clock::{now_ms, steady_ms};
@@ -11,11 +10,10 @@ use chronik_state::access::Principal;
 use chronik_wire::ErrorCode;
 use tokio::time::{Instant, sleep_until};
 
-use super::{check_password, passwords, report_failure, report_login};
+use super::Authenticator;
 use crate::kafka::context::sasl::{Awaited, Sasl};
 use crate::kafka::context::{Caller, Connection};
 use crate::kafka::errors::Failure;
-use crate::node::Node;
 
 /// A refusal leaves this long after its request, whatever its cause. Kafka's `connection.failed.authentication.delay.ms`.
 pub(super) const REFUSAL_DELAY: Duration = Duration::from_millis(100);
@@ -38,7 +36,7 @@ pub(crate) struct Challenge {
 impl Sasl {
     async fn step(
         &mut self,
-        node: &Node,
+        authenticator: &Authenticator,
         exchange: (Mechanism, Awaited),
         message: &[u8],
     ) -> Result<(String, Step), LoginError> {
@@ -48,26 +46,26 @@ impl Sasl {
             (_, Awaited::Confirmation(error)) => Err(error),
             (_, Awaited::Proof(server, principal, challenged)) => {
                 // The user may have been deleted or changed since the first message.
-                let image = node.metadata.image();
+                let image = authenticator.metadata.image();
                 let verifier =
-                    passwords::verifier_for_proof(node, image.users(), principal.name(), server.hash, &challenged);
+                    authenticator.verifier_for_proof(image.users(), principal.name(), server.hash, &challenged);
                 Ok((server.check(message, &verifier)?, proven(principal)))
             }
             (Mechanism::Scram(hash), Awaited::First) => {
                 let first = ClientFirst::parse(message)?;
                 self.claimed_user = Some(first.user.clone());
-                let verifier = passwords::verifier(node, node.metadata.image().users(), &first.user, hash);
+                let verifier = authenticator.verifier(authenticator.metadata.image().users(), &first.user, hash);
                 let (challenge, server) = first.challenge(hash, &verifier, &scram::new_nonce());
                 Ok((challenge, Step::Continue(Awaited::Proof(server, Principal::user(&first.user), verifier.into()))))
             }
             (Mechanism::Plain, Awaited::First) => {
                 let (user, password) = sasl::parse_plain(message)?;
                 self.claimed_user = Some(user.to_owned());
-                Ok((String::new(), proven(check_password(node, user, password).await?)))
+                Ok((String::new(), proven(authenticator.check_password(user, password).await?)))
             }
             (Mechanism::OauthBearer, Awaited::First) => {
                 let (acting_for, token) = sasl::parse_bearer(message)?;
-                let token = match node.security.check_token(&token).await {
+                let token = match authenticator.check_token(&token).await {
                     Ok(token) => token,
                     Err(error) => return Ok((INVALID_TOKEN.to_owned(), Step::Continue(Awaited::Confirmation(error)))),
                 };
@@ -79,78 +77,80 @@ impl Sasl {
     }
 }
 
-/// Starts an exchange with the named mechanism. After an error the connection ends.
-pub(crate) fn handshake(
-    node: &Arc<Node>,
-    connection: &mut Connection,
-    name: &str,
-    version: i16,
-) -> Result<(), ErrorCode> {
-    let offered = &node.security.listener_of(connection).mechanisms;
-    let sasl = connection.sasl.as_mut().ok_or(ErrorCode::IllegalSaslState)?;
-    let (code, why) = match Mechanism::from_name(name) {
-        _ if version == 0 && sasl.session.is_logged_in() => {
-            (ErrorCode::IllegalSaslState, "a second login needs SaslHandshake version 1".to_owned())
-        }
-        Some(mechanism) if offered.contains(&mechanism) => match sasl.session.begin(mechanism.name()) {
-            Ok(()) => {
-                sasl.mechanism = Some(mechanism);
-                (sasl.exchange, sasl.has_bare_messages) = (Some((mechanism, Awaited::First)), version == 0);
-                return Ok(());
+impl Authenticator {
+    /// Starts an exchange with the named mechanism. After an error the connection ends.
+    pub(crate) fn sasl_handshake(
+        &self,
+        connection: &mut Connection,
+        name: &str,
+        version: i16,
+    ) -> Result<(), ErrorCode> {
+        let offered = &self.listeners.of(connection).mechanisms;
+        let sasl = connection.sasl.as_mut().ok_or(ErrorCode::IllegalSaslState)?;
+        let (code, why) = match Mechanism::from_name(name) {
+            _ if version == 0 && sasl.session.is_logged_in() => {
+                (ErrorCode::IllegalSaslState, "a second login needs SaslHandshake version 1".to_owned())
             }
-            Err(error) => (ErrorCode::IllegalSaslState, error.to_string()),
-        },
-        _ => {
-            let names: Vec<_> = offered.iter().map(|mechanism| mechanism.name()).collect();
-            let (name, names) = (&name[..name.floor_char_boundary(32)], names.join(" or "));
-            let why =
-                format!("the listener does not offer {name:?}. Fix: set `sasl.mechanism` to {names} in the client");
-            (ErrorCode::UnsupportedSaslMechanism, why)
-        }
-    };
-    sasl.session.fail();
-    report_failure(node, connection, None, &why);
-    Err(code)
-}
-
-/// Answers one message of the exchange. After the last one the connection has its principal.
-pub(crate) async fn authenticate(
-    node: &Arc<Node>,
-    connection: &mut Connection,
-    message: &[u8],
-) -> Result<Challenge, Failure> {
-    let illegal = |text: &str| Failure { code: ErrorCode::IllegalSaslState, message: Some(text.to_owned()) };
-    let sasl = connection.sasl.as_mut().ok_or_else(|| illegal("This listener has no authentication."))?;
-    let (mechanism, awaited) = sasl.exchange.take().ok_or_else(|| illegal("A login starts with SaslHandshake."))?;
-    let deadline = Instant::now() + REFUSAL_DELAY;
-    let (why, text) = match sasl.step(node, (mechanism, awaited), message).await {
-        Ok((message, Step::Continue(awaited))) => {
-            let error = if let Awaited::Confirmation(error) = awaited { Some(error) } else { None };
-            sasl.exchange = Some((mechanism, awaited));
-            // Some clients close the connection instead of confirming.
-            error.inspect(|error| report_failure(node, connection, None, error));
-            return Ok(Challenge { message, session_lifetime_ms: None });
-        }
-        Ok((message, Step::Proven { principal, expiry_unix_ms })) => {
-            let session_max_ms = node.config.security.session_max_ms.map(u64::cast_signed);
-            let limits_ms = [session_max_ms, expiry_unix_ms.map(|expiry_ms| expiry_ms - now_ms())];
-            match sasl.session.complete(&principal, limits_ms, steady_ms()) {
-                Ok(session_lifetime_ms) => {
-                    connection.caller = Caller::Client(principal);
-                    report_login(node, connection, mechanism.name());
-                    return Ok(Challenge { message, session_lifetime_ms });
+            Some(mechanism) if offered.contains(&mechanism) => match sasl.session.begin(mechanism.name()) {
+                Ok(()) => {
+                    sasl.mechanism = Some(mechanism);
+                    (sasl.exchange, sasl.has_bare_messages) = (Some((mechanism, Awaited::First)), version == 0);
+                    return Ok(());
                 }
-                Err(error) => (Some(error.to_string()), failed(&error)),
+                Err(error) => (ErrorCode::IllegalSaslState, error.to_string()),
+            },
+            _ => {
+                let names: Vec<_> = offered.iter().map(|mechanism| mechanism.name()).collect();
+                let (name, names) = (&name[..name.floor_char_boundary(32)], names.join(" or "));
+                let why =
+                    format!("the listener does not offer {name:?}. Fix: set `sasl.mechanism` to {names} in the client");
+                (ErrorCode::UnsupportedSaslMechanism, why)
             }
-        }
-        Err(LoginError::Token(_)) => (None, INVALID_TOKEN.to_owned()),
-        Err(error) => (Some(format!("{error} ({})", mechanism.name())), refusal(mechanism, error)),
-    };
-    sasl.session.fail();
-    let user = sasl.claimed_user.take();
-    why.inspect(|why| report_failure(node, connection, user.as_deref(), why));
-    sleep_until(deadline).await;
-    Err(Failure { code: ErrorCode::SaslAuthenticationFailed, message: Some(text) })
+        };
+        sasl.session.fail();
+        self.report_failure(connection, None, &why);
+        Err(code)
+    }
+
+    /// Answers one message of the exchange. After the last one the connection has its principal.
+    pub(crate) async fn sasl_authenticate(
+        &self,
+        connection: &mut Connection,
+        message: &[u8],
+    ) -> Result<Challenge, Failure> {
+        let illegal = |text: &str| Failure { code: ErrorCode::IllegalSaslState, message: Some(text.to_owned()) };
+        let sasl = connection.sasl.as_mut().ok_or_else(|| illegal("This listener has no authentication."))?;
+        let (mechanism, awaited) = sasl.exchange.take().ok_or_else(|| illegal("A login starts with SaslHandshake."))?;
+        let deadline = Instant::now() + REFUSAL_DELAY;
+        let (why, text) = match sasl.step(self, (mechanism, awaited), message).await {
+            Ok((message, Step::Continue(awaited))) => {
+                let error = if let Awaited::Confirmation(error) = awaited { Some(error) } else { None };
+                sasl.exchange = Some((mechanism, awaited));
+                // Some clients close the connection instead of confirming.
+                error.inspect(|error| self.report_failure(connection, None, error));
+                return Ok(Challenge { message, session_lifetime_ms: None });
+            }
+            Ok((message, Step::Proven { principal, expiry_unix_ms })) => {
+                let session_max_ms = self.config.security.session_max_ms.map(u64::cast_signed);
+                let limits_ms = [session_max_ms, expiry_unix_ms.map(|expiry_ms| expiry_ms - now_ms())];
+                match sasl.session.complete(&principal, limits_ms, steady_ms()) {
+                    Ok(session_lifetime_ms) => {
+                        connection.caller = Caller::Client(principal);
+                        self.report_login(connection, mechanism.name());
+                        return Ok(Challenge { message, session_lifetime_ms });
+                    }
+                    Err(error) => (Some(error.to_string()), failed(&error)),
+                }
+            }
+            Err(LoginError::Token(_)) => (None, INVALID_TOKEN.to_owned()),
+            Err(error) => (Some(format!("{error} ({})", mechanism.name())), refusal(mechanism, error)),
+        };
+        sasl.session.fail();
+        let user = sasl.claimed_user.take();
+        why.inspect(|why| self.report_failure(connection, user.as_deref(), why));
+        sleep_until(deadline).await;
+        Err(Failure { code: ErrorCode::SaslAuthenticationFailed, message: Some(text) })
+    }
 }
 
 /// Wrong credentials get Kafka's texts, which applications match.

@@ -8,7 +8,7 @@ use chronik_state::access::acl::{Client, Operation, Resource, ResourceType, Verd
 use parking_lot::Mutex;
 use tracing::warn;
 
-use crate::node::Node;
+use super::Authorizer;
 
 /// Clients choose the resource names, so the number of kinds needs a limit.
 const KINDS_MAX: usize = 10_000;
@@ -19,7 +19,7 @@ const SUPPRESSION_MS: i64 = 3_600_000;
 
 /// The denials on one node.
 #[derive(Default)]
-pub(crate) struct Denials {
+pub(super) struct Denials {
     hasher: RandomState,
     counts: Mutex<BTreeMap<ResourceType, u64>>,
     logged: Mutex<Logged>,
@@ -51,16 +51,16 @@ enum Line {
 }
 
 impl Denials {
-    pub(crate) fn count(&self, resource_type: ResourceType) -> u64 {
+    pub(super) fn count(&self, resource_type: ResourceType) -> u64 {
         self.counts.lock().get(&resource_type).copied().unwrap_or(0)
     }
 }
 
 impl Denial<'_> {
-    pub(super) fn report(&self, node: &Node) {
-        let (Denials { hasher, counts, logged }, principal) = (&node.denials, self.client.principal);
+    pub(super) fn report(&self, authorizer: &Authorizer) {
+        let (Denials { hasher, counts, logged }, principal) = (&authorizer.denials, self.client.principal);
         *counts.lock().entry(self.resource.resource_type()).or_default() += 1;
-        let fingerprint = node.live.load().acl.fingerprint(node.metadata.borrow_image().acls());
+        let fingerprint = authorizer.live.load().acl.fingerprint(authorizer.metadata.borrow_image().acls());
         let kind = hasher.hash_one((principal, self.operation, self.resource));
         let line = logged.lock().note(fingerprint, hasher.hash_one(principal), kind, steady_ms());
         match line {

@@ -12,7 +12,7 @@ use chronik_wire::{ApiKey, FrameError};
 
 use crate::controller::client::is_for_leader;
 use crate::kafka::api::table;
-use crate::kafka::authorizer;
+use crate::kafka::authorizer::Resource;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::net::reactor::Reactor;
 use crate::kafka::request::Rule;
@@ -70,11 +70,11 @@ pub(crate) async fn serve_here(
     let request = Request::new(reactor, connection, inner);
     tracing::trace!(api = ?api_key, version = api_version, client = request.client_id(), "request");
     if !matches!(api.rule, Rule::Open) {
-        authorizer::until_current(request.node(), request.connection).await?;
+        request.node().authorizer.until_current(request.connection).await?;
     }
     request.begin_audit();
     if let Rule::Cluster { operation, denied } = api.rule
-        && !authorizer::may(request.node(), request.connection, operation, authorizer::Resource::Cluster)
+        && !request.node().authorizer.may(request.connection, operation, Resource::Cluster)
     {
         return denied(&request);
     }

@@ -12,7 +12,6 @@ use super::{Reply, serve_here};
 use crate::controller::handlers::RequestHandler;
 use crate::controller::messages::Origin;
 use crate::kafka::net::reactor::Reactor;
-use crate::kafka::authorizer;
 use crate::kafka::context::{Caller, Connection};
 use crate::node::Node;
 
@@ -34,7 +33,7 @@ pub(crate) fn origin_of(node: &Node, connection: &Connection) -> Origin {
         is_node: false,
         user: Some(principal.name().to_owned()),
         address: connection.peer.to_string(),
-        enforces_acls: authorizer::is_enforced(node) && !authorizer::is_super_user(node, principal),
+        enforces_acls: node.authorizer.is_enforced() && !node.authorizer.is_super_user(principal),
         allow_everyone_if_no_acl_found: node.live.load().acl.allow_everyone_if_no_acl_found,
     }
 }

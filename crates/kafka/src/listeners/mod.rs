@@ -2,14 +2,22 @@
 
 pub(crate) mod pending;
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
 use chronik_runtime::config::security::ListenerConfig;
+use chronik_runtime::config::{Advertise, Config};
 use chronik_runtime::metrics::Counter;
+use chronik_security::FileError;
 use chronik_security::sasl::Mechanism;
 use chronik_security::tls::Certificates;
+
+use crate::kafka::context::Connection;
+
+/// The listeners for clients, in the order of [`Config::listeners`].
+pub(crate) struct ClientListeners(Vec<Listener>);
 
 /// A listener of a running node.
 pub(crate) struct Listener {
@@ -26,6 +34,52 @@ pub(crate) struct Listener {
 
 /// Counts a connection of a listener while it lives.
 pub(crate) struct Counted<'a>(&'a Listener);
+
+impl ClientListeners {
+    /// Reads the TLS files. It binds no port.
+    pub(crate) fn new(config: &Config) -> Result<Self, FileError> {
+        let listener = |listener: ListenerConfig| {
+            let files = listener.protocol.has_tls().then(|| listener.tls.as_ref().expect("a TLS listener has files"));
+            Ok(Listener {
+                certificates: files
+                    .map(|files| Certificates::watch(files, listener.client_certificates))
+                    .transpose()?,
+                mechanisms: config.security.mechanisms_of(listener.protocol),
+                config: listener,
+                connections: AtomicUsize::new(0),
+                accepted: Default::default(),
+                pending: pending::PendingLogins::default(),
+                logins: Counter::default(),
+                failed_logins: Counter::default(),
+            })
+        };
+        config.listeners().into_iter().map(listener).collect::<Result<_, FileError>>().map(ClientListeners)
+    }
+
+    /// Returns the listener that has accepted `connection`.
+    pub(crate) fn of(&self, connection: &Connection) -> &Listener {
+        &self.0[connection.listener]
+    }
+
+    /// Returns the host and port of this node that the client on `connection` gets in its metadata.
+    pub(crate) fn advertised(&self, connection: &Connection) -> (String, u16) {
+        match &self.of(connection).config.advertise {
+            Advertise::Fixed { host, port } => (host.clone(), *port),
+            Advertise::FollowConnection => {
+                let name = connection.server_name.as_deref().map(str::to_owned);
+                (name.unwrap_or_else(|| connection.local.ip().to_canonical().to_string()), connection.local.port())
+            }
+        }
+    }
+}
+
+impl Deref for ClientListeners {
+    type Target = [Listener];
+
+    fn deref(&self) -> &[Listener] {
+        &self.0
+    }
+}
 
 impl Listener {
     /// Returns none at the listener's limit.

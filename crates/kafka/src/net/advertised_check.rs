@@ -18,10 +18,10 @@ const SLOTS: usize = 256;
 /// Whoever leaves earlier only wanted to know.
 const STAYS: Duration = Duration::from_secs(5);
 
-/// Who is there, by where they come from.
-pub(crate) struct Guests {
+/// Tracks, by address, whether clients do more than read the metadata.
+pub(crate) struct ClientTracker {
     began: Instant,
-    /// None where nobody can be lost.
+    /// Empty where the advertised address cannot be wrong, or the node cannot tell.
     slots: Box<[Slot]>,
     pub(crate) dangling: Counter,
 }
@@ -34,36 +34,36 @@ struct Slot {
     worked_ms: AtomicU64,
 }
 
-/// A connection, as long as it lasts.
-pub(crate) struct Visit<'a> {
-    guests: &'a Guests,
+/// The activity of one connection. Dropping it records the end of the connection.
+pub(crate) struct ConnectionUse<'a> {
+    tracker: &'a ClientTracker,
     slot: Option<&'a Slot>,
     came: Instant,
-    errand: Errand,
+    activity: Activity,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Errand {
+enum Activity {
     Unknown,
-    AsksTheWay,
+    ReadsMetadata,
     Works,
 }
 
-impl Guests {
+impl ClientTracker {
     pub(crate) fn new(config: &Config) -> Self {
         let may_be_lost = config.cluster.is_none() && matches!(config.advertise, Advertise::Fixed { .. });
         let slots = (0..if may_be_lost { SLOTS } else { 0 }).map(|_| Slot::default()).collect();
-        Guests { began: Instant::now(), slots, dangling: Counter::default() }
+        ClientTracker { began: Instant::now(), slots, dangling: Counter::default() }
     }
 
-    pub(crate) fn visit(&self, from: IpAddr) -> Visit<'_> {
+    pub(crate) fn track(&self, from: IpAddr) -> ConnectionUse<'_> {
         let mixed = match from.to_canonical() {
             IpAddr::V4(ip) => u64::from(ip.to_bits()),
             IpAddr::V6(ip) => (ip.to_bits() >> 64) as u64 ^ ip.to_bits() as u64,
         };
         let index = mixed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         let slot = (!self.slots.is_empty()).then(|| &self.slots[index as usize % self.slots.len()]);
-        Visit { guests: self, slot, came: Instant::now(), errand: Errand::Unknown }
+        ConnectionUse { tracker: self, slot, came: Instant::now(), activity: Activity::Unknown }
     }
 
     fn ms(&self, at: Instant) -> u64 {
@@ -71,19 +71,19 @@ impl Guests {
     }
 }
 
-impl Visit<'_> {
-    /// The client asks for this.
-    pub(crate) fn asks(&mut self, api_key: ApiKey) {
+impl ConnectionUse<'_> {
+    /// Records a request of the client.
+    pub(crate) fn on_request(&mut self, api_key: ApiKey) {
         use ApiKey::{ApiVersions, DescribeCluster, FindCoordinator, GetTelemetrySubscriptions, InitProducerId, Metadata};
-        if self.errand == Errand::Works {
+        if self.activity == Activity::Works {
             return;
         }
         match (api_key, self.slot) {
             // Any broker will do for these: they come before a client goes where it is told.
             (ApiVersions | InitProducerId | GetTelemetrySubscriptions, _) => {}
-            (Metadata | DescribeCluster | FindCoordinator, _) => self.errand = Errand::AsksTheWay,
+            (Metadata | DescribeCluster | FindCoordinator, _) => self.activity = Activity::ReadsMetadata,
             (_, slot) => {
-                self.errand = Errand::Works;
+                self.activity = Activity::Works;
                 if let Some(slot) = slot {
                     slot.working.fetch_add(1, Relaxed);
                 }
@@ -92,22 +92,22 @@ impl Visit<'_> {
     }
 
     fn is_dangling(&self, slot: &Slot, now: Instant) -> bool {
-        let nobody_works = slot.working.load(Relaxed) == 0 && slot.worked_ms.load(Relaxed) < self.guests.ms(self.came).max(1);
-        self.errand == Errand::AsksTheWay && now.saturating_duration_since(self.came) >= STAYS && nobody_works
+        let nobody_works = slot.working.load(Relaxed) == 0 && slot.worked_ms.load(Relaxed) < self.tracker.ms(self.came).max(1);
+        self.activity == Activity::ReadsMetadata && now.saturating_duration_since(self.came) >= STAYS && nobody_works
     }
 
     fn end(&self, now: Instant) {
         let Some(slot) = self.slot else { return };
-        if self.errand == Errand::Works {
-            slot.worked_ms.fetch_max(self.guests.ms(now).max(1), Relaxed);
+        if self.activity == Activity::Works {
+            slot.worked_ms.fetch_max(self.tracker.ms(now).max(1), Relaxed);
             slot.working.fetch_sub(1, Relaxed);
         } else if self.is_dangling(slot, now) {
-            self.guests.dangling.add(1);
+            self.tracker.dangling.add(1);
         }
     }
 }
 
-impl Drop for Visit<'_> {
+impl Drop for ConnectionUse<'_> {
     fn drop(&mut self) {
         self.end(Instant::now());
     }
@@ -117,8 +117,8 @@ impl Drop for Visit<'_> {
 mod tests {
     use super::*;
 
-    fn guests(advertise: Advertise) -> Guests {
-        Guests::new(&Config { advertise, ..Config::default() })
+    fn tracker(advertise: Advertise) -> ClientTracker {
+        ClientTracker::new(&Config { advertise, ..Config::default() })
     }
 
     fn fixed() -> Advertise {
@@ -126,35 +126,35 @@ mod tests {
     }
 
     /// A connection that has lasted for so long, and ends.
-    fn visit(guests: &Guests, last: u8, asked: &[ApiKey], lasted: Duration) {
-        let mut visit = guests.visit(IpAddr::from([10, 0, 0, last]));
-        asked.iter().for_each(|api| visit.asks(*api));
+    fn visit(tracker: &ClientTracker, last: u8, asked: &[ApiKey], lasted: Duration) {
+        let mut visit = tracker.track(IpAddr::from([10, 0, 0, last]));
+        asked.iter().for_each(|api| visit.on_request(*api));
         visit.end(Instant::now() + lasted);
         visit.slot = None;
     }
 
     #[test]
     fn who_asks_the_way_and_is_not_seen_again_dangles() {
-        let guests = guests(fixed());
+        let tracker = tracker(fixed());
         let way = [ApiKey::ApiVersions, ApiKey::Metadata];
-        visit(&guests, 1, &way, STAYS);
-        assert_eq!(guests.dangling.value(), 1);
-        visit(&guests, 1, &way, STAYS / 2);
-        visit(&guests, 1, &[ApiKey::ApiVersions], STAYS);
-        assert_eq!(guests.dangling.value(), 1, "a look is no more than that");
-        let mut working = guests.visit(IpAddr::from([10, 0, 0, 1]));
-        working.asks(ApiKey::Fetch);
-        visit(&guests, 1, &way, STAYS);
-        assert_eq!(guests.dangling.value(), 1, "it has come where it was told");
-        visit(&guests, 2, &way, STAYS);
-        assert_eq!(guests.dangling.value(), 2, "another has not");
+        visit(&tracker, 1, &way, STAYS);
+        assert_eq!(tracker.dangling.value(), 1);
+        visit(&tracker, 1, &way, STAYS / 2);
+        visit(&tracker, 1, &[ApiKey::ApiVersions], STAYS);
+        assert_eq!(tracker.dangling.value(), 1, "a look is no more than that");
+        let mut working = tracker.track(IpAddr::from([10, 0, 0, 1]));
+        working.on_request(ApiKey::Fetch);
+        visit(&tracker, 1, &way, STAYS);
+        assert_eq!(tracker.dangling.value(), 1, "it has come where it was told");
+        visit(&tracker, 2, &way, STAYS);
+        assert_eq!(tracker.dangling.value(), 2, "another has not");
         drop(working);
     }
 
     #[test]
     fn who_is_told_where_it_is_cannot_be_lost() {
-        let guests = guests(Advertise::FollowConnection);
-        visit(&guests, 1, &[ApiKey::Metadata], STAYS);
-        assert_eq!((guests.dangling.value(), guests.slots.len()), (0, 0));
+        let tracker = tracker(Advertise::FollowConnection);
+        visit(&tracker, 1, &[ApiKey::Metadata], STAYS);
+        assert_eq!((tracker.dangling.value(), tracker.slots.len()), (0, 0));
     }
 }

@@ -26,23 +26,24 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use super::buffer::{BUFFER_BYTES, Front, ReadBuffer};
+use super::buffer::{BUFFER_BYTES, BufferPool, Front, ReadBuffer};
 use super::examiner;
 use super::login::Login;
 use super::memory::Share;
 use super::output::Output;
-use super::reactor::{Accepted, Reactor};
+use super::processor::{Accepted, Processor};
+use super::reactor::Reactor;
+use super::server::SocketServer;
 use super::tls::{self, NonBlocking};
 use crate::kafka::api::committing::Committing;
 use crate::kafka::api::produce::{self, Begun, Produced};
 use crate::kafka::errors::BadRequest;
-use crate::kafka::log_limiter::{self, Event};
-use crate::kafka::net::advertised_check::Visit;
+use crate::kafka::log_limiter::Event;
+use crate::kafka::net::advertised_check::ConnectionUse;
 use crate::kafka::quota::connections::AddressPermit;
 use crate::kafka::reply::{Reply, Run};
 use crate::kafka::sockets::Listed;
 use crate::kafka::{authentication, context, dispatch, quota};
-use crate::node::Node;
 use crate::replica::partition::Waiter;
 
 /// Produce requests that one connection may have waiting for their sync.
@@ -86,7 +87,7 @@ pub(crate) enum Closed {
     #[error("the node is stopping")]
     NodeStops,
     #[error("no metadata leader answers this node, and the client should use another node")]
-    SentAway,
+    NodeIsolated,
     #[error("the frame length {length} is not between 0 and {limit}, the maximum for this type of request")]
     FrameLength { length: i32, limit: usize },
     #[error("the client started a TLS handshake")]
@@ -118,37 +119,39 @@ impl Closed {
 }
 
 /// Serves a connection to its end.
-pub(crate) async fn serve(reactor: Rc<Reactor>, accepted: Accepted) {
+pub(crate) async fn serve(processor: &Processor, accepted: Accepted) {
     let peer = accepted.peer;
-    let node = Arc::clone(&reactor.node);
-    let listener = &node.security.listeners[accepted.listener];
-    let limit = node.dynamic.connections_max_of(&listener.config);
+    let server = &*processor.server;
+    let listener = &server.listeners[accepted.listener];
+    let limit = server.dynamic.connections_max_of(&listener.config);
     let Some(_counted) = listener.count_connection(limit) else {
-        return log_limiter::count(&node, Event::Refused, || {
+        return server.log_limiter.count(Event::Refused, || {
             let listener = &listener.config.name;
             warn!(%peer, listener, limit, "connection refused: the limit of connections is reached");
         });
     };
-    let closed = match Connection::new(reactor, &node, accepted) {
-        Ok(mut connection) => Rc::clone(&connection.context.throttle).measure(|| node.quotas.limits_clients(), pin!(connection.run())).await,
+    let closed = match Connection::new(processor, accepted) {
+        Ok(mut connection) => Rc::clone(&connection.context.throttle).measure(|| server.quotas.limits_clients(), pin!(connection.run())).await,
         Err(error) => Closed::Io(error),
     };
     match closed {
-        Closed::ByClient | Closed::Idle | Closed::NotReading | Closed::NodeStops | Closed::SentAway | Closed::Tls | Closed::Io(_) => debug!(%peer, reason = %closed, "connection ended"),
+        Closed::ByClient | Closed::Idle | Closed::NotReading | Closed::NodeStops | Closed::NodeIsolated | Closed::Tls | Closed::Io(_) => debug!(%peer, reason = %closed, "connection ended"),
         Closed::Unauthenticated(_) | Closed::Session(_) | Closed::LoginRefused => {}
         _ => info!(%peer, reason = %closed, "connection closed"),
     }
 }
 
 struct Connection<'a> {
-    reactor: Rc<Reactor>,
+    server: &'a SocketServer,
+    reactor: &'a Rc<Reactor>,
+    buffers: &'a BufferPool,
     /// Before the socket, which must not be closed while it is listed.
     _listed: Listed<'a>,
     _permit: Option<AddressPermit>,
     stream: TcpStream,
     tls: Option<Box<TlsSession>>,
     context: context::Connection,
-    visit: Visit<'a>,
+    usage: ConnectionUse<'a>,
     buffer: Option<ReadBuffer>,
     share: Share<'a>,
     output: Output,
@@ -167,8 +170,8 @@ struct Connection<'a> {
     stopping: tokio::sync::watch::Receiver<bool>,
     /// When the stopping node waits for this peer no longer; set once it stops.
     stop_deadline: Option<Instant>,
-    /// How often the node had sent its clients away when this one came.
-    dismissals: u32,
+    /// [`SocketServer::disconnect_epoch`] when the client connected.
+    disconnect_epoch: u32,
     idle_max: Duration,
     /// Since when it has its thread.
     turn_began: Instant,
@@ -207,36 +210,39 @@ enum Blocked {
 }
 
 impl<'a> Connection<'a> {
-    fn new(reactor: Rc<Reactor>, node: &'a Node, accepted: Accepted) -> io::Result<Self> {
+    fn new(processor: &'a Processor, accepted: Accepted) -> io::Result<Self> {
+        let Processor { server, reactor, buffers, .. } = processor;
         let stream = TcpStream::from_std(accepted.stream)?;
         let mut context = context::Connection::new(accepted.peer, accepted.local);
         context.listener = accepted.listener;
         Ok(Connection {
             context,
-            _listed: node.sockets.list(&stream),
+            _listed: server.sockets.list(&stream),
             _permit: accepted.permit,
-            visit: node.guests.visit(accepted.peer.ip()),
+            usage: server.clients.track(accepted.peer.ip()),
             stream,
             tls: None,
             buffer: None,
-            share: Share::none(&node.request_memory),
+            share: Share::none(&server.request_memory),
             output: Output::default(),
-            serving_share: Share::none(&node.request_memory),
-            output_share: Share::none(&node.request_memory),
+            serving_share: Share::none(&server.request_memory),
+            output_share: Share::none(&server.request_memory),
             parked_bytes: BytesMut::new(),
             parked: VecDeque::new(),
             begun: None,
             released: Rc::new(Notify::new()),
             committed: None,
-            stopping: node.shutdown.stopping(),
+            stopping: server.shutdown.stopping(),
             stop_deadline: None,
             turn_began: Instant::now(),
             now: Instant::now(),
             turn_bytes: 0,
             last_read_bytes: 0,
-            dismissals: node.dismissals(),
-            idle_max: node.settings.connection_idle_max,
+            disconnect_epoch: server.disconnect_epoch(),
+            idle_max: server.settings.connection_idle_max,
+            server,
             reactor,
+            buffers,
         })
     }
 
@@ -250,7 +256,7 @@ impl<'a> Connection<'a> {
             let _ = self.answer_what_was_taken().await;
         }
         if matches!(closed, Closed::Unauthenticated(_) | Closed::Session(_)) {
-            authentication::report_failure(&self.reactor.node, &self.context, None, &closed);
+            self.server.authenticator.report_failure(&self.context, None, &closed);
         }
         if let Some(tls) = &mut self.tls {
             tls.close(&mut NonBlocking(&self.stream));
@@ -261,7 +267,7 @@ impl<'a> Connection<'a> {
     }
 
     fn protocol(&self) -> Protocol {
-        self.reactor.node.security.listener_of(&self.context).config.protocol
+        self.server.listeners.of(&self.context).config.protocol
     }
 
     /// What came before the request that ends the connection was served, and its client is to know.
@@ -272,7 +278,7 @@ impl<'a> Connection<'a> {
 
     /// Closes without an answer, as Kafka does. After an alert a Java client would report failed authentication, and not retry.
     async fn refuse_tls(&mut self) {
-        log_limiter::count(&self.reactor.node, Event::Tls, || {
+        self.server.log_limiter.count(Event::Tls, || {
             warn!(peer = %self.context.peer,
                 "this looks like TLS, but this port does not support TLS. Fix: set `security.protocol={}` in the client", self.protocol().name());
         });
@@ -293,11 +299,10 @@ impl<'a> Connection<'a> {
     }
 
     async fn run_until_closed(&mut self) -> Result<std::convert::Infallible, Closed> {
-        let (node, _admission);
+        let _admission;
         if self.protocol() != Protocol::Plaintext {
-            node = Arc::clone(&self.reactor.node);
-            let login = Login { reactor: &self.reactor, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
-            _admission = Box::pin(login.run(&node)).await?;
+            let login = Login { server: self.server, reactor: self.reactor, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
+            _admission = Box::pin(login.run()).await?;
         }
         loop {
             let frame_bytes = match self.serve_buffered().await? {
@@ -315,10 +320,10 @@ impl<'a> Connection<'a> {
                     continue;
                 }
             };
-            if self.dismissals != self.reactor.node.dismissals() {
+            if self.disconnect_epoch != self.server.disconnect_epoch() {
                 self.answer_what_was_taken().await?;
                 self.hang_up().await;
-                return Err(Closed::SentAway);
+                return Err(Closed::NodeIsolated);
             }
             if self.is_streaming() && self.read_again(frame_bytes).await? {
                 continue;
@@ -349,7 +354,7 @@ impl<'a> Connection<'a> {
     fn give_back_if_empty(&mut self) {
         if self.buffer.as_ref().is_some_and(ReadBuffer::is_empty) {
             let buffer = self.buffer.take().expect("just seen");
-            self.reactor.buffers.give_back(buffer);
+            self.buffers.give_back(buffer);
             self.share.try_resize(0);
         }
     }
@@ -361,7 +366,7 @@ impl<'a> Connection<'a> {
         if self.context.throttle.is_muted(self.now) && !buffer.is_empty() {
             return Ok(Step::Blocked(Blocked::Muted));
         }
-        let limit = frame_limit(buffer, self.reactor.node.settings.request_bytes_max);
+        let limit = frame_limit(buffer, self.server.settings.request_bytes_max);
         let length = match buffer.front(limit) {
             Front::Frame(length) => length,
             Front::Partial { frame_bytes } => return Ok(Step::Blocked(Blocked::Bytes { frame_bytes })),
@@ -379,11 +384,11 @@ impl<'a> Connection<'a> {
             let body = Bytes::copy_from_slice(frame);
             buffer.consume(length);
             let (api_key, taken) = (api_key(&body), self.now);
-            api_key.into_iter().for_each(|api_key| self.visit.asks(api_key));
-            let charged = quota::requests::header(&self.reactor.node, &body);
+            api_key.into_iter().for_each(|api_key| self.usage.on_request(api_key));
+            let charged = self.server.quotas.header_to_charge(&body);
             let mut reply = self.serve(body).await;
             if let Some(header) = charged {
-                reply = reply.map(|reply| quota::requests::charge(&self.reactor.node, &self.context, &header, reply));
+                reply = reply.map(|reply| self.server.quotas.charge(&self.context, &header, reply));
             }
             self.now = Instant::now();
             self.count(api_key, outcome(&self.context, &reply), taken);
@@ -402,11 +407,11 @@ impl<'a> Connection<'a> {
         }
         let begun = self.begun.take();
         if begun.is_none() {
-            self.visit.asks(ApiKey::Produce);
+            self.usage.on_request(ApiKey::Produce);
         }
         let taken = begun.as_ref().map_or(self.now, |begun| begun.since);
         let before = self.parked_bytes.len();
-        let produced = produce::serve(&self.reactor, &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, begun).await;
+        let produced = produce::serve(self.reactor, &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, begun).await;
         let outcome = outcome(&self.context, &produced);
         match produced {
             Ok(Produced::TakesLong(begun)) => {
@@ -485,12 +490,12 @@ impl<'a> Connection<'a> {
         }
         self.take_memory_to_serve(&body).await?;
         let gone = self.context.gone();
-        let mut serving = pin!(dispatch::serve(&self.reactor, &mut self.context, body));
+        let mut serving = pin!(dispatch::serve(self.reactor, &mut self.context, body));
         if let Poll::Ready(reply) = std::future::poll_fn(|context| Poll::Ready(serving.as_mut().poll(context))).await {
             return Ok(reply?);
         }
         if let Some(buffer) = &mut self.buffer {
-            self.reactor.buffers.shrink(buffer);
+            self.buffers.shrink(buffer);
             self.share.try_resize(buffer.capacity());
         }
         tokio::select! {
@@ -576,9 +581,9 @@ impl<'a> Connection<'a> {
     async fn wait_for_room(&mut self, bytes: usize) -> Result<(), Closed> {
         self.wait_for_release().await?;
         self.settle().await?;
-        let node = Arc::clone(&self.reactor.node);
+        let server = self.server;
         tokio::select! {
-            () = node.commit.wait_for_room(bytes) => Ok(()),
+            () = server.commit.wait_for_room(bytes) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
         }
     }
@@ -596,7 +601,7 @@ impl<'a> Connection<'a> {
         };
         tokio::select! {
             closed = watching => Err(closed),
-            () = self.reactor.node.quotas.unmuted(&self.context.throttle) => Ok(()),
+            () = self.server.quotas.unmuted(&self.context.throttle) => Ok(()),
             _ = self.stopping.wait_for(|stopping| *stopping) => Err(Closed::NodeStops),
             () = tokio::time::sleep(self.idle_max) => Err(Closed::Idle),
             () = wanted_back(&self.share, self.now) => Err(Closed::Standstill),
@@ -713,7 +718,7 @@ impl<'a> Connection<'a> {
     /// Before it waits for its peer, or for the disk: gives back what memory it does not need, and counts the rest.
     async fn settle(&mut self) -> Result<(), Closed> {
         let Some(buffer) = &mut self.buffer else { return Ok(()) };
-        self.reactor.buffers.shrink(buffer);
+        self.buffers.shrink(buffer);
         let capacity = buffer.capacity();
         self.take_memory(capacity).await
     }
@@ -778,8 +783,8 @@ impl<'a> Connection<'a> {
         if self.buffer.as_ref().is_some_and(|buffer| buffer.is_full() && buffer.capacity() >= BUFFER_BYTES) {
             self.make_room(frame_bytes).await?;
         }
-        let buffer = self.buffer.get_or_insert_with(|| self.reactor.buffers.take());
-        self.reactor.buffers.unshrink(buffer);
+        let buffer = self.buffer.get_or_insert_with(|| self.buffers.take());
+        self.buffers.unshrink(buffer);
         Ok(())
     }
 
@@ -813,7 +818,7 @@ impl<'a> Connection<'a> {
             _ if body.len() <= COUNTED_BYTES_MIN => 0,
             _ => body.len() * DECODED_BYTES_PER_BYTE,
         };
-        let bytes = bytes.min(self.reactor.node.request_memory.limit() / 2);
+        let bytes = bytes.min(self.server.request_memory.limit() / 2);
         self.take(|connection| &mut connection.serving_share, bytes).await
     }
 
@@ -827,13 +832,13 @@ impl<'a> Connection<'a> {
             return Ok(());
         }
         let deadline = Instant::now() + MEMORY_WAIT;
-        let node = Arc::clone(&self.reactor.node);
-        let _need = node.request_memory.needs(bytes - share(self).bytes());
+        let server = self.server;
+        let _need = server.request_memory.needs(bytes - share(self).bytes());
         while !share(self).try_resize(bytes) {
             if Instant::now() > deadline {
                 return Err(Closed::NoMemory);
             }
-            node.request_memory.ask_for_room();
+            server.request_memory.ask_for_room();
             let stops = tokio::select! {
                 () = tokio::time::sleep(MEMORY_POLL) => false,
                 _ = self.stopping.wait_for(|stopping| *stopping) => true,

@@ -10,11 +10,11 @@ use socket2::SockRef;
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{debug, warn};
 
-use super::reactor::Accepted;
+use super::processor::Accepted;
+use super::server::SocketServer;
 use super::spare::Spare;
-use crate::kafka::log_limiter::{self, Event};
-use crate::kafka::quota::connections::{AddressPermit, pace};
-use crate::node::Node;
+use crate::kafka::log_limiter::Event;
+use crate::kafka::quota::connections::AddressPermit;
 
 /// How long accepting rests after the process ran out of descriptors.
 const ACCEPT_PAUSE_MS: u64 = 100;
@@ -25,69 +25,71 @@ const TELL_AGAIN: Duration = Duration::from_secs(60);
 /// client reads it: a fetch then costs both sides more (docs/adr/0012-local-socket-buffers.md).
 const LOCAL_SEND_BUFFER_BYTES: usize = 100 << 10;
 
-/// Accepts until the node stops; every connection goes to the next reactor in turn.
-pub(crate) async fn accept_loop(node: Arc<Node>, (index, listener): (usize, TcpListener), reactors: Vec<UnboundedSender<Accepted>>) {
-    let Ok(listener) = tokio::net::TcpListener::from_std(listener) else {
-        return node.shutdown.fail(&"a listener could not be registered with its thread");
-    };
-    let mut stopping = node.shutdown.stopping();
-    let mut turn = 0;
-    let mut spare = Spare::take();
-    let mut told: Option<Instant> = None;
-    loop {
-        let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
-            // Not `changed`: the node may have been told to stop before this task began.
-            _ = stopping.wait_for(|stopping| *stopping) => return,
+impl SocketServer {
+    /// Accepts on a bound socket, given with the index of its listener, until the node stops; every connection goes to the next reactor in turn.
+    pub(crate) async fn accept(self: Arc<Self>, (index, listener): (usize, TcpListener), reactors: Vec<UnboundedSender<Accepted>>) {
+        let Ok(listener) = tokio::net::TcpListener::from_std(listener) else {
+            return self.shutdown.fail(&"a listener could not be registered with its thread");
         };
-        match accepted {
-            Ok((stream, peer)) => match next_reactor(&node, turn, reactors.len()) {
-                Some(next) => {
-                    let Some(permit) = AddressPermit::take(&node, peer.ip()) else { continue };
-                    turn = next;
-                    deal(&node, &reactors[turn], stream, peer, index, permit);
-                    pace(&node, &node.security.listeners[index]).await;
+        let mut stopping = self.shutdown.stopping();
+        let mut turn = 0;
+        let mut spare = Spare::take();
+        let mut told: Option<Instant> = None;
+        loop {
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                // Not `changed`: the node may have been told to stop before this task began.
+                _ = stopping.wait_for(|stopping| *stopping) => return,
+            };
+            match accepted {
+                Ok((stream, peer)) => match self.next_reactor(turn, reactors.len()) {
+                    Some(next) => {
+                        let Some(permit) = AddressPermit::take(&self.quotas, peer.ip()) else { continue };
+                        turn = next;
+                        self.deal(&reactors[turn], stream, peer, index, permit);
+                        self.quotas.throttle_accept(&self.listeners[index]).await;
+                    }
+                    None => debug!(%peer, "connection closed: the disk of this node does not answer, and other nodes lead its partitions"),
+                },
+                Err(error) => {
+                    let refused = if lacks_descriptors(&error) { spare.refuse(SockRef::from(&listener)) } else { 0 };
+                    if told.is_none_or(|told| told.elapsed() > TELL_AGAIN) {
+                        told = Some(Instant::now());
+                        warn!(%error, refused, "connections cannot be accepted; this message is repeated at most once a minute");
+                    }
+                    tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                 }
-                None => debug!(%peer, "connection closed: the disk of this node does not answer, and other nodes lead its partitions"),
-            },
-            Err(error) => {
-                let refused = if lacks_descriptors(&error) { spare.refuse(SockRef::from(&listener)) } else { 0 };
-                if told.is_none_or(|told| told.elapsed() > TELL_AGAIN) {
-                    told = Some(Instant::now());
-                    warn!(%error, refused, "connections cannot be accepted; this message is repeated at most once a minute");
-                }
-                tokio::time::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
             }
         }
     }
-}
 
-/// Whose turn it is. Where the disk hangs, a thread that waits for it serves nobody; and where others lead, clients are to find them.
-fn next_reactor(node: &Node, turn: usize, count: usize) -> Option<usize> {
-    if node.disk.sends_clients_away(node.metadata.applied_index()) {
-        return None;
-    }
-    let mut turns = (1..=count).map(|ahead| (turn + ahead) % count);
-    turns.find(|index| !node.disk.hangs() || !node.commit.signals()[*index].is_at_disk())
-}
-
-fn deal(node: &Arc<Node>, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {
-    if !node.connection_begins() {
-        log_limiter::count(node, Event::Refused, || {
-            warn!(%peer, limit = node.connections_max(), "connection refused: the limit of connections is reached");
-        });
-        return;
-    }
-    let prepared = prepare(&stream, peer).and_then(|()| stream.local_addr()).and_then(|local| Ok((stream.into_std()?, local)));
-    // An IPv4 client of a listener for both is an IPv4 client.
-    let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
-    if let Err(error) = prepared.map(|(stream, local)| {
-        if reactor.send(Accepted { stream, peer: canonical(peer), local: canonical(local), listener, permit: Some(permit) }).is_err() {
-            node.connection_ended();
+    /// Whose turn it is. Where the disk hangs, a thread that waits for it serves nobody; and where others lead, clients are to find them.
+    fn next_reactor(&self, turn: usize, count: usize) -> Option<usize> {
+        if self.disk.sends_clients_away(self.metadata.applied_index()) {
+            return None;
         }
-    }) {
-        debug!(%peer, %error, "connection closed before it was served");
-        node.connection_ended();
+        let mut turns = (1..=count).map(|ahead| (turn + ahead) % count);
+        turns.find(|index| !self.disk.hangs() || !self.commit.signals()[*index].is_at_disk())
+    }
+
+    fn deal(&self, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {
+        if !self.try_add_connection() {
+            self.log_limiter.count(Event::Refused, || {
+                warn!(%peer, limit = self.connections_max(), "connection refused: the limit of connections is reached");
+            });
+            return;
+        }
+        let prepared = prepare(&stream, peer).and_then(|()| stream.local_addr()).and_then(|local| Ok((stream.into_std()?, local)));
+        // An IPv4 client of a listener for both is an IPv4 client.
+        let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
+        if let Err(error) = prepared.map(|(stream, local)| {
+            if reactor.send(Accepted { stream, peer: canonical(peer), local: canonical(local), listener, permit: Some(permit) }).is_err() {
+                self.remove_connection();
+            }
+        }) {
+            debug!(%peer, %error, "connection closed before it was served");
+            self.remove_connection();
+        }
     }
 }
 
@@ -100,4 +102,3 @@ fn prepare(stream: &tokio::net::TcpStream, peer: SocketAddr) -> io::Result<()> {
     }
     socket.set_keepalive(true)
 }
-

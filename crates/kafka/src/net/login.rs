@@ -18,14 +18,14 @@ use tokio::task::yield_now;
 use super::connection::{Closed, TLS_HANDSHAKE};
 use super::output::Output;
 use super::reactor::Reactor;
+use super::server::SocketServer;
 use super::tls::{self, unless_blocked};
-use crate::kafka::authentication::admitted::{self, Admission, Certified, Grounds};
-use crate::kafka::authentication::{self, sasl};
+use crate::kafka::authentication::admitted::{Admission, Certified, Grounds};
+use crate::kafka::authentication::sasl;
 use crate::kafka::context::{self, Caller};
 use crate::kafka::dispatch;
 use crate::kafka::listeners::Listener;
 use crate::kafka::reply::{Reply, Run};
-use crate::node::Node;
 
 /// For the TLS handshake and the SASL exchange together.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,25 +36,27 @@ const MESSAGES_MAX: usize = 10;
 const READ_BYTES: usize = 4 << 10;
 
 /// The parts of a connection that a login uses.
-pub(super) struct Login<'a> {
+pub(super) struct Login<'a, 'c> {
+    pub(super) server: &'a SocketServer,
     pub(super) reactor: &'a Rc<Reactor>,
-    pub(super) stream: &'a TcpStream,
-    pub(super) tls: &'a mut Option<Box<TlsSession>>,
-    pub(super) context: &'a mut context::Connection,
+    pub(super) stream: &'c TcpStream,
+    pub(super) tls: &'c mut Option<Box<TlsSession>>,
+    pub(super) context: &'c mut context::Connection,
 }
 
-impl Login<'_> {
+impl<'a> Login<'a, '_> {
     /// Returns when the client has done all that its listener demands. While the result lives, the node ends the
     /// connection if its credentials are withdrawn.
-    pub(super) async fn run(mut self, node: &Node) -> Result<Option<Admission<'_>>, Closed> {
-        let listener = node.security.listener_of(self.context);
-        let of_node = node.connections_max().saturating_sub(node.connections.load(Relaxed));
-        let of_listener = node
+    pub(super) async fn run(mut self) -> Result<Option<Admission<'a>>, Closed> {
+        let server = self.server;
+        let listener = server.listeners.of(self.context);
+        let of_node = server.connections_max().saturating_sub(server.connections.load(Relaxed));
+        let of_listener = server
             .dynamic
             .connections_max_of(&listener.config)
             .map(|max| max.saturating_sub(listener.connections.load(Relaxed)));
         let mut pending = listener.pending.add(self.context.peer.ip(), of_node.min(of_listener.unwrap_or(usize::MAX)));
-        let mut stopping = node.shutdown.stopping();
+        let mut stopping = server.shutdown.stopping();
         let result = tokio::select! {
             result = self.authenticate(listener) => result,
             () = pending.evicted() => Err(Closed::Unauthenticated("too many connections have not finished their login".into())),
@@ -67,7 +69,9 @@ impl Login<'_> {
             Closed::BadRequest(_) => Closed::Unauthenticated("the client sent a malformed request".into()),
             closed => closed,
         })?;
-        let admit = |grounds| admitted::admit(node, self.stream.as_raw_fd(), grounds).map_err(Closed::Unauthenticated);
+        let admit = |grounds| {
+            server.authenticator.track_credentials(self.stream.as_raw_fd(), grounds).map_err(Closed::Unauthenticated)
+        };
         Grounds::of(self.context, certified).map(admit).transpose()
     }
 
@@ -77,16 +81,13 @@ impl Login<'_> {
             None => None,
         };
         if listener.config.protocol.has_sasl() {
-            // A new follower accepts connections before its first copy of the metadata.
-            if !authentication::has_users(&self.reactor.node) {
-                self.reactor.node.metadata.until_current().await;
-            }
+            self.server.authenticator.until_users_loaded().await;
             return self.exchange().await.map(|()| certified);
         }
         if let Some([certificate, ..]) = self.tls.as_ref().and_then(|tls| tls.connection().peer_certificates()) {
-            let principal = authentication::principal_of_certificate(&self.reactor.node, certificate);
+            let principal = self.server.authenticator.principal_of_certificate(certificate);
             self.context.caller = Caller::Client(principal.map_err(Closed::Unauthenticated)?);
-            authentication::report_login(&self.reactor.node, self.context, "certificate");
+            self.server.authenticator.report_login(self.context, "certificate");
         }
         Ok(certified)
     }
@@ -131,7 +132,7 @@ impl Login<'_> {
     async fn respond(&mut self, frame: Bytes) -> Result<Bytes, Closed> {
         let state = self.context.sasl.as_ref().ok_or(Closed::LoginRefused)?;
         if state.has_bare_messages {
-            let challenge = sasl::authenticate(&self.reactor.node, self.context, &frame).await;
+            let challenge = self.server.authenticator.sasl_authenticate(self.context, &frame).await;
             let message = challenge.map_err(|_| Closed::LoginRefused)?.message;
             return Ok([&(message.len() as u32).to_be_bytes(), message.as_bytes()].concat().into());
         }

@@ -8,25 +8,25 @@ use chronik_runtime::clock::steady_ms;
 use chronik_state::access::quota::{Bucket, QuotaKind};
 use tracing::warn;
 
+use super::QuotaManager;
 use crate::kafka::listeners::Listener;
-use crate::kafka::log_limiter::{self, Event};
-use crate::node::Node;
+use crate::kafka::log_limiter::Event;
 
 /// Counts a connection for its address until it is dropped.
 pub(crate) struct AddressPermit {
-    node: Arc<Node>,
+    manager: Arc<QuotaManager>,
     address: IpAddr,
 }
 
 impl AddressPermit {
     /// Returns none if the address is at one of its limits.
-    pub(crate) fn take(node: &Arc<Node>, address: IpAddr) -> Option<Self> {
-        let (manager, address) = (&node.quotas, address.to_canonical());
+    pub(crate) fn take(manager: &Arc<QuotaManager>, address: IpAddr) -> Option<Self> {
+        let address = address.to_canonical();
         let rules = manager.rules.load();
         let opened = manager.addresses.lock().open(address, &rules.quotas, &rules.settings, steady_ms());
-        let Err(refusal) = opened else { return Some(AddressPermit { node: Arc::clone(node), address }) };
+        let Err(refusal) = opened else { return Some(AddressPermit { manager: Arc::clone(manager), address }) };
         manager.metrics.refused(refusal);
-        log_limiter::count(node, Event::AddressRefused, || {
+        manager.log_limiter.count(Event::AddressRefused, || {
             warn!(%address, limit = refusal.name(), "connection refused: its address has reached a limit. \
                 Fix: let the clients reuse their connections, or raise the limit with chronik-server setting set or quota set");
         });
@@ -36,22 +36,24 @@ impl AddressPermit {
 
 impl Drop for AddressPermit {
     fn drop(&mut self) {
-        self.node.quotas.addresses.lock().close(self.address);
+        self.manager.addresses.lock().close(self.address);
     }
 }
 
-/// Counts an accepted connection, and returns when the listener may accept the next one.
-pub(crate) async fn pace(node: &Node, listener: &Listener) {
-    let manager = &node.quotas;
-    let pause_ms = {
-        let (rules, now_ms) = (manager.rules.load(), steady_ms());
-        let charge = |bucket: &mut Bucket, rate: u32| bucket.charge(1.0, rate.into(), rules.settings.burst_ms, now_ms);
-        let of_node = charge(&mut manager.accepted.lock(), rules.settings.connections_per_second_max);
-        let of_listener = node.dynamic.connection_rate_max_of(&listener.config);
-        of_node.max(of_listener.map_or(0, |rate| charge(&mut listener.accepted.lock(), rate)))
-    };
-    if pause_ms > 0 {
-        manager.metrics.throttled(QuotaKind::Connections, pause_ms);
-        tokio::time::sleep(Duration::from_millis(pause_ms.into())).await;
+impl QuotaManager {
+    /// Counts an accepted connection, and returns when the listener may accept the next one.
+    pub(crate) async fn throttle_accept(&self, listener: &Listener) {
+        let pause_ms = {
+            let (rules, now_ms) = (self.rules.load(), steady_ms());
+            let charge =
+                |bucket: &mut Bucket, rate: u32| bucket.charge(1.0, rate.into(), rules.settings.burst_ms, now_ms);
+            let of_node = charge(&mut self.accepted.lock(), rules.settings.connections_per_second_max);
+            let of_listener = self.dynamic.connection_rate_max_of(&listener.config);
+            of_node.max(of_listener.map_or(0, |rate| charge(&mut listener.accepted.lock(), rate)))
+        };
+        if pause_ms > 0 {
+            self.metrics.throttled(QuotaKind::Connections, pause_ms);
+            tokio::time::sleep(Duration::from_millis(pause_ms.into())).await;
+        }
     }
 }

@@ -12,9 +12,13 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
 use arc_swap::ArcSwap;
 use chronik_runtime::clock::steady_ms;
-use chronik_state::access::quota::{Addresses, Bucket, Quota, QuotaKind, QuotaSettings, Quotas, Usage};
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::live::Live;
+use chronik_runtime::metrics::Counter;
+use chronik_state::access::quota::{AddressRefusal, Addresses, Bucket, Quota, QuotaKind, QuotaSettings, Quotas, Usage};
 use chronik_state::metadata::Image;
-use chronik_state::metadata::configs::{BrokerLayers, ConfigMap};
+use chronik_state::metadata::configs::BrokerLayers;
 use chronik_state::metadata::record::{ConfigResourceKind, Record};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -22,15 +26,17 @@ use tracing::info;
 
 use crate::kafka::context::throttle::Throttle;
 use crate::kafka::context::{Caller, Connection};
-use crate::metrics::quotas::QuotaMetrics;
-use crate::node::Node;
+use crate::kafka::log_limiter::LogLimiter;
 
 /// The log names one throttled client in this time.
 const LOG_INTERVAL_MS: i64 = 10_000;
 
 /// The quotas of a node, and their usage.
-#[derive(Default)]
 pub(crate) struct QuotaManager {
+    node_id: i32,
+    live: Arc<Live>,
+    dynamic: Arc<Dynamic>,
+    log_limiter: Arc<LogLimiter>,
     limits_clients: AtomicBool,
     rules: ArcSwap<Rules>,
     /// Grows with each change of the quotas.
@@ -39,7 +45,29 @@ pub(crate) struct QuotaManager {
     addresses: Mutex<Addresses<RandomState>>,
     accepted: Mutex<Bucket>,
     next_log_ms: AtomicI64,
-    pub(crate) metrics: QuotaMetrics,
+    metrics: QuotaMetrics,
+}
+
+/// The counters of throttled requests and refused connections.
+#[derive(Default)]
+pub(crate) struct QuotaMetrics {
+    /// Throttled requests, by [`QuotaKind`].
+    pub(crate) throttles: [Counter; QuotaKind::ALL.len()],
+    /// The sum of their throttle times, by [`QuotaKind`].
+    pub(crate) throttle_ms: [Counter; QuotaKind::ALL.len()],
+    /// Refused connections, by [`AddressRefusal`].
+    pub(crate) refusals: [Counter; 2],
+}
+
+impl QuotaMetrics {
+    fn throttled(&self, kind: QuotaKind, throttle_ms: u32) {
+        self.throttles[kind as usize].add(1);
+        self.throttle_ms[kind as usize].add(throttle_ms.into());
+    }
+
+    fn refused(&self, refusal: AddressRefusal) {
+        self.refusals[refusal as usize].add(1);
+    }
 }
 
 #[derive(Default)]
@@ -50,11 +78,36 @@ struct Rules {
 
 impl QuotaManager {
     /// Starts with the node's own configs, which apply until it has its metadata.
-    pub(crate) fn new(configs: &ConfigMap) -> Self {
-        let rules = Rules { settings: QuotaSettings::resolve(BrokerLayers::of_node(configs)), ..Rules::default() };
-        QuotaManager { rules: ArcSwap::from_pointee(rules), ..QuotaManager::default() }
+    pub(crate) fn new(
+        config: &Config,
+        live: &Arc<Live>,
+        dynamic: &Arc<Dynamic>,
+        log_limiter: &Arc<LogLimiter>,
+    ) -> Self {
+        let rules =
+            Rules { settings: QuotaSettings::resolve(BrokerLayers::of_node(&config.kafka)), ..Rules::default() };
+        QuotaManager {
+            node_id: config.node_id,
+            live: Arc::clone(live),
+            dynamic: Arc::clone(dynamic),
+            log_limiter: Arc::clone(log_limiter),
+            limits_clients: AtomicBool::default(),
+            rules: ArcSwap::from_pointee(rules),
+            generation: watch::Sender::default(),
+            usage: Mutex::default(),
+            addresses: Mutex::default(),
+            accepted: Mutex::default(),
+            next_log_ms: AtomicI64::default(),
+            metrics: QuotaMetrics::default(),
+        }
     }
 
+    /// Returns the counters for the metrics.
+    pub(crate) fn metrics(&self) -> &QuotaMetrics {
+        &self.metrics
+    }
+
+    /// Returns the number of token buckets that clients have in use.
     pub(crate) fn bucket_count(&self) -> usize {
         self.usage.lock().bucket_count()
     }
@@ -68,30 +121,30 @@ impl QuotaManager {
     pub(crate) fn limits_clients(&self) -> bool {
         self.limits_clients.load(Ordering::Relaxed)
     }
-}
 
-/// Calls [`on_image`] if the records can have changed a limit.
-pub(crate) fn on_records(node: &Node, image: &Image, records: &[Record]) {
-    let is_relevant = |record: &Record| match record {
-        Record::Config(config) => config.resource.kind == ConfigResourceKind::Broker,
-        record => matches!(record, Record::Quota(_)),
-    };
-    if records.iter().any(is_relevant) {
-        on_image(node, image);
+    /// Calls [`QuotaManager::on_image`] if the records can have changed a limit.
+    pub(crate) fn on_records(&self, image: &Image, records: &[Record]) {
+        let is_relevant = |record: &Record| match record {
+            Record::Config(config) => config.resource.kind == ConfigResourceKind::Broker,
+            record => matches!(record, Record::Quota(_)),
+        };
+        if records.iter().any(is_relevant) {
+            self.on_image(image);
+        }
     }
-}
 
-/// Takes over the limits of `image`. Changed quotas unmute all connections, so that a raised quota applies at once.
-pub(crate) fn on_image(node: &Node, image: &Image) {
-    let (manager, quotas) = (&node.quotas, image.quotas());
-    let settings = QuotaSettings::resolve(node.live.load().layers(image, &node.config.node_id.to_string()));
-    let before = manager.rules.swap(Arc::new(Rules { quotas: quotas.clone(), settings }));
-    manager.limits_clients.store(quotas.limits_clients(), Ordering::Relaxed);
-    if !quotas.limits_clients() {
-        *manager.usage.lock() = Usage::default();
-    }
-    if before.quotas != *quotas {
-        manager.generation.send_modify(|generation| *generation += 1);
+    /// Takes over the limits of `image`. Changed quotas unmute all connections, so that a raised quota applies at once.
+    pub(crate) fn on_image(&self, image: &Image) {
+        let quotas = image.quotas();
+        let settings = QuotaSettings::resolve(self.live.load().layers(image, &self.node_id.to_string()));
+        let before = self.rules.swap(Arc::new(Rules { quotas: quotas.clone(), settings }));
+        self.limits_clients.store(quotas.limits_clients(), Ordering::Relaxed);
+        if !quotas.limits_clients() {
+            *self.usage.lock() = Usage::default();
+        }
+        if before.quotas != *quotas {
+            self.generation.send_modify(|generation| *generation += 1);
+        }
     }
 }
 
@@ -107,13 +160,13 @@ struct Client<'a> {
 impl<'a> Client<'a> {
     /// Returns none if there are no client quotas, and for the node's own requests.
     #[inline]
-    fn of(node: &'a Node, connection: &'a Connection, client_id: Option<&'a str>) -> Option<Self> {
+    fn of(manager: &'a QuotaManager, connection: &'a Connection, client_id: Option<&'a str>) -> Option<Self> {
         match &connection.caller {
-            Caller::Client(principal) if node.quotas.limits_clients() => Some(Client {
-                manager: &node.quotas,
+            Caller::Client(principal) if manager.limits_clients() => Some(Client {
+                manager,
                 user: principal.name(),
                 client_id: client_id.unwrap_or_default(),
-                generation: *node.quotas.generation.borrow(),
+                generation: *manager.generation.borrow(),
             }),
             _ => None,
         }

@@ -3,10 +3,10 @@
 use chronik_runtime::clock::steady_ms;
 use chronik_state::access::quota::{QuotaKind, limit_mutations};
 use chronik_state::metadata::{Controller, Decision, MetadataError};
-use chronik_wire::ApiKey;
+use chronik_wire::{ApiKey, RequestHeader};
 
-use super::Client;
-use crate::kafka::request::Request;
+use super::{Client, QuotaManager};
+use crate::kafka::context::Connection;
 
 /// The mutations of one request.
 pub(crate) struct Mutations<'a> {
@@ -17,12 +17,12 @@ pub(crate) struct Mutations<'a> {
 }
 
 impl<'a> Mutations<'a> {
-    pub(crate) fn of(request: &'a Request<'_>) -> Self {
+    pub(crate) fn new(manager: &'a QuotaManager, connection: &'a Connection, header: &'a RequestHeader) -> Self {
         let is_old = matches!(
-            (request.header().api_key, request.version()),
+            (header.api_key, header.api_version),
             (ApiKey::CreateTopics, ..6) | (ApiKey::DeleteTopics, ..5) | (ApiKey::CreatePartitions, ..3)
         );
-        let client = Client::of(request.node(), request.connection, Some(request.client_id()));
+        let client = Client::of(manager, connection, header.client_id.as_deref());
         Mutations { client, refuses: !is_old, throttle_ms: 0 }
     }
 

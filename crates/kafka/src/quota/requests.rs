@@ -6,68 +6,69 @@ use chronik_runtime::clock::steady_ms;
 use chronik_state::access::quota::QuotaKind;
 use chronik_wire::{ApiKey, RequestHeader, throttle_time_position};
 
-use super::Client;
+use super::{Client, QuotaManager};
 use crate::kafka::context::Connection;
 use crate::kafka::reply::{Reply, Run};
-use crate::kafka::request::Request;
-use crate::node::Node;
 
-/// Returns the header that [`charge`] needs, unless there are no client quotas. A first login does not come here.
-pub(crate) fn header(node: &Node, frame: &[u8]) -> Option<Box<RequestHeader>> {
-    if !node.quotas.limits_clients() {
-        return None;
+impl QuotaManager {
+    /// Returns the header that [`QuotaManager::charge`] needs, unless there are no client quotas. A first login does not come here.
+    pub(crate) fn header_to_charge(&self, frame: &[u8]) -> Option<Box<RequestHeader>> {
+        if !self.limits_clients() {
+            return None;
+        }
+        chronik_wire::Request::split(frame).ok().map(|(header, _)| Box::new(header))
     }
-    chronik_wire::Request::split(frame).ok().map(|(header, _)| Box::new(header))
-}
 
-/// Charges any request but Produce, and returns its response with the throttle time.
-pub(crate) fn charge(node: &Node, connection: &Connection, header: &RequestHeader, reply: Reply) -> Reply {
-    let Some(client) = Client::of(node, connection, header.client_id.as_deref()) else { return reply };
-    let mut runs = match reply {
-        Reply::Bytes(frame) => vec![Run::Bytes(frame)],
-        Reply::Runs(runs) => runs,
-    };
-    let Some(Run::Bytes(head)) = runs.first() else { return Reply::Runs(runs) };
-    let number_at = |position: usize| (&head[position..]).try_get_u32().unwrap_or(0);
-    let field = throttle_time_position(header, head);
-    let throttle_ms = match header.api_key {
-        ApiKey::Fetch | ApiKey::ShareFetch => client.charge(QuotaKind::Fetch, number_at(0).into()),
-        // The metadata leader has set the field if the request exceeded the quota of mutations.
-        _ => field.map_or(0, number_at),
-    };
-    let throttle_ms = finish(&client, connection, throttle_ms);
-    if let Some(position) = field.filter(|_| throttle_ms > 0) {
-        let pieces =
-            [head.slice(..position), Bytes::copy_from_slice(&throttle_ms.to_be_bytes()), head.slice(position + 4..)];
-        runs.splice(..1, pieces.map(Run::Bytes));
+    /// Charges any request but Produce, and returns its response with the throttle time.
+    pub(crate) fn charge(&self, connection: &Connection, header: &RequestHeader, reply: Reply) -> Reply {
+        let Some(client) = Client::of(self, connection, header.client_id.as_deref()) else { return reply };
+        let mut runs = match reply {
+            Reply::Bytes(frame) => vec![Run::Bytes(frame)],
+            Reply::Runs(runs) => runs,
+        };
+        let Some(Run::Bytes(head)) = runs.first() else { return Reply::Runs(runs) };
+        let number_at = |position: usize| (&head[position..]).try_get_u32().unwrap_or(0);
+        let field = throttle_time_position(header, head);
+        let throttle_ms = match header.api_key {
+            ApiKey::Fetch | ApiKey::ShareFetch => client.charge(QuotaKind::Fetch, number_at(0).into()),
+            // The metadata leader has set the field if the request exceeded the quota of mutations.
+            _ => field.map_or(0, number_at),
+        };
+        let throttle_ms = finish(&client, connection, throttle_ms);
+        if let Some(position) = field.filter(|_| throttle_ms > 0) {
+            let pieces = [
+                head.slice(..position),
+                Bytes::copy_from_slice(&throttle_ms.to_be_bytes()),
+                head.slice(position + 4..),
+            ];
+            runs.splice(..1, pieces.map(Run::Bytes));
+        }
+        Reply::Runs(runs)
     }
-    Reply::Runs(runs)
-}
 
-/// Charges a produce request of `bytes`, and returns its throttle time in milliseconds.
-#[inline]
-pub(crate) fn charge_produce(node: &Node, connection: &Connection, header: &RequestHeader, bytes: usize) -> i32 {
-    if !node.quotas.limits_clients() {
-        return 0;
+    /// Charges a produce request of `bytes`, and returns its throttle time in milliseconds.
+    #[inline]
+    pub(crate) fn charge_produce(&self, connection: &Connection, header: &RequestHeader, bytes: usize) -> i32 {
+        if !self.limits_clients() {
+            return 0;
+        }
+        let client = Client::of(self, connection, header.client_id.as_deref());
+        client.map_or(0, |client| finish(&client, connection, client.charge(QuotaKind::Produce, bytes as f64)))
     }
-    let client = Client::of(node, connection, header.client_id.as_deref());
-    client.map_or(0, |client| finish(&client, connection, client.charge(QuotaKind::Produce, bytes as f64)))
-}
 
-/// Returns the most bytes of a fetch or share fetch: `fetch.max.bytes`, or less if the client is near its quota.
-///
-/// Returns 0 if the response must have no records. A new connection has not been muted yet, so its first fetch gets none
-/// while the quota is exceeded. A client that has gone would pay for records that it never reads.
-pub(crate) fn fetch_bytes_max(request: &Request<'_>) -> usize {
-    let connection = &*request.connection;
-    let allowance = Client::of(request.node(), connection, Some(request.client_id())).and_then(|client| {
-        client.with_usage(QuotaKind::Fetch, |usage, quota, settings| {
-            let now_ms = steady_ms();
-            let skips_mute = connection.throttle.begin_fetching() && usage.charge(quota, 0.0, settings, now_ms) > 0;
-            if skips_mute || connection.gone().is_set() { 0 } else { usage.allowance(quota, settings, now_ms) }
+    /// Returns the most bytes of a fetch or share fetch that the client's quota allows; none without a quota.
+    ///
+    /// Returns 0 if the response must have no records. A new connection has not been muted yet, so its first fetch gets none
+    /// while the quota is exceeded. A client that has gone would pay for records that it never reads.
+    pub(crate) fn fetch_allowance(&self, connection: &Connection, header: &RequestHeader) -> Option<usize> {
+        Client::of(self, connection, header.client_id.as_deref()).and_then(|client| {
+            client.with_usage(QuotaKind::Fetch, |usage, quota, settings| {
+                let now_ms = steady_ms();
+                let skips_mute = connection.throttle.begin_fetching() && usage.charge(quota, 0.0, settings, now_ms) > 0;
+                if skips_mute || connection.gone().is_set() { 0 } else { usage.allowance(quota, settings, now_ms) }
+            })
         })
-    });
-    request.node().settings.fetch_bytes_max.min(allowance.unwrap_or(usize::MAX))
+    }
 }
 
 /// Charges the request time, mutes the connection, and returns the longer of the two throttle times.

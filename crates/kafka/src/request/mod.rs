@@ -17,6 +17,7 @@ use crate::kafka::authorizer::{Access, Operation, Resource};
 use crate::kafka::context::Connection;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::net::reactor::Reactor;
+use crate::kafka::quota::mutations::Mutations;
 use crate::kafka::reply::Reply;
 use crate::node::Node;
 
@@ -92,12 +93,23 @@ impl<'a> Request<'a> {
     }
 
     pub(crate) fn access(&self) -> Access<'_> {
-        Access::of(self.node(), self.connection)
+        self.node().authorizer.access(self.connection)
     }
 
     /// See [`Access::check`].
     pub(crate) fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), ErrorCode> {
         self.access().check(operation, resource)
+    }
+
+    /// Returns the account of the partitions that this request creates or deletes.
+    pub(crate) fn mutation_quota(&self) -> Mutations<'_> {
+        Mutations::new(&self.node().quotas, self.connection, self.header())
+    }
+
+    /// Returns the most bytes of a fetch or share fetch: `fetch.max.bytes`, or less if the client is near its quota.
+    pub(crate) fn fetch_bytes_max(&self) -> usize {
+        let allowance = self.node().quotas.fetch_allowance(self.connection, self.header());
+        self.node().settings.fetch_bytes_max.min(allowance.unwrap_or(usize::MAX))
     }
 
     /// The body as `M`, the request of this API.

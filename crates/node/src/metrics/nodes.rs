@@ -21,5 +21,5 @@ pub(super) fn nodes(text: &mut Text, node: &Node) {
     if let Some(unix_seconds) = node.transport.certificate_expiry_unix_seconds() {
         expiry.sample(&[], unix_seconds as f64);
     }
-    text.one(&HTTP_FAILED_LOGINS, node.security.failed_http_logins.value() as f64);
+    text.one(&HTTP_FAILED_LOGINS, node.authenticator.failed_http_logins() as f64);
 }

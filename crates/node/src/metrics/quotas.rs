@@ -1,34 +1,16 @@
 //! Metrics of quotas and connection limits.
 
-use chronik_runtime::metrics::Counter;
 use chronik_state::access::quota::{AddressRefusal, QuotaKind};
 
 use super::catalogue::{QUOTA_BUCKETS, QUOTA_REFUSED_CONNECTIONS, QUOTA_THROTTLE_TIME, QUOTA_THROTTLES};
 use super::text::Text;
+use crate::kafka::quota::QuotaMetrics;
 use crate::node::Node;
 
 const REFUSALS: [AddressRefusal; 2] = [AddressRefusal::Count, AddressRefusal::Rate];
 
-#[derive(Default)]
-pub(crate) struct QuotaMetrics {
-    throttles: [Counter; QuotaKind::ALL.len()],
-    throttle_ms: [Counter; QuotaKind::ALL.len()],
-    refusals: [Counter; REFUSALS.len()],
-}
-
-impl QuotaMetrics {
-    pub(crate) fn throttled(&self, kind: QuotaKind, throttle_ms: u32) {
-        self.throttles[kind as usize].add(1);
-        self.throttle_ms[kind as usize].add(throttle_ms.into());
-    }
-
-    pub(crate) fn refused(&self, refusal: AddressRefusal) {
-        self.refusals[refusal as usize].add(1);
-    }
-}
-
 pub(super) fn quotas(text: &mut Text, node: &Node) {
-    let QuotaMetrics { throttles, throttle_ms, refusals } = &node.quotas.metrics;
+    let QuotaMetrics { throttles, throttle_ms, refusals } = node.quotas.metrics();
     for (metric, counters, divisor) in [(&QUOTA_THROTTLES, throttles, 1.0), (&QUOTA_THROTTLE_TIME, throttle_ms, 1000.0)]
     {
         let mut family = text.family(metric);

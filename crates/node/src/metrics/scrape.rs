@@ -103,7 +103,7 @@ fn kafka(text: &mut Text, node: &Node) {
     bytes.sample(&["out"], metrics.sum(|thread| &thread.bytes_out) as f64);
     text.one(&NODE_RECORDS, metrics.sum(|thread| &thread.records_in) as f64);
     super::security::security(text, node);
-    text.family(&DANGLING_CLIENTS).sample(&[LISTENER], node.guests.dangling.value() as f64);
+    text.family(&DANGLING_CLIENTS).sample(&[LISTENER], node.socket_server.dangling_clients() as f64);
     text.family(&FSYNC_DURATION).histogram(&[], &metrics.wal_sync.snapshot());
 }
 

@@ -7,7 +7,7 @@ use super::text::Text;
 use crate::node::Node;
 
 pub(super) fn security(text: &mut Text, node: &Node) {
-    let listeners = &node.security.listeners;
+    let listeners: &[_] = &node.listeners;
     let mut connections = text.family(&CONNECTIONS);
     for listener in listeners {
         connections.sample(&[&listener.config.name], listener.connections.load(Relaxed) as f64);

@@ -10,7 +10,7 @@ use chronik_runtime::config::Config;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::kafka::authentication::http::{self, HttpClient, HttpRefusal};
+use crate::kafka::authentication::http::{HttpClient, HttpRefusal};
 use crate::metrics::{self, ProcessUsage};
 use crate::node::Node;
 pub use report::{ClusterReport, NodeReport, OwnReport};
@@ -77,7 +77,7 @@ impl Observer {
     /// [`HttpRefusal`].
     pub async fn admit(&self, client: &HttpClient) -> Result<(), HttpRefusal> {
         let node = self.node().ok_or(HttpRefusal::Starting)?;
-        http::admit(&node, client).await
+        node.authenticator.admit_http(&node.authorizer, client).await
     }
 
     /// Why no client should be sent here now; nothing if one may be.
@@ -154,11 +154,11 @@ impl Observer {
     /// [`is_live`]: crate::is_live
     pub async fn reconfigure(&self, config: &Config) -> bool {
         let Some(node) = self.node() else { return false };
-        node.security.reconfigure(config);
+        node.authenticator.reconfigure(config);
         crate::wiring::publisher::reconfigure(&node, config).await;
         // Before that, the node may not have its ACLs, and its start is about to review the protections.
         if *self.shared.phase.lock() == Phase::Serving {
-            crate::kafka::protections::review(&node);
+            node.protections.review();
         }
         true
     }
@@ -252,7 +252,7 @@ mod tests {
             assert_eq!(observer.silent_threads(PATIENCE).await, ["reactor-0"], "nobody runs it");
             let (dealt, accepted) = mpsc::unbounded_channel();
             let reactor = Reactor::new(Arc::clone(&node), 0);
-            let running = tokio::task::spawn_local(Rc::clone(&reactor).run(accepted));
+            let running = tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&reactor.node), Rc::clone(&reactor), accepted));
             assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());
             // Again, as the answer before is not one to this question.
             assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());

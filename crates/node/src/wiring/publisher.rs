@@ -21,8 +21,8 @@ impl MetadataPublisher for Node {
     ) -> LocalBoxFuture<'a, Result<(), LoadError>> {
         Box::pin(async move {
             roles::apply(self, image, records, turns).await?;
-            crate::kafka::quota::on_records(self, image, records);
-            crate::kafka::authorizer::follow_stored_acls(self, image);
+            self.quotas.on_records(image, records);
+            self.authorizer.follow_stored_acls(image);
             if records.iter().any(is_broker_config) {
                 apply_broker_configs(self, image);
             }
@@ -51,13 +51,13 @@ impl MetadataPublisher for Node {
     }
 
     fn before_snapshot(&self, image: &Image) {
-        crate::kafka::authorizer::follow_stored_acls(self, image);
+        self.authorizer.follow_stored_acls(image);
     }
 
     fn load(&self, image: &Image) -> Result<(), LoadError> {
         self.replication.on_brokers(self.config.node_id, image);
         self.replication.on_configs(&self.config, image);
-        crate::kafka::quota::on_image(self, image);
+        self.quotas.on_image(image);
         apply_broker_configs(self, image);
         roles::load(self, image)?;
         cleaner::on_change(self);

@@ -102,7 +102,7 @@ pub(super) async fn run(node: Arc<Node>, listener: Option<TcpListener>, times: T
     let reactor = Reactor::new(Arc::clone(&node), node.replication_index());
     // Kafka's clients go elsewhere: this thread only commits what it appends.
     let (dealt, accepted) = mpsc::unbounded_channel();
-    let committing = spawn_local(Rc::clone(&reactor).run(accepted));
+    let committing = spawn_local(crate::wiring::reactors::run(Arc::clone(&reactor.node), Rc::clone(&reactor), accepted));
     let hub = Rc::new(Hub {
         node: Arc::clone(&node),
         reactor,

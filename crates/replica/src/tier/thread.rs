@@ -10,7 +10,7 @@ use chronik_runtime::task::boxed;
 use chronik_tier::segment::TierError;
 use chronik_tier::{Store, StoreConfig};
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -115,9 +115,8 @@ async fn run(node: Arc<Node>, tier: Arc<Tier>, config: &StoreConfig, upload_runt
     let reactor = Reactor::new(Arc::clone(&node), node.tier_index());
     let worker = Rc::new(Worker { reactor, node, tier, store, uploader, upload_wanted: Notify::new() });
     // The reactor serves no connections. It commits the appends of this thread.
-    let (_dealt, accepted) = mpsc::unbounded_channel();
+    worker.reactor.appender.spawn_commit_task();
     let mut tasks = JoinSet::new();
-    tasks.spawn_local(boxed(Rc::clone(&worker.reactor).run(accepted)));
     tasks.spawn_local(boxed(load::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(retain::run(Rc::clone(&worker))));
     tasks.spawn_local(boxed(upload::run(Rc::clone(&worker))));

@@ -9,13 +9,12 @@ use chronik_state::access::acl::{AclFilter, NameMatch, Operation, Permission, Re
 use chronik_wire::ErrorCode;
 use chronik_wire::messages::delete_acls_request::DeleteAclsFilter;
 
-use crate::kafka::authorizer;
 use crate::kafka::errors::Failure;
 use crate::kafka::request::Request;
 
 fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
     let config = &request.node().config;
-    if authorizer::is_enabled(request.node()) {
+    if request.node().authorizer.is_enabled() {
         return Ok(());
     }
     // Tools recognize Kafka's first words.

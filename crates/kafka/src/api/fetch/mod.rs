@@ -29,7 +29,6 @@ use tokio::time::Instant;
 
 use crate::kafka::api::leaders::Leaders;
 use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::quota::requests::fetch_bytes_max;
 use crate::kafka::reply::{Reply, Run};
 use crate::kafka::request::{Request, serves};
 use crate::node::Node;
@@ -50,7 +49,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     };
     let targets = exchange.targets();
-    let allowed_bytes = fetch_bytes_max(&request);
+    let allowed_bytes = request.fetch_bytes_max();
     let mut reading = Reading {
         node: request.node(),
         is_throttled: allowed_bytes == 0,

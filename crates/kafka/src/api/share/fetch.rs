@@ -25,7 +25,6 @@ use crate::coordinator::share::session::{Acknowledgements, Outcomes, Session};
 use crate::kafka::api::leaders::Leaders;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::quota::requests::fetch_bytes_max;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
 
@@ -72,7 +71,7 @@ async fn serve(
     let closes = body.share_session_epoch == CLOSING_EPOCH;
     let budget = Budget {
         records: body.max_records.max(0) as usize,
-        bytes: (body.max_bytes.max(0) as usize).min(fetch_bytes_max(request)),
+        bytes: (body.max_bytes.max(0) as usize).min(request.fetch_bytes_max()),
         is_strict: body.share_acquire_mode == RECORD_LIMIT,
         is_unused: true,
     };

@@ -41,7 +41,11 @@ fn on_reactor<T>(node: &Arc<Node>, index: usize, test: impl AsyncFnOnce(&Rc<Reac
     chronik_runtime::thread::event_loop().unwrap().block_on(async {
         let reactor = Reactor::new(Arc::clone(node), index);
         let (dealt, accepted) = mpsc::unbounded_channel();
-        let running = tokio::task::spawn_local(Rc::clone(&reactor).run(accepted));
+        let running = tokio::task::spawn_local(crate::wiring::reactors::run(
+            Arc::clone(&reactor.node),
+            Rc::clone(&reactor),
+            accepted,
+        ));
         let result = test(&reactor).await;
         drop(dealt);
         running.await.unwrap();

@@ -29,7 +29,6 @@ use chronik_wire::{Uuid, message};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::proxy::Proxy;
-use crate::kafka::net::listener;
 use crate::node::Node;
 use crate::replica::partition::Partition;
 use crate::replica::{repair, replication, upkeep};
@@ -384,7 +383,7 @@ impl Running {
         threads.push(repair::spawn(&node).unwrap());
         let (serving, listener) = (Arc::clone(&node), listeners.remove(0));
         threads.push(std::thread::spawn(move || {
-            chronik_runtime::thread::event_loop().unwrap().block_on(listener::accept_loop(serving, listener, dealt))
+            chronik_runtime::thread::event_loop().unwrap().block_on(Arc::clone(&serving.socket_server).accept(listener, dealt))
         }));
         let proposals = node.replication.proposals().unwrap();
         Running { node, threads, proposals, kafka: ready.listening[0] }

@@ -1,0 +1,76 @@
+//! The connections of one thread.
+
+use std::cell::Cell;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use chronik_runtime::task::{contained, spawn_local};
+use tokio::sync::Notify;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tracing::error;
+
+use super::buffer::BufferPool;
+use super::connection;
+use super::reactor::Reactor;
+use super::server::SocketServer;
+use crate::kafka::quota::connections::AddressPermit;
+
+/// Serves the connections of one thread: reads their requests, has the handlers answer them, and writes the responses.
+pub(crate) struct Processor {
+    pub(super) server: Arc<SocketServer>,
+    pub(super) reactor: Rc<Reactor>,
+    pub(super) buffers: BufferPool,
+    connections: Cell<usize>,
+}
+
+/// A connection that the [`SocketServer`] has accepted for a [`Processor`].
+pub(crate) struct Accepted {
+    /// The socket, which does not block.
+    pub(crate) stream: std::net::TcpStream,
+    /// The client's address.
+    pub(crate) peer: SocketAddr,
+    /// The address at which the client has reached this node.
+    pub(crate) local: SocketAddr,
+    /// The index of its listener.
+    pub(crate) listener: usize,
+    /// Counts it for its address; none in tests without a listener.
+    pub(crate) permit: Option<AddressPermit>,
+}
+
+impl Processor {
+    /// Creates the processor of the calling thread.
+    pub(crate) fn new(server: Arc<SocketServer>, reactor: Rc<Reactor>) -> Rc<Self> {
+        Rc::new(Processor { server, reactor, buffers: BufferPool::default(), connections: Cell::new(0) })
+    }
+
+    /// Serves the connections from `accepted`, until that is closed and the last connection has ended.
+    pub(crate) async fn run(self: Rc<Self>, mut accepted: UnboundedReceiver<Accepted>) {
+        let ended = Rc::new(Notify::new());
+        while let Some(accepted) = accepted.recv().await {
+            self.spawn_connection(accepted, &ended);
+        }
+        while self.connections.get() > 0 {
+            ended.notified().await;
+        }
+    }
+
+    fn spawn_connection(self: &Rc<Self>, accepted: Accepted, ended: &Rc<Notify>) {
+        self.connections.set(self.connections.get() + 1);
+        let (processor, ended) = (Rc::clone(self), Rc::clone(ended));
+        spawn_local(async move {
+            let peer = accepted.peer;
+            let serving = pin!(connection::serve(&processor, accepted));
+            if let Err(reason) = contained(serving).await {
+                error!(%peer, reason, "connection closed: the connection handler panicked; this is a bug");
+            }
+            processor.connections.set(processor.connections.get() - 1);
+            processor.server.remove_connection();
+            if processor.connections.get() == 0 {
+                processor.buffers.clear();
+                ended.notify_one();
+            }
+        });
+    }
+}

@@ -1,0 +1,126 @@
+//! The state that the threads which accept and serve connections share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::live::Live;
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
+
+use super::advertised_check::ClientTracker;
+use super::memory::RequestMemory;
+use crate::controller::cluster::Cluster;
+use crate::controller::cluster::disk::DiskState;
+use crate::controller::metadata::Metadata;
+use crate::kafka::authentication::Authenticator;
+use crate::kafka::listeners::ClientListeners;
+use crate::kafka::log_limiter::LogLimiter;
+use crate::kafka::quota::QuotaManager;
+use crate::kafka::sockets::Sockets;
+
+/// Accepts client connections, and limits their number and memory.
+pub(crate) struct SocketServer {
+    pub(super) live: Arc<Live>,
+    pub(super) dynamic: Arc<Dynamic>,
+    pub(super) settings: Arc<Settings>,
+    pub(super) shutdown: Arc<Shutdown>,
+    pub(super) commit: Arc<GroupCommit>,
+    pub(super) metadata: Arc<Metadata>,
+    cluster: Option<Arc<Cluster>>,
+    pub(super) disk: Arc<DiskState>,
+    pub(super) listeners: Arc<ClientListeners>,
+    pub(super) authenticator: Arc<Authenticator>,
+    pub(super) quotas: Arc<QuotaManager>,
+    pub(super) log_limiter: Arc<LogLimiter>,
+    pub(super) sockets: Arc<Sockets>,
+    pub(super) connections: AtomicUsize,
+    pub(super) request_memory: RequestMemory,
+    pub(super) clients: ClientTracker,
+}
+
+/// The parts that a [`SocketServer`] uses.
+pub(crate) struct SocketServerHandles<'a> {
+    /// The configuration at the start.
+    pub(crate) config: &'a Config,
+    /// Has the configured limit of connections.
+    pub(crate) live: &'a Arc<Live>,
+    /// Has the limits of connections that are stored in the metadata.
+    pub(crate) dynamic: &'a Arc<Dynamic>,
+    /// Has the largest request and the idle timeout.
+    pub(crate) settings: &'a Arc<Settings>,
+    /// Ends accepting and all connections.
+    pub(crate) shutdown: &'a Arc<Shutdown>,
+    /// Tells when the log has room, and which threads wait for the disk.
+    pub(crate) commit: &'a Arc<GroupCommit>,
+    /// Tells whether other nodes have taken over the partitions of a node whose disk hangs.
+    pub(crate) metadata: &'a Arc<Metadata>,
+    /// Tells when an isolated node disconnects its clients. None on a single node.
+    pub(crate) cluster: Option<&'a Arc<Cluster>>,
+    /// Tells whether the disk hangs.
+    pub(crate) disk: &'a Arc<DiskState>,
+    /// The listeners whose connections it serves.
+    pub(crate) listeners: &'a Arc<ClientListeners>,
+    /// Checks the logins.
+    pub(crate) authenticator: &'a Arc<Authenticator>,
+    /// Limits new connections, and mutes those that exceed a quota.
+    pub(crate) quotas: &'a Arc<QuotaManager>,
+    /// Limits the log lines about refused connections.
+    pub(crate) log_limiter: &'a Arc<LogLimiter>,
+    /// Lists each connection, so that another thread can close it.
+    pub(crate) sockets: &'a Arc<Sockets>,
+}
+
+impl SocketServer {
+    /// Creates a server without connections. [`SocketServer::accept`] serves one port.
+    pub(crate) fn new(handles: &SocketServerHandles<'_>) -> Self {
+        SocketServer {
+            live: Arc::clone(handles.live),
+            dynamic: Arc::clone(handles.dynamic),
+            settings: Arc::clone(handles.settings),
+            shutdown: Arc::clone(handles.shutdown),
+            commit: Arc::clone(handles.commit),
+            metadata: Arc::clone(handles.metadata),
+            cluster: handles.cluster.cloned(),
+            disk: Arc::clone(handles.disk),
+            listeners: Arc::clone(handles.listeners),
+            authenticator: Arc::clone(handles.authenticator),
+            quotas: Arc::clone(handles.quotas),
+            log_limiter: Arc::clone(handles.log_limiter),
+            sockets: Arc::clone(handles.sockets),
+            connections: AtomicUsize::new(0),
+            request_memory: RequestMemory::new(handles.config.request_memory_bytes),
+            clients: ClientTracker::new(handles.config),
+        }
+    }
+
+    /// Returns the number of clients that read the metadata and never connected to the advertised address.
+    pub(crate) fn dangling_clients(&self) -> u64 {
+        self.clients.dangling.value()
+    }
+
+    /// Counts a new connection. Returns false at the limit, and then counts nothing.
+    pub(crate) fn try_add_connection(&self) -> bool {
+        let allowed = self.connections.fetch_add(1, Ordering::Relaxed) < self.connections_max();
+        if !allowed {
+            self.remove_connection();
+        }
+        allowed
+    }
+
+    pub(super) fn remove_connection(&self) {
+        self.connections.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Returns the current limit of connections.
+    pub(super) fn connections_max(&self) -> usize {
+        self.dynamic.connections_max(self.live.load().connections_max)
+    }
+
+    /// Returns a number that grows each time the node disconnects its clients. Older connections have to end (ADR 0024).
+    pub(super) fn disconnect_epoch(&self) -> u32 {
+        self.cluster.as_ref().map_or(0, |cluster| cluster.dismissals.load(Ordering::Relaxed))
+    }
+}
