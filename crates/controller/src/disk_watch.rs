@@ -24,21 +24,21 @@ use chronik_log::Storage;
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::task::spawn_local;
 use chronik_runtime::thread::{self, event_loop};
 use chronik_security::nodes::Transport;
-use chronik_runtime::task::spawn_local;
 use chronik_state::disk::DiskWatch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tracing::{debug, error, info, warn};
 
-use crate::controller::messages::{DiskSilence, HeartbeatRequest, HeartbeatResponse, Levels, Relief, VERSION};
+use crate::controller::cluster::disk::DiskState;
 use crate::controller::cluster::{Cluster, Member};
 use crate::controller::dns;
+use crate::controller::messages::{DiskSilence, HeartbeatRequest, HeartbeatResponse, Levels, Relief, VERSION};
+use crate::controller::metadata::Metadata;
 use crate::controller::rpc::links::client;
 use crate::controller::rpc::transport::endpoint;
-use crate::controller::cluster::disk::DiskState;
-use crate::controller::metadata::Metadata;
 
 /// How often it is looked whether the disk answers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -69,7 +69,9 @@ impl DiskMonitor {
         let shutdown = Arc::clone(&self.shutdown);
         let body = move || match event_loop() {
             Ok(event_loop) => event_loop.block_on(watch(&Rc::new(self))),
-            Err(error) => self.shutdown.fail(&format_args!("the thread that watches the disk got no event queue: {error}")),
+            Err(error) => {
+                self.shutdown.fail(&format_args!("the thread that watches the disk got no event queue: {error}"))
+            }
         };
         thread::spawn("disk-watch".to_owned(), "the thread that watches the disk", &shutdown, Box::new(body))
     }
@@ -82,7 +84,8 @@ fn open_calls(monitor: &DiskMonitor) -> impl Iterator<Item = Option<u64>> {
 async fn watch(monitor: &Rc<DiskMonitor>) {
     let session_ms = monitor.config.cluster.as_ref().map_or(ALONE_LIMIT_MS, |cluster| cluster.session_timeout_ms);
     let look_every = if monitor.cluster.is_some() { LOOK_EVERY } else { ALONE_LOOK_EVERY };
-    let watch = DiskWatch::new(i64::try_from(session_ms).unwrap_or(i64::MAX), look_every.as_millis() as i64, steady_ms());
+    let watch =
+        DiskWatch::new(i64::try_from(session_ms).unwrap_or(i64::MAX), look_every.as_millis() as i64, steady_ms());
     // The calls that acknowledgements of records wait for, and the files that the control thread writes.
     let mut disks = vec![watch; open_calls(monitor).count()];
     let mut stopping = monitor.shutdown.stopping();
@@ -94,7 +97,8 @@ async fn watch(monitor: &Rc<DiskMonitor>) {
         }
         let state = &monitor.disk;
         let (open, now_ms) = (open_calls(monitor), steady_ms());
-        let silent_ms = disks.iter_mut().zip(open).filter_map(|(disk, open)| disk.look(open, now_ms)).max().map(i64::unsigned_abs);
+        let silent_ms =
+            disks.iter_mut().zip(open).filter_map(|(disk, open)| disk.look(open, now_ms)).max().map(i64::unsigned_abs);
         let standing = match silent_ms {
             None if state.hangs.swap(false, Ordering::AcqRel) => {
                 info!(
@@ -144,7 +148,9 @@ enum Standing {
     Well,
     /// A write has been open for a while, and may keep the control thread from sending heartbeats.
     Lives,
-    DiskHangs { silent_ms: u64 },
+    DiskHangs {
+        silent_ms: u64,
+    },
 }
 
 /// Reports to the other nodes.
@@ -206,7 +212,12 @@ async fn ask(
 
 fn request(monitor: &DiskMonitor, standing: Standing) -> HeartbeatRequest {
     let broker_epoch = monitor.metadata.broker_epoch();
-    let request = HeartbeatRequest { version: VERSION, node_id: monitor.config.node_id, cluster_id: monitor.cluster.as_ref().map(|cluster| cluster.cluster_id.clone()), ..HeartbeatRequest::default() };
+    let request = HeartbeatRequest {
+        version: VERSION,
+        node_id: monitor.config.node_id,
+        cluster_id: monitor.cluster.as_ref().map(|cluster| cluster.cluster_id.clone()),
+        ..HeartbeatRequest::default()
+    };
     match standing {
         Standing::DiskHangs { silent_ms } => HeartbeatRequest {
             // An earlier version of the program, which does not know `disk_silence`, takes this for the heartbeat of an ended process and ignores it.
@@ -215,9 +226,12 @@ fn request(monitor: &DiskMonitor, standing: Standing) -> HeartbeatRequest {
             ..request
         },
         // It has applied nothing as far as this says, so a node that is fenced stays fenced.
-        Standing::Lives | Standing::Well => {
-            HeartbeatRequest { broker_epoch, levels: Some(Levels::OURS), program: monitor.config.program.clone(), ..request }
-        }
+        Standing::Lives | Standing::Well => HeartbeatRequest {
+            broker_epoch,
+            levels: Some(Levels::OURS),
+            program: monitor.config.program.clone(),
+            ..request
+        },
     }
 }
 
@@ -248,4 +262,3 @@ fn on_relief(monitor: &DiskMonitor, relief: &Relief) {
         );
     }
 }
-

@@ -62,7 +62,42 @@ impl MetadataFixture {
         Self::load(config, threads, storage, &identity, mpsc::unbounded_channel().0, |_| None)
     }
 
-    pub(super) fn load(
+    /// Loads the metadata of a cluster's member, with a second reactor for its control thread.
+    #[cfg(test)]
+    pub(super) fn member(
+        config: Config,
+        storage: Arc<Storage>,
+        identity: &Identity,
+        members: std::collections::BTreeMap<u64, crate::controller::cluster::Member>,
+        listener: std::net::TcpListener,
+    ) -> (Self, Arc<Cluster>) {
+        let (outbox, sent) = mpsc::unbounded_channel();
+        let peers = config.cluster.iter().flat_map(|cluster| &cluster.peers);
+        let peers = peers.map(|peer| (peer.id, peer.raft.clone())).collect();
+        let mut created = None;
+        let fixture = Self::load(config, 2, storage, identity, outbox, |metadata| {
+            let (cluster_id, directory_id) = (identity.cluster_id.clone(), directory_id(&identity.directory_id));
+            let end_offset = metadata.reached().log_end_offset;
+            let last_run =
+                chronik_state::metadata::LastRun { stopped_epoch: None, metadata_end_offset: Some(end_offset) };
+            created = Some(Arc::new(Cluster::new(
+                cluster_id,
+                directory_id,
+                last_run,
+                end_offset,
+                peers,
+                members,
+                sent,
+                listener,
+            )));
+            created.clone()
+        });
+        let fixture = fixture.unwrap();
+        fixture.metadata.start().unwrap();
+        (fixture, created.unwrap())
+    }
+
+    fn load(
         config: Config,
         threads: usize,
         storage: Arc<Storage>,
@@ -117,8 +152,11 @@ impl MetadataFixture {
 /// Formats a new data directory, and opens its storage.
 pub(super) fn open_directory(config: &Config) -> (Identity, Arc<Storage>) {
     let found = Identity::read(&RealDisk, &config.data_dir, config.node_id).expect("node.properties can be read");
-    let options =
-        StorageOptions { disk_reserve_bytes: config.disk_reserve_bytes, ..StorageOptions::new(&config.data_dir) };
+    let options = StorageOptions {
+        must_exist: found.is_some(),
+        disk_reserve_bytes: config.disk_reserve_bytes,
+        ..StorageOptions::new(&config.data_dir)
+    };
     let (storage, _) = Storage::open(Arc::new(RealDisk), options, now_ms()).expect("the storage opens");
     let identity = found.unwrap_or_else(|| {
         let founded_alone = config.cluster.is_none();

@@ -331,22 +331,6 @@ pub(crate) fn bring_up_on(disk: Arc<dyn Disk>, config: Config) -> Result<(Arc<No
     Prepared::of(disk, config)?.bring_up(None)
 }
 
-/// Both nodes of a new cluster, with ports for each other that the system gives.
-#[cfg(test)]
-pub(crate) fn bring_up_pair(configs: [Config; 2]) -> Result<[Arc<Node>; 2], StartError> {
-    let [first, second] = configs.map(|config| Prepared::of(Arc::new(RealDisk), config));
-    let mut pair = [first?, second?];
-    let port = |prepared: &Prepared| prepared.peers.as_ref().and_then(|listener| listener.local_addr().ok()).map_or(0, |address| address.port());
-    let ports = pair.each_ref().map(port);
-    for peers in pair.iter_mut().filter_map(|prepared| Some(&mut prepared.config.cluster.as_mut()?.peers)) {
-        peers.iter_mut().zip(ports).for_each(|(peer, port)| peer.raft.port = port);
-    }
-    let [first, second] = &pair;
-    let founded = event_loop().map_err(StartError::System)?.block_on(async { tokio::join!(first.found(), second.found()) });
-    let [first, second] = pair;
-    Ok([first.bring_up(founded.0?)?.0, second.bring_up(founded.1?)?.0])
-}
-
 /// A node that replicates, and is told by its test what it holds: its own metadata is that of a node on its own, and not looked at.
 #[cfg(test)]
 pub(crate) fn bring_up_told(config: Config, cluster: &ClusterConfig) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
@@ -687,3 +671,6 @@ fn setting(address: SocketAddr, listener: ListenerKind) -> String {
         }
     }
 }
+
+#[cfg(test)]
+mod directory_tests;

@@ -2,9 +2,8 @@
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
-use chronik_runtime::config::{ClusterConfig, Config, HostPort, Peer};
+use chronik_runtime::config::Config;
 use chronik_runtime::ids::random_id;
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
@@ -25,37 +24,6 @@ pub(crate) fn on_node(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&Rc<R
     };
     let (node, _listeners, _ready) = start::bring_up(config).unwrap();
     run(node, test);
-}
-
-/// Runs `test` on the first thread of the metadata leader in a new cluster of two nodes, once both are unfenced.
-pub(crate) fn on_metadata_leader(test: impl AsyncFnOnce(&Rc<Reactor>)) {
-    let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let any_port = ([127, 0, 0, 1], 0).into();
-    // Its other ports are not used.
-    let address = HostPort { host: "127.0.0.1".to_owned(), port: 1 };
-    let peer = |id| Peer { id, kafka: address.clone(), wal: address.clone(), raft: address.clone() };
-    let config = |node_id: i32| Config {
-        node_id,
-        data_dir: directories[node_id as usize - 1].path().to_owned(),
-        listen: vec![any_port],
-        reactors: 1,
-        cluster: Some(ClusterConfig::new(vec![peer(1), peer(2)], any_port, any_port)),
-        ..Config::default()
-    };
-    let nodes = start::bring_up_pair([config(1), config(2)]).unwrap();
-    let threads = nodes.each_ref().map(|node| crate::wiring::control::spawn(node).unwrap().unwrap());
-    let leads = |node: &&Arc<Node>| {
-        node.cluster.as_ref().unwrap().leads() && node.metadata.image().active_brokers().count() == nodes.len()
-    };
-    let leader = loop {
-        match nodes.iter().find(leads) {
-            Some(leader) => break Arc::clone(leader),
-            None => std::thread::sleep(Duration::from_millis(5)),
-        }
-    };
-    run(leader, test);
-    nodes.iter().for_each(|node| node.shutdown.stop());
-    threads.into_iter().for_each(|thread| thread.join().unwrap());
 }
 
 fn run(node: Arc<Node>, test: impl AsyncFnOnce(&Rc<Reactor>)) {

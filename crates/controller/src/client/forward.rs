@@ -13,8 +13,8 @@ use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
 use super::ClusterClient;
-use crate::controller::metadata::SubmitError;
 use crate::controller::messages::{Addressee, ForwardRequest, ForwardResponse, Origin, Refusal, VERSION};
+use crate::controller::metadata::SubmitError;
 
 /// Between attempts while nobody leads.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -42,7 +42,11 @@ impl CreateTopicError {
 
     /// Returns whether a topic of that name exists already.
     pub(crate) fn already_exists(&self) -> bool {
-        matches!(self, Self::Rejected(MetadataError::TopicAlreadyExists(_)) | Self::Response { code: ErrorCode::TopicAlreadyExists, .. })
+        matches!(
+            self,
+            Self::Rejected(MetadataError::TopicAlreadyExists(_))
+                | Self::Response { code: ErrorCode::TopicAlreadyExists, .. }
+        )
     }
 }
 
@@ -68,57 +72,64 @@ pub(crate) fn is_for_leader(api: ApiKey) -> bool {
 }
 
 impl ClusterClient {
-/// Forwards a request to the metadata leader, and returns its response. After `None` this node serves the request itself:
-/// it has become the leader, or no leader answered in time.
-pub(crate) async fn forward(&self, frame: &Bytes, origin: Origin) -> Option<Bytes> {
-    let cluster = self.cluster.as_ref()?;
-    let (frame, restricted_frame) = match origin.needs_acls(&self.metadata.image()) {
-        // No ACL can allow the request yet, so this node denies it itself.
-        true if !self.metadata.image().is_level_5() => return None,
-        true => (Bytes::new(), Some(frame.clone())),
-        false => (frame.clone(), None),
-    };
-    let addressee = Some(Addressee { cluster_id: cluster.cluster_id.clone(), node_id: None });
-    let request = ForwardRequest { version: VERSION, frame, addressee, origin: Some(origin), restricted_frame };
-    let patience = Duration::from_millis(self.config.cluster.as_ref()?.rpc_timeout_ms);
-    let deadline = Instant::now() + patience;
-    while !cluster.leads() && Instant::now() < deadline {
-        // What was asked may have been done when an answer is lost; clients know that of any broker.
-        let Ok(ForwardResponse { refusal, frame, applied_index }) = cluster.forward(request.clone()).await else {
-            sleep(PAUSE).await;
-            continue;
+    /// Forwards a request to the metadata leader, and returns its response. After `None` this node serves the request itself:
+    /// it has become the leader, or no leader answered in time.
+    pub(crate) async fn forward(&self, frame: &Bytes, origin: Origin) -> Option<Bytes> {
+        let cluster = self.cluster.as_ref()?;
+        let (frame, restricted_frame) = match origin.needs_acls(&self.metadata.image()) {
+            // No ACL can allow the request yet, so this node denies it itself.
+            true if !self.metadata.image().is_level_5() => return None,
+            true => (Bytes::new(), Some(frame.clone())),
+            false => (frame.clone(), None),
         };
-        match Refusal::try_from(refusal) {
-            Ok(Refusal::None) => {
-                cluster.until_applied(applied_index, SEEN_WITHIN).await;
-                return Some(frame);
+        let addressee = Some(Addressee { cluster_id: cluster.cluster_id.clone(), node_id: None });
+        let request = ForwardRequest { version: VERSION, frame, addressee, origin: Some(origin), restricted_frame };
+        let patience = Duration::from_millis(self.config.cluster.as_ref()?.rpc_timeout_ms);
+        let deadline = Instant::now() + patience;
+        while !cluster.leads() && Instant::now() < deadline {
+            // What was asked may have been done when an answer is lost; clients know that of any broker.
+            let Ok(ForwardResponse { refusal, frame, applied_index }) = cluster.forward(request.clone()).await else {
+                sleep(PAUSE).await;
+                continue;
+            };
+            match Refusal::try_from(refusal) {
+                Ok(Refusal::None) => {
+                    cluster.until_applied(applied_index, SEEN_WITHIN).await;
+                    return Some(frame);
+                }
+                _ => sleep(PAUSE).await,
             }
-            _ => sleep(PAUSE).await,
         }
+        None
     }
-    None
-}
 
-/// Creates topics that this node finds missing, wherever that is decided. One outcome for each.
-/// The caller has checked the rights of the client that needs them.
-pub(crate) async fn create_topics(&self, reactor: &Reactor, command: &CreateTopics) -> Result<Vec<Result<(), CreateTopicError>>, CreateTopicError> {
-    let elsewhere = match &self.cluster {
-        Some(cluster) if !cluster.leads() => self.forward(&request(command)?, Origin::of_node()).await,
-        _ => None,
-    };
-    if let Some(answer) = elsewhere {
-        return outcomes(command, answer);
+    /// Creates topics that this node finds missing, wherever that is decided. One outcome for each.
+    /// The caller has checked the rights of the client that needs them.
+    pub(crate) async fn create_topics(
+        &self,
+        reactor: &Reactor,
+        command: &CreateTopics,
+    ) -> Result<Vec<Result<(), CreateTopicError>>, CreateTopicError> {
+        let elsewhere = match &self.cluster {
+            Some(cluster) if !cluster.leads() => self.forward(&request(command)?, Origin::of_node()).await,
+            _ => None,
+        };
+        if let Some(answer) = elsewhere {
+            return outcomes(command, answer);
+        }
+        let results = self.metadata.submit(reactor, |controller| controller.create_topics(command)).await?;
+        self.until_seen().await;
+        Ok(results.into_iter().map(|result| result.map(|_| ()).map_err(CreateTopicError::from)).collect())
     }
-    let results = self.metadata.submit(reactor, |controller| controller.create_topics(command)).await?;
-    self.until_seen().await;
-    Ok(results.into_iter().map(|result| result.map(|_| ()).map_err(CreateTopicError::from)).collect())
-}
 }
 
 fn request(command: &CreateTopics) -> Result<Bytes, CreateTopicError> {
     let topics = command.topics.iter().map(|topic| {
         let configs = topic.configs.iter().map(|(name, value)| {
-            message!(CreatableTopicConfig { name: name.as_str().to_owned().into(), value: value.clone().map(StrBytes::from) })
+            message!(CreatableTopicConfig {
+                name: name.as_str().to_owned().into(),
+                value: value.clone().map(StrBytes::from)
+            })
         });
         message!(CreatableTopic {
             name: topic.name.clone().into(),
@@ -127,9 +138,14 @@ fn request(command: &CreateTopics) -> Result<Bytes, CreateTopicError> {
             configs: configs.collect(),
         })
     });
-    let body = message!(CreateTopicsRequest { topics: topics.collect(), timeout_ms: 5000, validate_only: command.validate_only });
+    let body = message!(CreateTopicsRequest {
+        topics: topics.collect(),
+        timeout_ms: 5000,
+        validate_only: command.validate_only
+    });
     let mut buffer = BytesMut::new();
-    chronik_wire::encode_request(&mut buffer, 0, None, &body, CREATE_TOPICS).map_err(|_| CreateTopicError::MALFORMED)?;
+    chronik_wire::encode_request(&mut buffer, 0, None, &body, CREATE_TOPICS)
+        .map_err(|_| CreateTopicError::MALFORMED)?;
     // Nodes pass on what follows the length.
     Ok(buffer.freeze().slice(4..))
 }
@@ -143,7 +159,10 @@ fn outcomes(command: &CreateTopics, answer: Bytes) -> Result<Vec<Result<(), Crea
         let topic = answered.get(name).ok_or(CreateTopicError::MALFORMED)?;
         match ErrorCode::from_code(topic.error_code) {
             Some(ErrorCode::None) => Ok(()),
-            code => Err(CreateTopicError::Response { code: code.unwrap_or(ErrorCode::UnknownServerError), message: topic.error_message.as_ref().map(|message| message.as_str().to_owned()) }),
+            code => Err(CreateTopicError::Response {
+                code: code.unwrap_or(ErrorCode::UnknownServerError),
+                message: topic.error_message.as_ref().map(|message| message.as_str().to_owned()),
+            }),
         }
     };
     Ok(command.topics.iter().map(|topic| outcome(&topic.name)).collect())

@@ -3,6 +3,8 @@
 pub(crate) mod client_port;
 mod forward;
 mod peer_request;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -63,8 +63,10 @@ pub(super) async fn live(control: Rc<Control>) {
         if answer.is_some_and(|answer| answer.refusal() != Refusal::NotController) {
             dismissals.answered(Instant::now());
         } else if dismissals.is_due(Instant::now()) {
-            warn!("no metadata leader answers this node, and other nodes may lead its partitions now: disconnecting \
-                   clients so that they reconnect to another node");
+            warn!(
+                "no metadata leader answers this node, and other nodes may lead its partitions now: disconnecting \
+                   clients so that they reconnect to another node"
+            );
             control.cluster.dismissals.fetch_add(1, Ordering::Relaxed);
         }
         let news = async {
@@ -127,11 +129,15 @@ async fn register(control: &Control) {
                 // Before the first heartbeat, by which it is let in: from then on its disk has to know of this run.
                 return match mark::REGISTERS.take(control.storage.disk(), &control.node_config.data_dir) {
                     Ok(_) => {}
-                    Err(error) => control.shutdown.fail(&format_args!("the file that marks a pending registration could not be removed: {error}")),
+                    Err(error) => control.shutdown.fail(&format_args!(
+                        "the file that marks a pending registration could not be removed: {error}"
+                    )),
                 };
             }
             Some(Refusal::Duplicate) => {
-                warn!("another running process is registered with the node ID of this node; waiting for its session to expire");
+                warn!(
+                    "another running process is registered with the node ID of this node; waiting for its session to expire"
+                );
                 sleep(Duration::from_secs(1)).await;
             }
             Some(Refusal::OtherCluster) => {
@@ -142,14 +148,18 @@ async fn register(control: &Control) {
                     control.cluster.cluster_id
                 ));
             }
-            Some(Refusal::StaleDirectory) => return control.shutdown.fail(&stale_directory(control.node_config.node_id)),
+            Some(Refusal::StaleDirectory) => {
+                return control.shutdown.fail(&stale_directory(control.node_config.node_id));
+            }
             Some(Refusal::NoMember) => return removal::stop(control),
             _ => {}
         }
         let away = control.away();
         let text = match away.is_empty() {
             true => "waiting for the election of a metadata leader".to_owned(),
-            false => format!("waiting for a majority of the nodes to elect a metadata leader: nodes {away:?} cannot be reached"),
+            false => format!(
+                "waiting for a majority of the nodes to elect a metadata leader: nodes {away:?} cannot be reached"
+            ),
         };
         if waiting.is_due(&text, Instant::now()) {
             info!("{text}");
@@ -180,19 +190,27 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         hearing: Some(hearing(control)),
         damaged: damaged_replicas(&control.storage),
         directory_id: control.cluster.directory_id.to_vec(),
-        logs: control.reporter.next_page(&control.metadata.image(), control.node_config.node_id, |log| control.replicas.report_log(log)),
-        shortage: chronik_runtime::commit::disk_shortage(&control.storage, control.node_config.disk_reserve_bytes).map(|Shortage { free_bytes, reserve_bytes }| DiskShortage {
-            node_id: control.node_config.node_id,
-            free_bytes,
-            reserve_bytes,
-        }),
+        logs: control
+            .reporter
+            .next_page(&control.metadata.image(), control.node_config.node_id, |log| control.replicas.report_log(log)),
+        shortage: chronik_runtime::commit::disk_shortage(&control.storage, control.node_config.disk_reserve_bytes).map(
+            |Shortage { free_bytes, reserve_bytes }| DiskShortage {
+                node_id: control.node_config.node_id,
+                free_bytes,
+                reserve_bytes,
+            },
+        ),
     };
     let response = match control.leader() {
         Leader::Me => metadata_leader::heartbeat(control, request).await,
         // Late is as good as not at all: the next one is due.
         Leader::Other(mut client) => {
             let patience = control.session_timeout() / 3;
-            let heard = async { timeout(patience, client.heartbeat(request)).await.unwrap_or_else(|_| Err(Status::deadline_exceeded("late"))) };
+            let heard = async {
+                timeout(patience, client.heartbeat(request))
+                    .await
+                    .unwrap_or_else(|_| Err(Status::deadline_exceeded("late")))
+            };
             asked(control, Rpc::Heartbeat, heard).await?
         }
         Leader::Nobody => return None,
@@ -208,7 +226,8 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
     }
     if response.refusal() == Refusal::None {
         let said = response.shortages.iter();
-        let shortages = said.map(|said| (said.node_id, Shortage { free_bytes: said.free_bytes, reserve_bytes: said.reserve_bytes }));
+        let shortages = said
+            .map(|said| (said.node_id, Shortage { free_bytes: said.free_bytes, reserve_bytes: said.reserve_bytes }));
         *control.cluster.shortages.lock() = shortages.collect();
     }
     synced.ask(response.sync_offset, control.storage.appended_lsn());
@@ -224,7 +243,8 @@ fn damaged_replicas(storage: &Storage) -> Vec<DamagedReplica> {
     let mut segments = storage.damaged_segments();
     segments.retain(|segment| !segment.is_lost);
     let replica = |of_log: &[chronik_log::DamagedSegment]| {
-        let (LogId { topic, partition }, is_unreplicated) = (of_log[0].log, of_log.iter().any(|segment| segment.is_unreplicated));
+        let (LogId { topic, partition }, is_unreplicated) =
+            (of_log[0].log, of_log.iter().any(|segment| segment.is_unreplicated));
         DamagedReplica { topic_id: topic.0.to_vec(), partition, is_unreplicated }
     };
     segments.chunk_by(|one, next| one.log == next.log).map(replica).collect()
@@ -242,9 +262,12 @@ pub(super) async fn leave(control: &Control) {
         match beat(control, true, &mut Synced::default()).await {
             Some(response) if response.may_stop => break,
             _ if Instant::now() >= deadline => {
-                warn!(timeout_ms = control.config.leadership_transfer_timeout_ms, "stopping before all leaderships \
+                warn!(
+                    timeout_ms = control.config.leadership_transfer_timeout_ms,
+                    "stopping before all leaderships \
                     have moved: no other replica became leader within the timeout, or not all nodes know the new \
-                    leaders");
+                    leaders"
+                );
                 break;
             }
             _ => sleep(PAUSE).await,
@@ -281,7 +304,9 @@ pub(super) async fn propose_in_sync(control: Rc<Control>) {
     let control = &*control;
     let alter = move |proposals: &[(LogId, Proposal)]| {
         let proposals = proposals.iter().map(|(id, proposal)| message(*id, proposal)).collect();
-        FutureExt::boxed_local(async move { ask_for_in_sync(control, proposals).await.unwrap_or_default().into_iter().map(heard).collect() })
+        FutureExt::boxed_local(async move {
+            ask_for_in_sync(control, proposals).await.unwrap_or_default().into_iter().map(heard).collect()
+        })
     };
     control.replicas.settle_proposals(&alter).await;
 }
@@ -298,12 +323,16 @@ async fn ask_for_in_sync(control: &Control, proposals: Vec<InSyncProposal>) -> O
         Leader::Other(mut client) => asked(control, Rpc::AlterPartitions, client.alter_partitions(request)).await?,
         Leader::Nobody => return None,
     };
-    let outcomes = response.outcomes.iter().map(|outcome| Altered::try_from(*outcome).unwrap_or(Altered::AskAgain)).collect();
+    let outcomes =
+        response.outcomes.iter().map(|outcome| Altered::try_from(*outcome).unwrap_or(Altered::AskAgain)).collect();
     (response.refusal() == Refusal::None).then_some(outcomes)
 }
 
 fn message(id: LogId, proposal: &Proposal) -> InSyncProposal {
-    let members = proposal.in_sync.iter().map(|(node_id, broker_epoch)| InSyncMember { node_id: *node_id, broker_epoch: *broker_epoch });
+    let members = proposal
+        .in_sync
+        .iter()
+        .map(|(node_id, broker_epoch)| InSyncMember { node_id: *node_id, broker_epoch: *broker_epoch });
     InSyncProposal {
         topic_id: id.topic.0.to_vec(),
         partition: id.partition,
@@ -333,7 +362,9 @@ pub(super) async fn allocate_producer_ids(control: &Control) -> Option<ProducerI
         };
         let response = match control.leader() {
             Leader::Me => Some(metadata_leader::allocate_producer_ids(control, request).await),
-            Leader::Other(mut client) => asked(control, Rpc::AllocateProducerIds, client.allocate_producer_ids(request)).await,
+            Leader::Other(mut client) => {
+                asked(control, Rpc::AllocateProducerIds, client.allocate_producer_ids(request)).await
+            }
             Leader::Nobody => None,
         };
         match response {
@@ -347,11 +378,18 @@ pub(super) async fn allocate_producer_ids(control: &Control) -> Option<ProducerI
 }
 
 /// The answer of another node, if it gave one.
-pub(super) async fn asked<A>(control: &Control, rpc: Rpc, call: impl Future<Output = Result<Response<A>, Status>>) -> Option<A> {
+pub(super) async fn asked<A>(
+    control: &Control,
+    rpc: Rpc,
+    call: impl Future<Output = Result<Response<A>, Status>>,
+) -> Option<A> {
     let began = Instant::now();
     let response = call.await;
     control.metrics.rpc(rpc, response.as_ref().map(|_| began.elapsed()).map_err(|status| status.code() as usize));
-    response.map(Response::into_inner).map_err(|status| tracing::debug!(%status, "a request to another node failed")).ok()
+    response
+        .map(Response::into_inner)
+        .map_err(|status| tracing::debug!(%status, "a request to another node failed"))
+        .ok()
 }
 
 #[cfg(test)]

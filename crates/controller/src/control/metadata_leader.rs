@@ -34,7 +34,8 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
     }
     let (id, now, timeout) = (registration.id, Instant::now(), control.session_timeout());
     let lives = |epoch| control.cluster.sessions.lock().is_alive(id, epoch, timeout, now);
-    let start = ClusterStart { cluster_id: control.cluster.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
+    let start =
+        ClusterStart { cluster_id: control.cluster.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
     let levels = Levels::said(request.from.as_ref().and_then(|from| from.levels));
     let last_run = LastRun { stopped_epoch: request.stopped_epoch, metadata_end_offset: request.metadata_end_offset };
     let decided = control.metadata.submit_at(&control.reactor, |controller, offset| {
@@ -52,7 +53,11 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
         let admitted = controller.admit_broker(&start, &registration, last_run, offset);
         let reply = admitted.reply.map_err(|error| {
             warn!(node = id, "broker registration rejected: {error}");
-            if matches!(error, MetadataError::StaleDirectory(_)) { Refusal::StaleDirectory } else { Refusal::OtherCluster }
+            if matches!(error, MetadataError::StaleDirectory(_)) {
+                Refusal::StaleDirectory
+            } else {
+                Refusal::OtherCluster
+            }
         });
         Decision { records: admitted.records, reply }
     });
@@ -71,11 +76,14 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
 
 /// While they are changed one after the other, or because one was forgotten.
 fn warn_of_minimums(image: &Image) {
-    let said: BTreeSet<i32> = image.brokers().map(|broker| broker.min_in_sync_replicas).filter(|said| *said > 0).collect();
+    let said: BTreeSet<i32> =
+        image.brokers().map(|broker| broker.min_in_sync_replicas).filter(|said| *said > 0).collect();
     if let Some(highest) = said.last().filter(|_| said.len() > 1) {
-        warn!("the configuration files of the nodes have different values of min_insync_replicas: {said:?}. The \
+        warn!(
+            "the configuration files of the nodes have different values of min_insync_replicas: {said:?}. The \
                highest value, {highest}, applies until all files agree, or until a cluster default is set \
-               (chronik-server setting set --cluster min.insync.replicas=N)");
+               (chronik-server setting set --cluster min.insync.replicas=N)"
+        );
     }
 }
 
@@ -107,7 +115,8 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
     }
     let image = control.cluster.known();
     let Some(broker) = image.broker(id).filter(|broker| broker.epoch == epoch).cloned() else {
-        let is_removed = request.directory_id.as_slice().try_into().is_ok_and(|directory_id| !image.is_member(id, directory_id));
+        let is_removed =
+            request.directory_id.as_slice().try_into().is_ok_and(|directory_id| !image.is_member(id, directory_id));
         return refuse(if is_removed { Refusal::NoMember } else { Refusal::StaleBrokerEpoch });
     };
     control.versions.heard(id, epoch, Levels::said(request.levels), request.program.clone());
@@ -116,14 +125,23 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
         sessions.heard(id, epoch, request.applied_index, Instant::now());
         sessions.note_shortage(id, request.shortage)
     };
-    let hearing = request.hearing.as_ref().map(|HearingReport { unheard, heard }| Hearing { unheard: unheard.clone(), heard: *heard as usize });
+    let hearing = request
+        .hearing
+        .as_ref()
+        .map(|HearingReport { unheard, heard }| Hearing { unheard: unheard.clone(), heard: *heard as usize });
     control.cluster.sessions.lock().hears(id, hearing);
     control.cluster.heard.notify_waiters();
     let metadata = &control.metadata;
     let damaged = replicas_to_withdraw(&image, &request);
     if !damaged.is_empty() {
-        warn!(node = id, partitions = damaged.len(), "records are damaged on the disk of the node: its affected replicas leave the in-sync sets until they are repaired");
-        if let Err(error) = metadata.submit(&control.reactor, |controller| controller.withdraw_damaged(id, epoch, &damaged)).await {
+        warn!(
+            node = id,
+            partitions = damaged.len(),
+            "records are damaged on the disk of the node: its affected replicas leave the in-sync sets until they are repaired"
+        );
+        if let Err(error) =
+            metadata.submit(&control.reactor, |controller| controller.withdraw_damaged(id, epoch, &damaged)).await
+        {
             return refuse(refusal(&error));
         }
     }
@@ -160,12 +178,21 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
 async fn relieve(control: &Control, id: BrokerId, silence: &DiskSilence) -> Result<HeartbeatResponse, Refusal> {
     let (cluster, epoch) = (&control.cluster, silence.broker_epoch);
     if cluster.sessions.lock().disk_silent(id, epoch, silence.silent_ms, Instant::now()) {
-        warn!(node = id, silent_ms = silence.silent_ms, "the disk of the node does not answer: in-sync replicas on other nodes become leaders where possible");
+        warn!(
+            node = id,
+            silent_ms = silence.silent_ms,
+            "the disk of the node does not answer: in-sync replicas on other nodes become leaders where possible"
+        );
     }
     if !cluster.leads() {
         let leader = *cluster.leader.borrow();
-        if let Some(leader) = leader.filter(|leader| *leader != cluster.raft_id && cluster.node_of(*leader) == Some(id)) {
-            info!(node = id, silent_ms = silence.silent_ms, "the disk of the metadata leader does not answer: starting an election of another one");
+        if let Some(leader) = leader.filter(|leader| *leader != cluster.raft_id && cluster.node_of(*leader) == Some(id))
+        {
+            info!(
+                node = id,
+                silent_ms = silence.silent_ms,
+                "the disk of the metadata leader does not answer: starting an election of another one"
+            );
             control.give_up_leader(leader).await;
         }
         return Err(Refusal::NotController);
@@ -180,11 +207,17 @@ async fn relieve(control: &Control, id: BrokerId, silence: &DiskSilence) -> Resu
 
 /// Damaged replicas that are in sync, where the others are enough.
 fn replicas_to_withdraw(image: &Image, request: &HeartbeatRequest) -> Vec<LogId> {
-    let log = |damaged: &DamagedReplica| Some(LogId { topic: TopicId(damaged.topic_id.as_slice().try_into().ok()?), partition: damaged.partition });
+    let log = |damaged: &DamagedReplica| {
+        Some(LogId { topic: TopicId(damaged.topic_id.as_slice().try_into().ok()?), partition: damaged.partition })
+    };
     let leaves = |damaged: &DamagedReplica| {
         let partition = log(damaged).and_then(|id| image.partition(id.topic, id.partition));
-        let resigns = |partition| chronik_state::partition::damage::resigns(partition, request.node_id, |other| image.is_active(other));
-        partition.is_some_and(|partition| partition.can_spare(request.node_id) || (damaged.is_unreplicated && resigns(partition)))
+        let resigns = |partition| {
+            chronik_state::partition::damage::resigns(partition, request.node_id, |other| image.is_active(other))
+        };
+        partition.is_some_and(|partition| {
+            partition.can_spare(request.node_id) || (damaged.is_unreplicated && resigns(partition))
+        })
     };
     request.damaged.iter().filter(|damaged| leaves(damaged)).filter_map(log).collect()
 }
@@ -205,7 +238,8 @@ async fn let_in(control: &Control, request: &HeartbeatRequest) -> Result<Result<
 fn is_known_to_all(control: &Control, request: &HeartbeatRequest, offset: Offset) -> bool {
     let cluster = &control.cluster;
     let index = index_at(offset);
-    request.applied_index.min(control.metadata.applied_index()) >= index && cluster.sessions.lock().all_applied(&cluster.known(), control.node_config.node_id, index)
+    request.applied_index.min(control.metadata.applied_index()) >= index
+        && cluster.sessions.lock().all_applied(&cluster.known(), control.node_config.node_id, index)
 }
 
 /// Others lead what it led. Do all who are asked for leaders know?
@@ -241,7 +275,11 @@ pub(super) async fn watch_sessions(control: Rc<Control>) {
         };
         for (id, epoch) in silent.into_iter().filter(|(id, _)| *id != own) {
             if fence(&control, id, epoch).await {
-                warn!(node = id, timeout_ms = control.config.session_timeout_ms, "broker fenced: no heartbeat within the session timeout");
+                warn!(
+                    node = id,
+                    timeout_ms = control.config.session_timeout_ms,
+                    "broker fenced: no heartbeat within the session timeout"
+                );
             }
         }
         replace_unheard(&control, &mut replaced_at, now).await;
@@ -301,8 +339,10 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
         let has_hung = |(_, _, proposal): &(_, _, Proposal)| proposal.in_sync.iter().any(|(id, _)| hangs(*id));
         proposals.iter().map(has_hung).collect::<Vec<bool>>()
     };
-    let decided = proposals.into_iter().zip(&hangs).filter_map(|(proposal, hangs)| (!hangs).then_some(proposal)).collect();
-    let command = AlterPartitions { broker_id: request.node_id, broker_epoch: request.broker_epoch, proposals: decided };
+    let decided =
+        proposals.into_iter().zip(&hangs).filter_map(|(proposal, hangs)| (!hangs).then_some(proposal)).collect();
+    let command =
+        AlterPartitions { broker_id: request.node_id, broker_epoch: request.broker_epoch, proposals: decided };
     let metadata = &control.metadata;
     match metadata.submit(&control.reactor, |controller| controller.alter_partitions(&command)).await {
         Ok(Ok(replies)) => {
@@ -378,7 +418,11 @@ pub(super) async fn forwarded(control: &Control, request: ForwardRequest) -> For
 fn refusal(error: &SubmitError) -> Refusal {
     match error {
         SubmitError::NotController | SubmitError::Lost => Refusal::NotController,
-        SubmitError::Busy(_) | SubmitError::Full | SubmitError::TimedOut | SubmitError::NodeStops | SubmitError::ReadOnly => Refusal::NotCommitted,
+        SubmitError::Busy(_)
+        | SubmitError::Full
+        | SubmitError::TimedOut
+        | SubmitError::NodeStops
+        | SubmitError::ReadOnly => Refusal::NotCommitted,
     }
 }
 
@@ -387,10 +431,11 @@ mod tests {
     use chronik_state::metadata::record::{BrokerRecord, PartitionRecord, Record, TopicRecord};
     use tokio::sync::oneshot;
 
-    use crate::controller::cluster::events::{Call, Event};
     use super::*;
-    use crate::node::Node;
-    use crate::testing::on_metadata_leader;
+    use crate::controller::cluster::Cluster;
+    use crate::controller::cluster::events::{Call, Event};
+    use crate::controller::control::testing::on_metadata_leader;
+    use crate::controller::testing::MetadataFixture;
 
     const TOPIC: TopicId = TopicId([7; 16]);
     const HUNG: (BrokerId, i64) = (3, 1000);
@@ -399,26 +444,35 @@ mod tests {
     /// The cluster knows it as unfenced, as one that also has partitions without another replica stays.
     #[test]
     fn a_broker_whose_disk_hangs_is_not_added_to_an_in_sync_set() {
-        on_metadata_leader(async |reactor| {
-            let (node, cluster) = (&reactor.node, reactor.node.cluster.as_ref().unwrap());
-            let own = node.config.node_id;
-            let submitted = node.metadata.submit(reactor, |controller| Decision { records: records(controller.image(), own), reply: () });
+        on_metadata_leader(async |fixture, cluster, reactor| {
+            let own = fixture.config.node_id;
+            let submitted = fixture
+                .metadata
+                .submit(reactor, |controller| Decision { records: records(controller.image(), own), reply: () });
             submitted.await.unwrap();
             cluster.sessions.lock().disk_silent(HUNG.0, HUNG.1, 5000, Instant::now());
-            let outcomes = propose(node, &[HUNG, OTHER, HUNG]).await;
+            let outcomes = propose(fixture, cluster, &[HUNG, OTHER, HUNG]).await;
             assert_eq!(outcomes, [Altered::Refused, Altered::SeeMetadata, Altered::Refused]);
-            assert_eq!(in_sync(node), [vec![own], vec![own, OTHER.0], vec![own]]);
+            assert_eq!(in_sync(fixture), [vec![own], vec![own, OTHER.0], vec![own]]);
             // A heartbeat says that the disk answers again.
             cluster.sessions.lock().heard(HUNG.0, HUNG.1, 0, Instant::now());
-            assert_eq!(propose(node, &[HUNG]).await, [Altered::SeeMetadata]);
-            assert_eq!(in_sync(node)[0], [own, HUNG.0]);
+            assert_eq!(propose(fixture, cluster, &[HUNG]).await, [Altered::SeeMetadata]);
+            assert_eq!(in_sync(fixture)[0], [own, HUNG.0]);
         });
     }
 
     /// Two more brokers, and three partitions that this node leads and has alone.
     fn records(image: &Image, own: BrokerId) -> Vec<Record> {
         let known = image.broker(own).unwrap();
-        let broker = |(id, epoch)| Record::Broker(BrokerRecord { id, epoch, directory_id: [id as u8; 16], endpoints: Vec::new(), ..(**known).clone() });
+        let broker = |(id, epoch)| {
+            Record::Broker(BrokerRecord {
+                id,
+                epoch,
+                directory_id: [id as u8; 16],
+                endpoints: Vec::new(),
+                ..(**known).clone()
+            })
+        };
         let partition = |partition| {
             Record::Partition(PartitionRecord {
                 topic_id: TOPIC,
@@ -443,10 +497,10 @@ mod tests {
     }
 
     /// The leader of each partition asks for one broker more.
-    async fn propose(node: &Node, added: &[(BrokerId, i64)]) -> Vec<Altered> {
-        let own = (node.config.node_id, node.metadata.broker_epoch());
+    async fn propose(fixture: &MetadataFixture, cluster: &Cluster, added: &[(BrokerId, i64)]) -> Vec<Altered> {
+        let own = (fixture.config.node_id, fixture.metadata.broker_epoch());
         let member = |(node_id, broker_epoch)| InSyncMember { node_id, broker_epoch };
-        let image = node.metadata.image();
+        let image = fixture.metadata.image();
         let proposals = (0..).zip(added).map(|(partition, added)| InSyncProposal {
             topic_id: TOPIC.0.to_vec(),
             partition,
@@ -454,17 +508,22 @@ mod tests {
             partition_epoch: image.partition(TOPIC, partition).unwrap().partition_epoch,
             in_sync: vec![member(own), member(*added)],
         });
-        let request = AlterPartitionsRequest { version: VERSION, node_id: own.0, broker_epoch: own.1, proposals: proposals.collect() };
+        let request = AlterPartitionsRequest {
+            version: VERSION,
+            node_id: own.0,
+            broker_epoch: own.1,
+            proposals: proposals.collect(),
+        };
         let (answer, answered) = oneshot::channel();
-        let sent = node.cluster.as_ref().unwrap().events.send(Event::AlterPartitions(Call { request, answer }));
+        let sent = cluster.events.send(Event::AlterPartitions(Call { request, answer }));
         assert!(sent.is_ok());
         let response = answered.await.unwrap();
         assert_eq!(response.refusal(), Refusal::None);
         response.outcomes().collect()
     }
 
-    fn in_sync(node: &Node) -> [Vec<BrokerId>; 3] {
-        let image = node.metadata.image();
+    fn in_sync(fixture: &MetadataFixture) -> [Vec<BrokerId>; 3] {
+        let image = fixture.metadata.image();
         [0, 1, 2].map(|partition| image.partition(TOPIC, partition).unwrap().in_sync.to_vec())
     }
 }

@@ -17,6 +17,8 @@ pub(crate) mod log_reports;
 pub(crate) mod members;
 mod metadata_leader;
 mod peer_request;
+#[cfg(test)]
+pub(crate) mod testing;
 mod tier;
 
 use std::cell::{Cell, RefCell};
@@ -29,16 +31,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chronik_consensus::{Message, NotTaken};
-use chronik_metadata_raft::{MetadataRaft, StepError};
 use chronik_log::Storage;
+use chronik_metadata_raft::{MetadataRaft, StepError};
 use chronik_runtime::config::{ClusterConfig, Config};
 use chronik_runtime::live::Live;
 use chronik_runtime::metrics::{Metrics, Rpc};
 use chronik_runtime::reactor::Reactor;
 use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::task::spawn_local;
 use chronik_runtime::thread::{self, event_loop};
 use chronik_security::nodes::Transport;
-use chronik_runtime::task::spawn_local;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use tokio::sync::mpsc;
@@ -46,16 +48,16 @@ use tokio::time::MissedTickBehavior;
 use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
-use crate::controller::cluster::events::{Call, Denied, Event};
-use crate::controller::handlers::{LocalReplicas, RequestHandler, ShareStateHandler, SnapshotStore};
-use crate::controller::versions::Versions;
-use crate::controller::bootstrap;
-use crate::controller::cluster::{Cluster, Inbox};
 use self::members::{Members, admission, commands, reconcile, removal, sizes};
+use crate::controller::bootstrap;
+use crate::controller::cluster::events::{Call, Denied, Event};
+use crate::controller::cluster::{Cluster, Inbox};
+use crate::controller::handlers::{LocalReplicas, RequestHandler, ShareStateHandler, SnapshotStore};
 use crate::controller::messages::*;
 use crate::controller::metadata::{Metadata, TICK_MS};
 use crate::controller::rpc::links::{Links, carries_snapshot};
 use crate::controller::rpc::service::{self, PeerClient, Service};
+use crate::controller::versions::Versions;
 
 /// Messages of the Raft group that are taken in before what comes of them is carried out.
 const MESSAGES_TOGETHER: usize = 64;
@@ -125,12 +127,17 @@ enum Leader {
 }
 
 /// Starts the control thread, once. It calls `handlers` in its event loop, and ends when the node stops.
-pub(crate) fn spawn(handles: ControlHandles, handlers: Box<dyn FnOnce() -> ControlHandlers + Send>) -> io::Result<JoinHandle<()>> {
+pub(crate) fn spawn(
+    handles: ControlHandles,
+    handlers: Box<dyn FnOnce() -> ControlHandlers + Send>,
+) -> io::Result<JoinHandle<()>> {
     let inbox = handles.cluster.inbox.lock().take().expect("a node has one control thread");
     let shutdown = Arc::clone(&handles.shutdown);
     let body = move || match event_loop() {
         Ok(event_loop) => event_loop.block_on(async { run(Control::new(handles, handlers()), inbox).await }),
-        Err(error) => handles.shutdown.fail(&format_args!("the control thread could not create its event queue: {error}")),
+        Err(error) => {
+            handles.shutdown.fail(&format_args!("the control thread could not create its event queue: {error}"))
+        }
     };
     thread::spawn("control".to_owned(), "the control thread", &shutdown, Box::new(body))
 }
@@ -139,7 +146,13 @@ async fn run(control: Rc<Control>, inbox: Inbox) {
     let Inbox { events, outbox, listener } = inbox;
     let (raft, messages) = mpsc::channel(BATCHES_MAX);
     let (cluster, cluster_id) = (&control.cluster, control.cluster.cluster_id.clone());
-    let service = Service { events: cluster.events.clone(), raft, cluster_id, raft_id: cluster.raft_id, known: Arc::clone(&cluster.known) };
+    let service = Service {
+        events: cluster.events.clone(),
+        raft,
+        cluster_id,
+        raft_id: cluster.raft_id,
+        known: Arc::clone(&cluster.known),
+    };
     let mut stopping = control.shutdown.stopping();
     let stopped = async move {
         let _ = stopping.wait_for(|stopping| *stopping).await;
@@ -178,7 +191,12 @@ async fn run(control: Rc<Control>, inbox: Inbox) {
 }
 
 /// Checks the brokers' addresses at every `interval`, in case the event about a change was lost.
-pub(crate) async fn look_for_what_was_missed(metadata: &Metadata, interval: Duration, update_links: impl Fn(), on_brokers: impl Fn(&Image)) {
+pub(crate) async fn look_for_what_was_missed(
+    metadata: &Metadata,
+    interval: Duration,
+    update_links: impl Fn(),
+    on_brokers: impl Fn(&Image),
+) {
     loop {
         tokio::time::sleep(interval).await;
         update_links();
@@ -196,7 +214,17 @@ async fn stand_at_start(control: Rc<Control>) {
 
 impl Control {
     fn new(handles: ControlHandles, handlers: ControlHandlers) -> Rc<Self> {
-        let ControlHandles { config: node_config, live, storage, shutdown, metrics, transport, versions, metadata, cluster } = handles;
+        let ControlHandles {
+            config: node_config,
+            live,
+            storage,
+            shutdown,
+            metrics,
+            transport,
+            versions,
+            metadata,
+            cluster,
+        } = handles;
         let ControlHandlers { reactor, requests, replicas, share_state, snapshots } = handlers;
         let config = node_config.cluster.clone().expect("a member of a cluster");
         Rc::new(Control {
@@ -330,7 +358,9 @@ impl Control {
                 Event::Introduce(call) => answer(call, |request| admission::introduce(&control, request)).await,
                 Event::Register(call) => answer(call, |request| metadata_leader::register(&control, request)).await,
                 Event::Heartbeat(call) => answer(call, |request| metadata_leader::heartbeat(&control, request)).await,
-                Event::AlterPartitions(call) => answer(call, |request| metadata_leader::alter_partitions(&control, request)).await,
+                Event::AlterPartitions(call) => {
+                    answer(call, |request| metadata_leader::alter_partitions(&control, request)).await
+                }
                 Event::AllocateProducerIds(call) => {
                     answer(call, |request| metadata_leader::allocate_producer_ids(&control, request)).await;
                 }
@@ -362,7 +392,11 @@ impl Control {
                     lifecycle::leave(&control).await;
                     let _ = tell.send(());
                 }
-                Event::LinkDown { .. } | Event::SnapshotSent { .. } | Event::BrokersChanged | Event::Denied { .. } | Event::UnknownSender { .. } => {}
+                Event::LinkDown { .. }
+                | Event::SnapshotSent { .. }
+                | Event::BrokersChanged
+                | Event::Denied { .. }
+                | Event::UnknownSender { .. } => {}
             }
         });
     }
@@ -417,7 +451,10 @@ impl Control {
                     "the other nodes belong to a different cluster than this data directory",
                     "give this node the data directory of that cluster, or correct the addresses in its [[peers]]",
                 ),
-                Denied::OtherVersion => ("the other nodes run an incompatible version of chronik-server", "start this node with the same version"),
+                Denied::OtherVersion => (
+                    "the other nodes run an incompatible version of chronik-server",
+                    "start this node with the same version",
+                ),
             };
             self.shutdown.fail(&format_args!("{what}: {why}\n\nFix: {fix}"));
         }
@@ -459,7 +496,9 @@ impl Control {
     fn rank(&self, without: Option<u64>) -> u32 {
         let own = self.node_config.node_id;
         let (members, quorum) = (self.cluster.members.read(), self.cluster.quorum());
-        let before = members.iter().filter(|(id, member)| quorum.voters.contains(id) && Some(**id) != without && member.node_id < own);
+        let before = members
+            .iter()
+            .filter(|(id, member)| quorum.voters.contains(id) && Some(**id) != without && member.node_id < own);
         before.count() as u32
     }
 
@@ -482,7 +521,12 @@ impl Control {
 
     fn update_links(&self) {
         let Introduction { node_id, raft, .. } = bootstrap::introduction(&self.node_config, self.cluster.directory_id);
-        self.links.borrow_mut().update(&self.transport, &self.cluster, &self.config, &raft.map(|raft| Sender { node_id, raft }));
+        self.links.borrow_mut().update(
+            &self.transport,
+            &self.cluster,
+            &self.config,
+            &raft.map(|raft| Sender { node_id, raft }),
+        );
     }
 
     /// When a session that begins now ends.
@@ -496,4 +540,3 @@ async fn answer<Q, A, F: Future<Output = A>>(call: Call<Q, A>, serve: impl FnOnc
     // The asker has gone if nobody listens.
     let _ = call.answer.send(answer);
 }
-

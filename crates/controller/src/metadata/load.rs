@@ -395,16 +395,13 @@ mod tests {
     use super::*;
     use chronik_log::disk::RealDisk;
     use chronik_log::records::BatchBuilder;
-    use chronik_log::{Append, StorageError, StorageOptions, SyncClass};
+    use chronik_log::{Append, StorageOptions, SyncClass};
     use chronik_state::ids::TopicId;
     use chronik_state::metadata::record::TopicRecord;
-    use crate::node::Node;
-    use crate::start::{self, StartError};
+    use crate::controller::testing::{self, MetadataFixture};
 
-    fn bring_up(data_dir: &Path) -> Result<Arc<Node>, StartError> {
-        let listen = vec![([127, 0, 0, 1], 0).into()];
-        let config = Config { data_dir: data_dir.to_owned(), listen, reactors: 1, ..Config::default() };
-        start::bring_up(config).map(|(node, ..)| node)
+    fn bring_up(data_dir: &Path) -> Result<MetadataFixture, LoadError> {
+        MetadataFixture::with_config(testing::config(data_dir), 1)
     }
 
     #[test]
@@ -425,22 +422,22 @@ mod tests {
     #[test]
     fn a_lost_snapshot_refuses_to_start_rather_than_forget_the_topics() {
         let data_dir = tempfile::tempdir().unwrap();
-        let node = bring_up(data_dir.path()).unwrap();
-        node.metadata.snapshot(&node.metrics.snapshots).unwrap();
-        let counted = &node.metrics.snapshots;
+        let fixture = bring_up(data_dir.path()).unwrap();
+        fixture.metadata.snapshot(&fixture.metrics.snapshots).unwrap();
+        let counted = &fixture.metrics.snapshots;
         assert!(counted.taken.value() == 1 && counted.last_bytes.load(Ordering::Relaxed) > 0);
-        node.storage.close(now_ms()).unwrap();
-        drop(node);
-        let node = bring_up(data_dir.path()).unwrap();
-        node.storage.close(now_ms()).unwrap();
-        drop(node);
+        fixture.storage.close(now_ms()).unwrap();
+        drop(fixture);
+        let fixture = bring_up(data_dir.path()).unwrap();
+        fixture.storage.close(now_ms()).unwrap();
+        drop(fixture);
         std::fs::remove_dir_all(data_dir.path().join("metadata")).unwrap();
         let error = bring_up(data_dir.path()).err();
-        assert!(matches!(error, Some(StartError::Metadata(LoadError::Open(OpenError::Missing { .. })))), "{error:?}");
+        assert!(matches!(error, Some(LoadError::Open(OpenError::Missing { .. }))), "{error:?}");
     }
 
-    fn own_id(node: &Node) -> u64 {
-        raft_id(node.metadata.image().broker(1).unwrap().directory_id)
+    fn own_id(fixture: &MetadataFixture) -> u64 {
+        raft_id(fixture.metadata.image().broker(1).unwrap().directory_id)
     }
 
     /// Before the log was that of a Raft group it held records one by one, and a snapshot had no membership.
@@ -472,65 +469,21 @@ mod tests {
             drop((log, storage));
             let mut epochs = Vec::new();
             for _ in 0..3 {
-                let node = bring_up(&config.data_dir).unwrap();
-                let image = node.metadata.image();
+                let fixture = bring_up(&config.data_dir).unwrap();
+                let image = fixture.metadata.image();
                 let names: Vec<_> = image.topics().map(|topic| topic.name.to_string()).collect();
                 assert_eq!(names, ["t1", "t2", "t3"], "with a snapshot: {with_snapshot}");
-                assert!(node.metadata.reached().term > 4, "a new leader has a new term");
-                epochs.push(node.metadata.broker_epoch());
-                node.storage.close(now_ms()).unwrap();
+                assert!(fixture.metadata.reached().term > 4, "a new leader has a new term");
+                epochs.push(fixture.metadata.broker_epoch());
+                fixture.storage.close(now_ms()).unwrap();
             }
             assert!(epochs.is_sorted_by(|a, b| a < b), "{epochs:?}");
         }
     }
 
-    /// A file system that is not mounted, an operator who cleans up: the node must not come back as what it was with nothing in it.
-    #[test]
-    fn a_node_whose_log_is_gone_does_not_start_empty() {
-        let data_dir = tempfile::tempdir().unwrap();
-        start_and_stop(data_dir.path());
-        start_and_stop(data_dir.path());
-        std::fs::remove_dir_all(data_dir.path().join("wal")).unwrap();
-        std::fs::remove_dir_all(data_dir.path().join("topics")).unwrap();
-        std::fs::remove_file(data_dir.path().join("checkpoint")).unwrap();
-        for _ in 0..2 {
-            let error = bring_up(data_dir.path()).err();
-            assert!(matches!(error, Some(StartError::Storage(StorageError::Lost { .. }))), "{error:?}");
-        }
-        std::fs::remove_file(data_dir.path().join("node.properties")).unwrap();
-        assert!(bring_up(data_dir.path()).is_err(), "the metadata of another directory is not taken for one's own");
-    }
-
-    #[test]
-    fn a_topics_directory_that_is_gone_is_noticed_at_the_start() {
-        let data_dir = tempfile::tempdir().unwrap();
-        let node = bring_up(data_dir.path()).unwrap();
-        node.storage.close(now_ms()).unwrap();
-        drop(node);
-        let topics = data_dir.path().join("topics");
-        let moved = data_dir.path().join("elsewhere");
-        std::fs::rename(&topics, &moved).unwrap();
-        let error = bring_up(data_dir.path()).err().expect("the metadata's segments are not there").to_string();
-        assert!(error.contains("the directory is missing, and held segments"), "{error}");
-        std::fs::remove_dir(&topics).unwrap();
-        std::fs::rename(&moved, &topics).unwrap();
-        bring_up(data_dir.path()).unwrap();
-    }
-
-    #[test]
-    fn a_log_without_the_file_that_says_whose_it_is_is_not_taken_over() {
-        let data_dir = tempfile::tempdir().unwrap();
-        let node = bring_up(data_dir.path()).unwrap();
-        node.storage.close(now_ms()).unwrap();
-        drop(node);
-        std::fs::remove_file(data_dir.path().join("node.properties")).unwrap();
-        let error = bring_up(data_dir.path()).err().expect("it is somebody's").to_string();
-        assert!(error.contains("node.properties is missing, but the directory contains a log"), "{error}");
-    }
-
     fn start_and_stop(data_dir: &Path) {
-        let node = bring_up(data_dir).unwrap();
-        node.storage.close(now_ms()).unwrap();
+        let fixture = bring_up(data_dir).unwrap();
+        fixture.storage.close(now_ms()).unwrap();
     }
 
     /// What the first start need not write down is known by the second, which votes anew, and writes that.
@@ -544,12 +497,12 @@ mod tests {
         start_and_stop(data_dir.path());
         assert_eq!(vote().map(|vote| vote.term), Some(3), "the second election");
         let data_dir = tempfile::tempdir().unwrap();
-        let node = bring_up(data_dir.path()).unwrap();
-        node.metadata.snapshot(&node.metrics.snapshots).unwrap();
+        let fixture = bring_up(data_dir.path()).unwrap();
+        fixture.metadata.snapshot(&fixture.metrics.snapshots).unwrap();
         let written = vote::read(&RealDisk, data_dir.path()).unwrap();
-        assert_eq!(written, Some(Vote { term: 2, voted_for: own_id(&node) }));
-        node.storage.close(now_ms()).unwrap();
-        drop(node);
+        assert_eq!(written, Some(Vote { term: 2, voted_for: own_id(&fixture) }));
+        fixture.storage.close(now_ms()).unwrap();
+        drop(fixture);
         start_and_stop(data_dir.path());
     }
 
@@ -562,13 +515,15 @@ mod tests {
         let peer = |id: u16| chronik_runtime::config::Peer { id: id.into(), kafka: at(10 + id), wal: at(20 + id), raft: at(30 + id) };
         let cluster = Some(ClusterConfig::new(vec![peer(1), peer(2)], nowhere, nowhere));
         let config = Config { data_dir: data_dir.path().to_owned(), listen: vec![nowhere], reactors: 1, cluster, ..Config::default() };
-        let (node, ..) = start::bring_up(config).unwrap();
-        let image = node.cluster.as_ref().unwrap().known();
+        let (identity, storage) = testing::open_directory(&config);
+        let listener = chronik_runtime::socket::bind(nowhere).unwrap();
+        let (fixture, cluster) = MetadataFixture::member(config, storage, &identity, Default::default(), listener);
+        let image = cluster.known();
         assert_eq!(image.brokers().map(|broker| (broker.id, broker.raft_id().is_some())).collect::<Vec<_>>(), [(1, true), (2, false)]);
-        node.storage.close(now_ms()).unwrap();
-        drop(node);
+        fixture.storage.close(now_ms()).unwrap();
+        drop((fixture, cluster));
         let error = bring_up(data_dir.path()).err();
-        assert!(matches!(error, Some(StartError::Metadata(LoadError::OneOfSeveral))), "{error:?}");
+        assert!(matches!(error, Some(LoadError::OneOfSeveral)), "{error:?}");
     }
 
     #[test]
@@ -578,21 +533,21 @@ mod tests {
         start_and_stop(data_dir.path());
         std::fs::remove_file(data_dir.path().join("metadata/vote")).unwrap();
         let error = bring_up(data_dir.path()).err();
-        assert!(matches!(error, Some(StartError::Metadata(LoadError::Open(OpenError::NoVote)))), "{error:?}");
+        assert!(matches!(error, Some(LoadError::Open(OpenError::NoVote))), "{error:?}");
     }
 
     #[test]
     fn a_snapshot_of_what_the_log_never_held_refuses_to_start() {
         let data_dir = tempfile::tempdir().unwrap();
         start_and_stop(data_dir.path());
-        let node = bring_up(data_dir.path()).unwrap();
-        let end_offset = node.metadata.log.log_end_offset() + 1;
-        let membership = Some(Membership::of([own_id(&node)]).encode());
+        let fixture = bring_up(data_dir.path()).unwrap();
+        let end_offset = fixture.metadata.log.log_end_offset() + 1;
+        let membership = Some(Membership::of([own_id(&fixture)]).encode());
         let ahead = snapshot_file::Snapshot { end_offset, epoch: 1, membership, payload: Vec::new() };
-        snapshot_file::write(node.storage.disk(), data_dir.path(), &ahead, false).unwrap();
-        node.storage.close(now_ms()).unwrap();
-        drop(node);
+        snapshot_file::write(fixture.storage.disk(), data_dir.path(), &ahead, false).unwrap();
+        fixture.storage.close(now_ms()).unwrap();
+        drop(fixture);
         let error = bring_up(data_dir.path()).err();
-        assert!(matches!(error, Some(StartError::Metadata(LoadError::Open(OpenError::Missing { .. })))), "{error:?}");
+        assert!(matches!(error, Some(LoadError::Open(OpenError::Missing { .. }))), "{error:?}");
     }
 }

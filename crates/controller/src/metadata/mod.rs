@@ -37,7 +37,9 @@ pub(crate) use chronik_metadata_raft::offset_of;
 pub(crate) use chronik_state::metadata::members::raft_id;
 
 pub use load::LoadError;
-pub(crate) use load::{MetadataHandles, TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched, log_config};
+pub(crate) use load::{
+    MetadataHandles, TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched, log_config,
+};
 pub(crate) use producer_ids::NoProducerId;
 pub(crate) use publish::MetadataPublisher;
 
@@ -102,7 +104,9 @@ pub(crate) enum SubmitError {
     Lost,
     #[error("not enough nodes confirmed the change in time; it may still be made")]
     TimedOut,
-    #[error("the disk has too little free space (see `disk_reserve`): until there is more, topics and records can be deleted but not added")]
+    #[error(
+        "the disk has too little free space (see `disk_reserve`): until there is more, topics and records can be deleted but not added"
+    )]
     Full,
     #[error("the node is stopping")]
     NodeStops,
@@ -166,7 +170,11 @@ impl Metadata {
 
     /// See [`Controller::may_be_let_in`].
     pub(crate) async fn may_be_let_in(&self, broker: BrokerId, epoch: i64, applied_offset: Offset) -> bool {
-        self.raft.lock().await.decider().is_some_and(|controller| controller.may_be_let_in(broker, epoch, applied_offset))
+        self.raft
+            .lock()
+            .await
+            .decider()
+            .is_some_and(|controller| controller.may_be_let_in(broker, epoch, applied_offset))
     }
 
     /// How far the metadata log has come.
@@ -247,7 +255,8 @@ impl Metadata {
 
     /// On a follower: what it knows becomes what its leader knows. On its disk when this returns, and its partitions are in their roles.
     pub(crate) async fn copy(&self, reactor: &Reactor, leader: &Image) -> Result<Result<(), NotFollowed>, SubmitError> {
-        let copied = self.decide(reactor, |controller, _| controller.copy(self.node_id, self.directory_id, leader)).await?;
+        let copied =
+            self.decide(reactor, |controller, _| controller.copy(self.node_id, self.directory_id, leader)).await?;
         Ok(copied.map(|()| self.set_current()))
     }
 
@@ -314,7 +323,10 @@ impl Metadata {
     async fn settle(&self, raft: &mut MetadataRaft, reactor: &Reactor) -> Result<(), SubmitError> {
         let unfinished = Unfinished { shutdown: &self.shutdown };
         let sync = async |lsn: Lsn| {
-            reactor.until(Position { lsn, durable: true, needs_segments: false }).await.map_err(|_| MetadataRaftError::NodeStops)
+            reactor
+                .until(Position { lsn, durable: true, needs_segments: false })
+                .await
+                .map_err(|_| MetadataRaftError::NodeStops)
         };
         let settled = raft.settle(now_ms(), sync, async |applied| self.take_in(applied).await).await;
         std::mem::forget(unfinished);
@@ -342,7 +354,8 @@ impl Metadata {
 
     async fn take_in(&self, applied: Applied) {
         let Applied { image, change, .. } = applied;
-        let _taking = matches!(change, Change::Whole).then(|| Installing { snapshots: &self.metrics.snapshots, began: Instant::now() });
+        let _taking = matches!(change, Change::Whole)
+            .then(|| Installing { snapshots: &self.metrics.snapshots, began: Instant::now() });
         if let Change::Records(records) = &change {
             self.look_at_level(records);
         }
@@ -417,6 +430,7 @@ struct Unfinished<'a> {
 
 impl Drop for Unfinished<'_> {
     fn drop(&mut self) {
-        self.shutdown.fail(&"a metadata change was written to the log but could not be applied; the next start applies it");
+        self.shutdown
+            .fail(&"a metadata change was written to the log but could not be applied; the next start applies it");
     }
 }

@@ -120,3 +120,70 @@ fn count_changes(metrics: &Metrics, node_id: BrokerId, before: &Image, records: 
         metrics.isr_expands.add(u64::from(change.in_sync.len() > known.in_sync.len()));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use parking_lot::Mutex;
+
+    use super::*;
+    use crate::controller::testing::{MetadataFixture, create_topic};
+
+    /// Notes each call, with the number of topics that readers see during it.
+    struct Recorder {
+        metadata: Arc<Metadata>,
+        calls: Mutex<Vec<(&'static str, usize)>>,
+    }
+
+    impl Recorder {
+        fn note(&self, call: &'static str) {
+            self.calls.lock().push((call, self.metadata.image().topics().count()));
+        }
+    }
+
+    impl MetadataPublisher for Recorder {
+        fn before_delta<'a>(
+            &'a self,
+            _: &'a Image,
+            _: &'a [Record],
+            _: &'a mut Turns,
+        ) -> LocalBoxFuture<'a, Result<(), LoadError>> {
+            self.note("before_delta");
+            Box::pin(async { Ok(()) })
+        }
+
+        fn after_delta<'a>(&'a self, _: &'a Image, _: &'a [Record], _: &'a mut Turns) -> LocalBoxFuture<'a, ()> {
+            self.note("after_delta");
+            Box::pin(async {})
+        }
+
+        fn before_snapshot(&self, _: &Image) {
+            self.note("before_snapshot");
+        }
+
+        fn load(&self, _: &Image) -> Result<(), LoadError> {
+            self.note("load");
+            Ok(())
+        }
+
+        fn after_snapshot(&self, _: &Image, _: &Image) {
+            self.note("after_snapshot");
+        }
+    }
+
+    #[test]
+    fn the_publisher_is_called_before_and_after_readers_see_an_image() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let fixture = MetadataFixture::open(data_dir.path());
+        let metadata = &fixture.metadata;
+        let recorder = Arc::new(Recorder { metadata: Arc::clone(metadata), calls: Mutex::default() });
+        metadata.set_publisher(Arc::<Recorder>::downgrade(&recorder));
+        let calls = || std::mem::take(&mut *recorder.calls.lock());
+
+        metadata.start().unwrap();
+        assert_eq!(calls(), [("load", 0)]);
+        fixture.run(async |reactor| _ = create_topic(metadata, reactor, "t", 1).await);
+        assert_eq!(calls(), [("before_delta", 0), ("after_delta", 1)]);
+        metadata.publish_whole(Image::default());
+        assert_eq!(calls(), [("before_snapshot", 1), ("load", 0), ("after_snapshot", 0)]);
+    }
+}
