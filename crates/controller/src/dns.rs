@@ -29,7 +29,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(1);
 /// Bytes of an answer by UDP that are sure not to be cut into pieces on their way (dnsflagday.net/2020); longer ones come by TCP.
 const UDP_BYTES_MAX: u16 = 1232;
 
-/// Where `port` of node `id` may be, the surest first; never empty if `listed`, where the list of peers has it, is not.
+/// Returns the addresses to try for `port` of node `id`, the most likely first. `listed` has its addresses from the
+/// configuration or the metadata; the result is empty only if `listed` is.
 pub(crate) async fn places(dns: Option<&Dns>, id: BrokerId, port: &str, listed: &[HostPort]) -> Vec<HostPort> {
     let Some(dns) = dns else { return listed.to_vec() };
     let Some(answer) = Resolver(dns).ask(&format!("_{port}._tcp.{}", dns.service), TYPE::SRV).await else { return listed.to_vec() };

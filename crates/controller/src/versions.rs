@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 /// The version that does not name itself.
 const FIRST: &str = "0.1";
 
-/// Levels and programs, as the brokers report them.
+/// The program version and the supported levels of `chronik.version` that each broker has reported.
 #[derive(Default)]
 pub(crate) struct Versions {
     by_broker: Mutex<BTreeMap<BrokerId, Said>>,
@@ -25,19 +25,19 @@ struct Said {
 }
 
 impl Versions {
-    /// A broker has said what it understands, and which program it runs.
+    /// Records the report of a broker.
     pub(crate) fn heard(&self, broker: BrokerId, broker_epoch: i64, levels: LevelRange, program: String) {
         self.by_broker.lock().insert(broker, Said { broker_epoch, levels, program });
     }
 
-    /// The version of the program that a broker runs, if it has told this node.
+    /// Returns the program version of a broker, if it has reported to this node.
     pub(crate) fn program(&self, broker: BrokerId, broker_epoch: i64) -> Option<String> {
         let by_broker = self.by_broker.lock();
         let said = by_broker.get(&broker).filter(|said| said.broker_epoch == broker_epoch)?;
         Some(if said.program.is_empty() { FIRST.to_owned() } else { said.program.clone() })
     }
 
-    /// The levels of `chronik.version` that the registered brokers understand; those that have not said so are missing.
+    /// Returns the supported levels of each registered broker that has reported them.
     pub(crate) fn understood(&self, image: &Image, own: BrokerId) -> BTreeMap<BrokerId, LevelRange> {
         let by_broker = self.by_broker.lock();
         let levels = |id: BrokerId, epoch: i64| match by_broker.get(&id) {

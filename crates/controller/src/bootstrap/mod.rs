@@ -67,7 +67,7 @@ pub enum BootstrapError {
     Foreign(String),
 }
 
-/// What a node of a cluster knows of it before it opens its log.
+/// The cluster that a data directory belongs to, as known before the metadata log is opened.
 pub(crate) struct Bootstrapped {
     pub(crate) cluster_id: String,
     /// The others, where the metadata does not tell yet.

@@ -17,7 +17,7 @@ pub(crate) struct DiskState {
 }
 
 impl DiskState {
-    /// The disk does not answer: this node does not count as alive.
+    /// Returns whether the disk hangs. The node then does not count as alive.
     pub(crate) fn hangs(&self) -> bool {
         self.hangs.load(Ordering::Acquire)
     }
@@ -27,7 +27,8 @@ impl DiskState {
         self.hangs().then(|| self.silent_ms.load(Ordering::Relaxed))
     }
 
-    /// Whether clients are better served elsewhere, now that the metadata is known up to `applied_index`.
+    /// Returns whether the node refuses connections: other nodes lead all its partitions while the disk hangs, or
+    /// `applied_index` has not reached that change yet.
     pub(crate) fn sends_clients_away(&self, applied_index: u64) -> bool {
         let relieved_at = self.relieved_at.load(Ordering::Acquire);
         relieved_at > 0

@@ -31,7 +31,7 @@ use contacts::{Contact, Contacts};
 use events::Event;
 use sessions::Sessions;
 
-/// How long an answer waits until every broker that is let in sees what was changed.
+/// How long a response waits until every unfenced broker has applied its change.
 const SEEN_WITHIN: Duration = Duration::from_millis(1000);
 
 /// This node's view of its cluster: the members, the metadata leader, the brokers' sessions, and the control thread's queue.
@@ -42,10 +42,10 @@ pub(crate) struct Cluster {
     pub(crate) raft_id: u64,
     /// What its directory is called.
     pub(crate) directory_id: [u8; 16],
-    /// What its disk says of the run before.
+    /// How the previous process of this node ended.
     pub(crate) last_run: LastRun,
     /// The first offset of the metadata log that was not there when this process began.
-    pub(crate) first_offset: Offset,
+    first_offset: Offset,
     /// Where the configuration says that nodes are.
     pub(crate) peers: BTreeMap<BrokerId, HostPort>,
     pub(crate) events: mpsc::UnboundedSender<Event>,
@@ -70,9 +70,10 @@ pub(crate) struct Cluster {
     pub(crate) shortages: Mutex<BTreeMap<BrokerId, Shortage>>,
     /// More of the metadata has been applied here.
     pub(crate) applied: watch::Sender<u64>,
-    /// How often this node has sent its clients away, because no metadata leader answered it.
+    /// Counts how often no metadata leader answered for so long that this node disconnected its clients (ADR 0024).
+    /// A connection that was accepted at a lower count closes.
     pub(crate) dismissals: AtomicU32,
-    /// Who led the metadata, and for how long nobody did.
+    /// The changes of the metadata leader, and the times without one.
     pub(crate) elections: Elections,
     /// Whether the disk of this node answers.
     pub(crate) disk: Arc<disk::DiskState>,
@@ -99,7 +100,8 @@ pub(crate) struct Member {
 pub(crate) struct Unanswered;
 
 impl Cluster {
-    /// `first_offset`: where the metadata log ends as it was found. `outbox`: what the Raft member says to others. `listener`: where they say it to this node.
+    /// Creates the view of a node that has not registered yet. `first_offset` is the end of the metadata log at the start.
+    /// `outbox` has the Raft member's messages to other nodes, and `listener` accepts their connections.
     #[expect(clippy::too_many_arguments, reason = "each is a different fact that the start has found")]
     pub(crate) fn new(
         cluster_id: String,
@@ -187,49 +189,50 @@ impl Cluster {
         self.members.read().get(&raft_id).map(|member| member.node_id)
     }
 
-    /// How long ago a broker was heard of, on the metadata leader.
+    /// On the metadata leader: returns the age of the broker's last heartbeat.
     pub(crate) fn heard_ms_ago(&self, broker: BrokerId) -> Option<i64> {
         let heard = self.sessions.lock().heard_at(broker)?;
         i64::try_from(heard.elapsed().as_millis()).ok()
     }
 
-    /// For how long the disk of a broker has not answered, as that broker tells everybody.
+    /// Returns for how long the disk of a broker has hung, as that broker reports it.
     pub(crate) fn disk_silent_ms(&self, broker: BrokerId) -> Option<u64> {
         let since = self.sessions.lock().disk_silent_since(broker, Instant::now())?;
         u64::try_from(since.elapsed().as_millis()).ok()
     }
 
-    /// This node's own knowledge of the node with that directory.
+    /// Returns this node's own contact with the member that has this data directory.
     pub(crate) fn contact(&self, directory_id: [u8; 16], patience: Duration) -> Contact {
         self.contacts.lock().contact(raft_id(directory_id), patience, Instant::now())
     }
 
-    /// For how long this node has known of no metadata leader; none while it knows one.
+    /// Returns for how long this node has known no metadata leader; `None` while it knows one.
     pub(crate) fn leaderless(&self) -> Option<Duration> {
         self.contacts.lock().leaderless(Instant::now())
     }
 
-    /// Whether a node's disk has too little free space, as the metadata leader says.
+    /// Returns the broker's lack of disk space, as the metadata leader reports it.
     pub(crate) fn shortage(&self, broker: BrokerId) -> Option<Shortage> {
         self.shortages.lock().get(&broker).copied()
     }
 
-    /// Whether this node leads the metadata, as far as it knows. One whose disk does not answer can decide nothing, and others do.
+    /// Returns whether this node is the metadata leader, as far as it knows. It is not while its disk hangs.
     pub(crate) fn leads(&self) -> bool {
         *self.leader.borrow() == Some(self.raft_id) && !self.disk.hangs()
     }
 
-    /// The node that leads the metadata, as far as this one knows.
+    /// Returns the metadata leader, as far as this node knows.
     pub(crate) fn metadata_leader(&self, own_id: BrokerId) -> Option<BrokerId> {
         let leader = (*self.leader.borrow())?;
         if leader == self.raft_id { Some(own_id) } else { self.node_of(leader) }
     }
 
-    /// Changes to true once the node is registered and knows what the cluster knows.
+    /// Returns a receiver that changes to true once this node has applied its own registration.
     pub(crate) fn joined(&self) -> watch::Receiver<bool> {
         self.joined.subscribe()
     }
 
+    /// Notes that this node has applied its own registration.
     pub(crate) fn has_joined(&self) {
         self.joined.send_replace(true);
     }
@@ -243,7 +246,7 @@ impl Cluster {
         });
     }
 
-    /// The next heartbeat has something to tell, and does not wait for its time.
+    /// Sends the next heartbeat early, because it has a change to report.
     pub(crate) fn hurry_heartbeat(&self) {
         self.applied.send_modify(|_| {});
     }
@@ -255,7 +258,7 @@ impl Cluster {
         let _ = tokio::time::timeout(patience, applied.wait_for(|known| *known >= index)).await;
     }
 
-    /// The node wants to stop: returns once others lead in its place, or it takes too long.
+    /// Runs a controlled shutdown: returns once other nodes have this node's leaderships, or after the timeout.
     pub(crate) async fn leave(&self) {
         let (tell, told) = oneshot::channel();
         if self.events.send(Event::Leave { tell }).is_ok() {

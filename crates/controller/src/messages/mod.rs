@@ -67,7 +67,7 @@ pub(crate) struct Introduction {
     pub(crate) program: String,
 }
 
-/// What a program understands: a range of levels of `chronik.version`.
+/// The range of levels of `chronik.version` that a program supports.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct Levels {
     #[prost(int32, tag = "1")]
@@ -80,7 +80,7 @@ impl Levels {
     /// Of this program.
     pub(crate) const OURS: Levels = Levels { min: LevelRange::OURS.min as i32, max: LevelRange::OURS.max as i32 };
 
-    /// What a message says of its sender.
+    /// Returns the levels of a message's sender. A message without levels comes from version 0.1.
     pub(crate) fn said(levels: Option<Levels>) -> LevelRange {
         let narrow = |level| i16::try_from(level).unwrap_or(i16::MAX);
         levels.map_or(LevelRange::RELEASED, |Levels { min, max }| LevelRange { min: narrow(min), max: narrow(max) })

@@ -238,7 +238,7 @@ fn grow(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cluster: &C
     Ok(())
 }
 
-/// Whether no member of a Raft group has left anything in this directory.
+/// Returns whether the directory has neither a vote nor a snapshot of the metadata.
 pub(crate) fn is_untouched(disk: &dyn Disk, data_directory: &Path) -> Result<bool, LoadError> {
     Ok(vote::read(disk, data_directory)?.is_none() && snapshot_file::read_latest(disk, data_directory)?.is_none())
 }
@@ -348,7 +348,7 @@ fn member_settings(own_id: u64, cluster: Option<&ClusterConfig>) -> MemberSettin
     }
 }
 
-/// What stands for the host of a node that was not told what to advertise.
+/// The host with which a node registers if it has no advertised address.
 pub(crate) const UNTOLD_HOST: &str = "localhost";
 
 /// What this process says of itself; alone it has caught up with itself.
@@ -374,7 +374,7 @@ fn registration(config: &Config, identity: &Identity) -> BrokerRegistration {
     }
 }
 
-/// The 16 bytes behind 22 characters; an id that was written by hand counts by its first bytes.
+/// Parses the id of a data directory (KIP-858). A malformed one counts by its first 16 bytes.
 pub(crate) fn directory_id(text: &str) -> [u8; 16] {
     chronik_runtime::ids::parse_id(text).unwrap_or_else(|| {
         let mut bytes = [0; 16];

@@ -82,7 +82,7 @@ pub(crate) struct Metadata {
     commit_timeout: Duration,
 }
 
-/// See [`Metadata::reached`].
+/// The progress of the metadata log on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Reached {
     /// The newest term that is known.
@@ -93,7 +93,7 @@ pub(crate) struct Reached {
     pub(crate) high_watermark: Offset,
 }
 
-/// Why a change did not happen, or is not known to have.
+/// Why a metadata change was not committed, or is not known to be.
 #[derive(Debug, Error)]
 pub(crate) enum SubmitError {
     #[error("this node is not the metadata leader")]
@@ -114,7 +114,7 @@ pub(crate) enum SubmitError {
     ReadOnly,
 }
 
-/// What clients of a follower are told that want to change something.
+/// The error message for a client that writes to a read-only follower.
 pub(crate) const READ_ONLY: &str = "this node is a read-only follower: connect to its leader to write";
 
 impl From<NotTaken> for SubmitError {
@@ -127,7 +127,7 @@ impl From<NotTaken> for SubmitError {
 }
 
 impl Metadata {
-    /// All that is committed and applied. It never changes; ask again for a newer one.
+    /// Returns the committed and applied metadata. An image never changes.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.image.load_full()
     }
@@ -142,6 +142,7 @@ impl Metadata {
         self.is_current.load(Ordering::Acquire)
     }
 
+    /// Returns once [`Metadata::is_current`] is true.
     pub(crate) async fn until_current(&self) {
         // The sender lives as long as `self`.
         let _ = self.published().wait_for(|()| self.is_current()).await;
@@ -153,12 +154,12 @@ impl Metadata {
         }
     }
 
-    /// Changes whenever there is another image.
+    /// Returns a receiver that changes with each new image.
     pub(crate) fn published(&self) -> watch::Receiver<()> {
         self.published.subscribe()
     }
 
-    /// Nothing happens in the Raft group on this node while this is held.
+    /// Locks the Raft member. No metadata change is written or applied on this node while the guard is held.
     pub(crate) async fn quiet(&self) -> MutexGuard<'_, MetadataRaft> {
         self.raft.lock().await
     }
@@ -177,7 +178,7 @@ impl Metadata {
             .is_some_and(|controller| controller.may_be_let_in(broker, epoch, applied_offset))
     }
 
-    /// How far the metadata log has come.
+    /// Returns the term, the end and the high watermark of the metadata log.
     pub(crate) fn reached(&self) -> Reached {
         Reached {
             term: self.term.load(Ordering::Relaxed) as LeaderEpoch,
@@ -186,8 +187,8 @@ impl Metadata {
         }
     }
 
-    /// The members of the metadata's Raft group, whether each votes, and the offset that each gets next, as far as this node knows: all of
-    /// them on the leader, only itself elsewhere.
+    /// Returns the id of each member of the Raft group, whether it votes, and its log end offset. The leader knows all
+    /// members, a follower only itself.
     pub(crate) async fn members(&self) -> Vec<(u64, bool, Offset)> {
         let raft = self.raft.lock().await;
         let (own, voters) = (raft.member.id(), raft.member.membership().voters);
@@ -199,7 +200,7 @@ impl Metadata {
         known.into_iter().map(|(id, index)| (id, voters.contains(&id), (offset_of(index) + 1).max(0))).collect()
     }
 
-    /// The last entry that is applied here.
+    /// Returns the index of the last Raft entry that is applied on this node.
     pub(crate) fn applied_index(&self) -> u64 {
         self.applied_index.load(Ordering::Acquire)
     }
@@ -209,12 +210,12 @@ impl Metadata {
         self.disk_calls.open()
     }
 
-    /// Which incarnation of the broker this process is; −1 until it has been registered.
+    /// Returns the broker epoch of this process; −1 until it has registered.
     pub(crate) fn broker_epoch(&self) -> i64 {
         self.broker_epoch.load(Ordering::Acquire)
     }
 
-    /// Decides, makes it durable on a majority, applies and publishes it, and only then answers.
+    /// Runs `decide` on the metadata leader, and returns its reply once its records are committed and published here.
     pub(crate) async fn submit<R>(
         &self,
         reactor: &Reactor,
@@ -253,7 +254,8 @@ impl Metadata {
         decided.await.unwrap_or(tier::Outcome::Unanswered)
     }
 
-    /// On a follower: what it knows becomes what its leader knows. On its disk when this returns, and its partitions are in their roles.
+    /// On a read-only follower: makes the metadata equal to the `leader`'s image. When this returns, the copy is on disk
+    /// and the replicas have their roles.
     pub(crate) async fn copy(&self, reactor: &Reactor, leader: &Image) -> Result<Result<(), NotFollowed>, SubmitError> {
         let copied =
             self.decide(reactor, |controller, _| controller.copy(self.node_id, self.directory_id, leader)).await?;

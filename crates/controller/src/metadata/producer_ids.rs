@@ -15,7 +15,7 @@ pub(super) struct ProducerIds {
     block: Mutex<Option<ProducerIdBlock>>,
 }
 
-/// Why there is no id.
+/// Why no producer id could be allocated.
 #[derive(Debug, Error)]
 pub(crate) enum NoProducerId {
     #[error(transparent)]
@@ -25,7 +25,7 @@ pub(crate) enum NoProducerId {
 }
 
 impl Metadata {
-    /// An id that no producer ever had.
+    /// Returns an unused producer id. It allocates a new block from the metadata leader when necessary.
     pub(crate) async fn next_producer_id(&self, reactor: &Reactor) -> Result<ProducerId, NoProducerId> {
         loop {
             if let Some(id) = self.producer_ids.take() {

@@ -44,7 +44,7 @@ impl Snapshots {
 }
 
 impl Metadata {
-    /// Takes a snapshot if enough has happened since the last. Called by upkeep, which may wait for the disk.
+    /// Writes a snapshot if the log has grown enough since the last one. It blocks, so no reactor may call it.
     pub(crate) fn snapshot_if_due(&self, counted: &SnapshotMetrics) {
         let is_wanted = self.snapshots.wanted.load(Ordering::Acquire);
         if !is_wanted && !self.snapshots.is_due(self.applied_index(), self.applied_bytes.load(Ordering::Relaxed)) {
