@@ -274,3 +274,41 @@ impl<'a> Access<'a> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use chronik_state::access::acl::{Acl, PatternType, Permission};
+    use chronik_state::metadata::Decision;
+    use chronik_state::metadata::record::Record;
+
+    use super::*;
+    use crate::controller::testing::MetadataFixture;
+
+    #[test]
+    fn stored_acls_enable_the_authorizer_and_denials_are_counted() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let fixture = MetadataFixture::open(data_dir.path());
+        let MetadataFixture { config, live, metadata, .. } = &fixture;
+        let authorizer = Authorizer::new(config, live, metadata, &Arc::default());
+        let may_write = |user| {
+            authorizer.principal_may(&Principal::user(user), [10, 0, 0, 1].into(), Operation::Write, Resource::Topic("t"))
+        };
+        assert!(may_write("bob"));
+        let acl = Acl {
+            principal: "User:alice".to_owned(),
+            resource_type: ResourceType::Topic,
+            pattern_type: PatternType::Literal,
+            name: "t".to_owned(),
+            host: "10.0.0.1".to_owned(),
+            operation: Operation::Write,
+            permission: Permission::Allow,
+        };
+        fixture.run(async |reactor| {
+            let store = metadata.submit(reactor, |_| Decision { records: vec![Record::Acl(acl.clone())], reply: () });
+            store.await.unwrap();
+        });
+        authorizer.follow_stored_acls(&metadata.image());
+        assert_eq!([may_write("alice"), may_write("bob")], [true, false]);
+        assert_eq!(authorizer.denial_count(ResourceType::Topic), 1);
+    }
+}

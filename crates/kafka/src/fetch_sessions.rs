@@ -7,7 +7,7 @@ use chronik_runtime::ids::random_id;
 use chronik_state::fetch_session as state;
 use parking_lot::{Mutex, MutexGuard};
 
-/// The sessions of all clients.
+/// The incremental fetch sessions of all clients.
 pub(crate) struct FetchSessions {
     sessions: Mutex<state::FetchSessions>,
     /// Where the next session id is looked for.
@@ -20,7 +20,7 @@ pub(crate) struct FetchSessions {
 const SEED_STEP: u32 = 0x9e37_79b9;
 
 impl FetchSessions {
-    /// At most `slots` at a time.
+    /// Creates a cache for at most `slots` sessions.
     pub(crate) fn new(slots: usize) -> Self {
         let seed = u32::from_be_bytes(*random_id().first_chunk().expect("an id has 16 bytes"));
         let sessions = Mutex::new(state::FetchSessions::new(slots));

@@ -7,7 +7,7 @@ use rustc_hash::FxHashSet;
 use rustix::net::Shutdown;
 use tokio::net::TcpStream;
 
-/// Sockets that are open now.
+/// The open sockets of all clients.
 #[derive(Default)]
 pub(crate) struct Sockets {
     open: Mutex<FxHashSet<RawFd>>,
@@ -27,7 +27,7 @@ impl Sockets {
         Listed { sockets: self, descriptor }
     }
 
-    /// Ends all connections in both directions; how many there were. Their threads find out when they look.
+    /// Shuts all connections down in both directions, and returns their number. Their threads notice it at the next read or write.
     pub(crate) fn shut_down(&self) -> usize {
         let open = self.open.lock();
         open.iter().for_each(|descriptor| shut_down_listed(&open, *descriptor, Shutdown::Both));

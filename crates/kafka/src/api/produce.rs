@@ -54,13 +54,13 @@ pub(crate) enum Produced {
     /// acks=0: there is none.
     NoAnswer,
     /// Nothing was taken, or nothing more: the log's memory is full for the moment.
-    NoRoom(Option<Box<Begun>>),
+    NoRoom(Option<Box<PartialProduce>>),
     /// Some of its batches have to be looked into on another thread ([`examine_rest`]); then it is to be served again.
-    TakesLong(Box<Begun>),
+    TakesLong(Box<PartialProduce>),
 }
 
 /// A request that was served in part: its first partitions have their answer.
-pub(crate) struct Begun {
+pub(crate) struct PartialProduce {
     /// When it was taken up.
     pub(crate) since: Instant,
     /// Results of the checks of the partitions that follow.
@@ -71,7 +71,7 @@ pub(crate) struct Begun {
     partitions: Vec<PartitionResponse>,
 }
 
-impl Begun {
+impl PartialProduce {
     /// How many partitions have their answer.
     pub(crate) fn answered(&self) -> usize {
         self.partitions.len()
@@ -119,7 +119,7 @@ pub(crate) fn examine_rest(
 }
 
 /// Serves one produce request out of `frame`; the answer goes behind what is in `answers`. `waiter` is the connection's, made when
-/// it is first needed: it is woken when something becomes of records that are to be committed. `begun` is what became of the same
+/// it is first needed: it is woken when something becomes of records that are to be committed. `partial` is what became of the same
 /// frame before.
 pub(crate) async fn serve(
     reactor: &Rc<Reactor>,
@@ -127,7 +127,7 @@ pub(crate) async fn serve(
     frame: &[u8],
     answers: &mut BytesMut,
     waiter: &mut Option<Arc<Waiter>>,
-    begun: Option<Box<Begun>>,
+    partial: Option<Box<PartialProduce>>,
 ) -> Result<Produced, BadRequest> {
     let (header, body) = Request::split(frame)?;
     if !header.is_supported() {
@@ -138,14 +138,14 @@ pub(crate) async fn serve(
     }
     let request = ProduceRequest::parse(body, header.api_version)?;
     if !reactor.node.storage.has_room(frame.len()) {
-        return Ok(Produced::NoRoom(begun));
+        return Ok(Produced::NoRoom(partial));
     }
     // The verification and the appends must see the same partitions.
     let image = reactor.node.metadata.image();
     let access = reactor.node.authorizer.access(connection);
     let refusal = refusal(access, &request, &image);
     let verified = match request.transactional_id() {
-        Some(id) if begun.is_none() && refusal.is_none() => {
+        Some(id) if partial.is_none() && refusal.is_none() => {
             Some(Box::pin(Verified::ask(reactor, access, &image, &request, id, header.api_version)).await)
         }
         _ => None,
@@ -170,19 +170,19 @@ pub(crate) async fn serve(
         turns: Turns::default(),
     };
     let mut since = None;
-    match begun {
+    match partial {
         None => work.partitions.reserve_exact(request.partition_count()),
-        Some(begun) => {
-            let begun = *begun;
-            since = Some(begun.since);
-            (work.examined, work.verified) = (begun.examined, begun.verified);
-            (work.position, work.open, work.partitions) = (begun.position, begun.open, begun.partitions);
+        Some(partial) => {
+            let partial = *partial;
+            since = Some(partial.since);
+            (work.examined, work.verified) = (partial.examined, partial.verified);
+            (work.position, work.open, work.partitions) = (partial.position, partial.open, partial.partitions);
         }
     }
     if !work.take_all(access, &request, refusal).await {
         let Work { examined, verified, position, open, partitions, .. } = work;
         let since = since.unwrap_or_else(Instant::now);
-        return Ok(Produced::TakesLong(Box::new(Begun { since, examined, verified, position, open, partitions })));
+        return Ok(Produced::TakesLong(Box::new(PartialProduce { since, examined, verified, position, open, partitions })));
     }
     tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
     let throttle_time_ms = reactor.node.quotas.charge_produce(connection, &header, frame.len());

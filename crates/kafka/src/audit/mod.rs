@@ -35,9 +35,11 @@ pub(crate) struct Audit {
 
 /// One attempt to log in.
 pub(crate) struct Login<'a> {
+    /// The client's address.
     pub(crate) peer: SocketAddr,
     /// The name of a Kafka listener, or `HTTP`.
     pub(crate) listener: &'a str,
+    /// A SASL mechanism, an HTTP scheme, or `certificate`.
     pub(crate) mechanism: Option<&'a str>,
 }
 
@@ -79,7 +81,7 @@ impl Audit {
         }
     }
 
-    /// `why` must not quote the credentials.
+    /// Records a failed login. `why` must not quote the credentials.
     pub(crate) fn failed_login(&self, login: &Login<'_>, claimed_user: Option<&str>, why: &dyn std::fmt::Display) {
         if self.admits(Limited::FailedLogin, None, login.peer.ip(), None) {
             let error = why.to_string();
@@ -134,6 +136,7 @@ impl Audit {
         }
     }
 
+    /// Writes how many lines the budgets have left out since the last report.
     pub(crate) fn report_left_out(&self) {
         for kind in Limited::ALL {
             let left_out = self.budgets[kind as usize].lock().take_left_out();

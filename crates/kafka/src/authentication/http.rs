@@ -55,6 +55,9 @@ pub enum HttpRefusal {
 
 impl Authenticator {
     /// Checks the credentials, then the right to describe the cluster.
+    ///
+    /// # Errors
+    /// [`HttpRefusal`].
     pub(crate) async fn admit_http(&self, authorizer: &Authorizer, client: &HttpClient) -> Result<(), HttpRefusal> {
         if matches!(client.login, Some(HttpLogin::Basic(..))) && !self.has_users() {
             return Err(HttpRefusal::Starting);

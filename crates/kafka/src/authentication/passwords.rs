@@ -108,3 +108,29 @@ fn of_credential(credential: &Credential) -> Verifier {
     let Credential { salt, iterations, stored_key, server_key } = credential.clone();
     Verifier { salt, iterations, stored_key: stored_key.0, server_key: server_key.0 }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::testing::{self, MetadataFixture};
+    use crate::kafka::authentication::CredentialFiles;
+    use crate::kafka::listeners::ClientListeners;
+
+    #[test]
+    fn the_configured_password_proves_only_the_administrator() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let mut config = testing::config(data_dir.path());
+        config.security.admin = Some(("admin".to_owned(), Secret::new("right")));
+        let fixture = MetadataFixture::with_config(config, 1).unwrap();
+        let MetadataFixture { config, metadata, directory_id, .. } = &fixture;
+        let (files, listeners) = (CredentialFiles::open(config).unwrap(), ClientListeners::new(config).unwrap().into());
+        let authenticator =
+            Authenticator::new(config, files, *directory_id, metadata, &listeners, &Arc::default(), &Arc::default());
+        fixture.run(async |_| {
+            let check = |user, password: &str| authenticator.check_password(user, Secret::new(password));
+            assert_eq!(check("admin", "right").await, Ok(Principal::user("admin")));
+            assert_eq!(check("admin", "wrong").await, Err(LoginError::Credentials));
+            assert_eq!(check("other", "right").await, Err(LoginError::Credentials));
+        });
+    }
+}

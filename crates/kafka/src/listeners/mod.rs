@@ -21,14 +21,20 @@ pub(crate) struct ClientListeners(Vec<Listener>);
 
 /// A listener of a running node.
 pub(crate) struct Listener {
+    /// Its name, addresses and security protocol.
     pub(crate) config: ListenerConfig,
+    /// Present on a listener with TLS.
     pub(crate) certificates: Option<Arc<Certificates>>,
+    /// The SASL mechanisms that it offers.
     pub(crate) mechanisms: Vec<Mechanism>,
+    /// The number of its open connections.
     pub(crate) connections: AtomicUsize,
     /// The usage of `connection_rate_max`.
     pub(crate) accepted: parking_lot::Mutex<chronik_state::access::quota::Bucket>,
     pub(crate) pending: pending::PendingLogins,
+    /// Successful authentications.
     pub(crate) logins: Counter,
+    /// Failed TLS handshakes and SASL exchanges.
     pub(crate) failed_logins: Counter,
 }
 

@@ -36,14 +36,14 @@ use super::reactor::Reactor;
 use super::server::SocketServer;
 use super::tls::{self, NonBlocking};
 use crate::kafka::api::committing::Committing;
-use crate::kafka::api::produce::{self, Begun, Produced};
+use crate::kafka::api::produce::{self, PartialProduce, Produced};
 use crate::kafka::errors::BadRequest;
 use crate::kafka::log_limiter::Event;
 use crate::kafka::net::advertised_check::ConnectionUse;
 use crate::kafka::quota::connections::AddressPermit;
 use crate::kafka::reply::{Reply, Run};
 use crate::kafka::sockets::Listed;
-use crate::kafka::{authentication, context, dispatch, quota};
+use crate::kafka::{context, dispatch};
 use crate::replica::partition::Waiter;
 
 /// Produce requests that one connection may have waiting for their sync.
@@ -163,7 +163,7 @@ struct Connection<'a> {
     parked_bytes: BytesMut,
     parked: VecDeque<Parked>,
     /// The produce request at the front, if it was served in part.
-    begun: Option<Box<Begun>>,
+    partial: Option<Box<PartialProduce>>,
     released: Rc<Notify>,
     /// Woken when records have come to other nodes; made when it is first needed.
     committed: Option<Arc<Waiter>>,
@@ -229,7 +229,7 @@ impl<'a> Connection<'a> {
             output_share: Share::none(&server.request_memory),
             parked_bytes: BytesMut::new(),
             parked: VecDeque::new(),
-            begun: None,
+            partial: None,
             released: Rc::new(Notify::new()),
             committed: None,
             stopping: server.shutdown.stopping(),
@@ -374,7 +374,7 @@ impl<'a> Connection<'a> {
             Front::Refused { length } => return Err(Closed::FrameLength { length, limit }),
         };
         let frame = buffer.frame(length);
-        if let Some(sasl) = self.context.sasl.as_ref().filter(|_| self.begun.is_none()) {
+        if let Some(sasl) = self.context.sasl.as_ref().filter(|_| self.partial.is_none()) {
             sasl.admit(frame)?;
         }
         if !dispatch::is_produce(frame) {
@@ -405,17 +405,17 @@ impl<'a> Connection<'a> {
         if self.parked.len() >= PARKED_MAX || self.parked_bytes.len() >= PARKED_BYTES_MAX {
             return Ok(Step::Blocked(Blocked::Release));
         }
-        let begun = self.begun.take();
-        if begun.is_none() {
+        let partial = self.partial.take();
+        if partial.is_none() {
             self.usage.on_request(ApiKey::Produce);
         }
-        let taken = begun.as_ref().map_or(self.now, |begun| begun.since);
+        let taken = partial.as_ref().map_or(self.now, |partial| partial.since);
         let before = self.parked_bytes.len();
-        let produced = produce::serve(self.reactor, &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, begun).await;
+        let produced = produce::serve(self.reactor, &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, partial).await;
         let outcome = outcome(&self.context, &produced);
         match produced {
-            Ok(Produced::TakesLong(begun)) => {
-                self.examine(begun, length).await?;
+            Ok(Produced::TakesLong(partial)) => {
+                self.examine(partial, length).await?;
                 return Ok(Step::Served);
             }
             Ok(Produced::Answered { position }) => {
@@ -432,8 +432,8 @@ impl<'a> Connection<'a> {
                 self.parked.push_back(Parked::Committing { committing, taken });
             }
             Ok(Produced::NoAnswer) => self.reactor.metrics().served(ApiKey::Produce, outcome, taken.elapsed()),
-            Ok(Produced::NoRoom(begun)) => {
-                self.begun = begun;
+            Ok(Produced::NoRoom(partial)) => {
+                self.partial = partial;
                 return Ok(Step::Blocked(Blocked::Room { bytes: length }));
             }
             Err(error) => {
@@ -446,15 +446,15 @@ impl<'a> Connection<'a> {
     }
 
     /// Has another thread look into the produce request at the front, of so many bytes. Answers to those before it may leave meanwhile.
-    async fn examine(&mut self, mut begun: Box<Begun>, length: usize) -> Result<(), Closed> {
+    async fn examine(&mut self, mut partial: Box<PartialProduce>, length: usize) -> Result<(), Closed> {
         let loan = self.buffer.as_mut().expect("the request lies there").lend(length);
-        let mut examining = pin!(examiner::examine(Arc::clone(&self.reactor.node), loan, begun.answered()));
+        let mut examining = pin!(examiner::examine(Arc::clone(&self.reactor.node), loan, partial.answered()));
         let loan = loop {
             let commit_deadline = self.commit_deadline();
             tokio::select! {
                 biased;
                 (loan, examined) = &mut examining => {
-                    begun.examined = examined;
+                    partial.examined = examined;
                     break loan;
                 }
                 _ = self.released.notified(), if !self.parked.is_empty() => {}
@@ -464,7 +464,7 @@ impl<'a> Connection<'a> {
             self.flush().await?;
         };
         self.buffer.as_mut().expect("it was only lent").take_back(loan);
-        self.begun = Some(begun);
+        self.partial = Some(partial);
         self.turn_began = Instant::now();
         Ok(())
     }

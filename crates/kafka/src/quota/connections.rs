@@ -57,3 +57,30 @@ impl QuotaManager {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use chronik_runtime::config::Config;
+    use chronik_runtime::dynamic::Dynamic;
+    use chronik_runtime::live::Live;
+    use chronik_runtime::thread::event_loop;
+    use chronik_state::access::quota::AddressRefusal;
+
+    use super::*;
+
+    #[test]
+    fn an_address_at_its_limit_connects_again_after_a_connection_has_ended() {
+        let mut config = Config::default();
+        config.kafka.insert("max.connections.per.ip".to_owned(), "1".to_owned());
+        let (live, dynamic) = (Arc::new(Live::new(&config)), Arc::new(Dynamic::new(&config)));
+        let manager = Arc::new(QuotaManager::new(&config, &live, &dynamic, &Arc::default()));
+        let connect = |host| AddressPermit::take(&manager, [10, 0, 0, host].into());
+        event_loop().unwrap().block_on(async {
+            let first = connect(1).expect("the address has no connection yet");
+            assert_eq!([connect(1).is_some(), connect(2).is_some()], [false, true]);
+            drop(first);
+            assert!(connect(1).is_some());
+        });
+        assert_eq!(manager.metrics().refusals[AddressRefusal::Count as usize].value(), 1);
+    }
+}

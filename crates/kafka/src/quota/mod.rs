@@ -122,7 +122,7 @@ impl QuotaManager {
         self.limits_clients.load(Ordering::Relaxed)
     }
 
-    /// Calls [`QuotaManager::on_image`] if the records can have changed a limit.
+    /// Applies `image` if the records can have changed a limit.
     pub(crate) fn on_records(&self, image: &Image, records: &[Record]) {
         let is_relevant = |record: &Record| match record {
             Record::Config(config) => config.resource.kind == ConfigResourceKind::Broker,
