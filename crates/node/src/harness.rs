@@ -107,6 +107,6 @@ async fn talk(node: &Node, dealt: &UnboundedSender<Accepted>, requests: &[u8]) -
 /// What upkeep does from time to time.
 fn tidy_up(node: &Node) -> Result<(), String> {
     let now_ms = chronik_runtime::clock::now_ms();
-    node.retain_records(now_ms).map_err(|error| error.to_string())?;
+    node.log_maintenance.apply_retention(now_ms).map_err(|error| error.to_string())?;
     node.storage.upkeep(now_ms, true).map_err(|error| error.to_string())
 }

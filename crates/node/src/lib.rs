@@ -18,6 +18,7 @@ mod coordinator;
 #[path = "../../kafka/src/lib.rs"]
 mod kafka;
 
+mod compact;
 #[cfg(feature = "harness")]
 pub mod harness;
 #[cfg(test)]
@@ -33,11 +34,13 @@ mod wiring;
 
 pub use chronik_runtime::{config, settings};
 pub use kafka::audit::AUDIT_TARGET;
-pub use replica::compact::{CompactError, Compaction, TopicsCompacted, WalUse, compact_running, compact_stopped};
+pub use compact::{CompactError, compact_running, compact_stopped, repair_stopped};
+pub use replica::cleaner::TopicsCompacted;
+pub use replica::upkeep::compact::{Compaction, WalUse};
 pub use config::{Advertise, ClusterConfig, Config, Dns, HostPort, MetricsConfig, OneLeader, Part, Peer, SnapshotCompression, SyncPolicy};
 pub use chronik_state::health;
 pub use chronik_runtime::live::is_live;
-pub use replica::repair::offline::{Damage, repair_stopped};
+pub use replica::repair::offline::Damage;
 pub use controller::metadata::LoadError;
 pub use chronik_runtime::socket::bind;
 pub use metrics::{Detail, Kind, METRICS, Metric, ProcessUsage, Stability};

@@ -15,9 +15,10 @@ use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+use crate::compact::CompactError;
 use crate::node::Node;
-use crate::replica::cleaner;
-use crate::replica::compact::{CompactError, Compaction, TopicsCompacted, WalUse};
+use crate::replica::cleaner::TopicsCompacted;
+use crate::replica::upkeep::compact::{Compaction, WalUse};
 
 /// The socket's name within the data directory.
 const FILE_NAME: &str = "node.sock";
@@ -77,7 +78,7 @@ async fn answer(node: &Node, mut stream: UnixStream) -> io::Result<()> {
     } else if question.trim_end() != COMPACT {
         "error=the node does not know this command\n".to_owned()
     } else {
-        match node.wal_compactions.request().await {
+        match node.log_maintenance.compact_wal().await {
             Ok(Ok(done)) => {
                 info!(wal_bytes = done.after.file_bytes, wal_bytes_before = done.before.file_bytes, "write-ahead log compacted on request");
                 encode(&compact_topics(node, done, &mut stream).await?)
@@ -94,7 +95,7 @@ async fn compact_topics(node: &Node, done: Compaction, stream: &mut UnixStream) 
     if !node.metadata.image().allows_compaction() {
         return Ok(done);
     }
-    let (began, mut result) = (Instant::now(), cleaner::compact_now(node));
+    let (began, mut result) = (Instant::now(), node.cleaner.compact_now());
     loop {
         if let Ok(topics) = timeout(ANSWER_WITHIN / 2, &mut result).await {
             let topics = Some(topics.map_err(io::Error::other)?);

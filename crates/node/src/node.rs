@@ -7,7 +7,6 @@ use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::Live;
-use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
@@ -35,10 +34,12 @@ use crate::kafka::net::server::SocketServer;
 use crate::kafka::protections::ProtectionMonitor;
 use crate::kafka::quota::QuotaManager;
 use crate::kafka::sockets::Sockets;
-use crate::replica::cleaner::Cleaner;
+use crate::replica::cleaner::LogCleaner;
 use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::replication::Replication;
-use crate::replica::tier::Tier;
+use crate::replica::roles::ReplicaManager;
+use crate::replica::tier::TierManager;
+use crate::replica::upkeep::LogMaintenance;
 
 /// What all threads of a node share.
 pub(crate) struct Node {
@@ -56,6 +57,7 @@ pub(crate) struct Node {
     pub(crate) cluster: Option<Arc<Cluster>>,
     pub(crate) cluster_client: Arc<ClusterClient>,
     pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) replicas: Arc<ReplicaManager>,
     pub(crate) replication: Arc<Replication>,
     /// Makes and admits the connections to other nodes.
     pub(crate) transport: Arc<Transport>,
@@ -77,34 +79,13 @@ pub(crate) struct Node {
     pub(crate) dynamic: Arc<chronik_runtime::dynamic::Dynamic>,
     pub(crate) commit: Arc<GroupCommit>,
     pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) wal_compactions: Arc<crate::replica::upkeep::WalCompactions>,
+    pub(crate) log_maintenance: Arc<LogMaintenance>,
     pub(crate) examiner: Arc<BlockingPool>,
-    /// Rung when upkeep should look at the storage.
-    pub(crate) upkeep: Arc<MaintenanceWaker>,
-    pub(crate) cleaner: Cleaner,
-    /// `None` without an object store.
-    pub(crate) tier: Option<Arc<Tier>>,
+    pub(crate) cleaner: Arc<LogCleaner>,
+    pub(crate) tier: Arc<TierManager>,
     pub(crate) metrics: Arc<Metrics>,
     /// Whether its disk answers.
     pub(crate) disk: Arc<DiskState>,
-}
-
-impl Node {
-    /// Which of the signals belongs to the thread that replicates: the one behind those of the threads that serve connections.
-    pub(crate) fn replication_index(&self) -> usize {
-        self.config.reactor_count()
-    }
-
-    /// Returns the index of the tiering thread's signal, which follows that of the replication thread.
-    pub(crate) fn tier_index(&self) -> usize {
-        self.commit.signals().len() - 1 - usize::from(self.cluster.is_some())
-    }
-
-    /// Deletes what the topics' configurations no longer keep, of the partitions that this node leads: its followers do the same.
-    pub(crate) fn retain_records(&self, now_ms: i64) -> Result<(), chronik_log::UpkeepError> {
-        let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.leads_in().is_some());
-        self.storage.retention(now_ms, leads)
-    }
 }
 
 impl Node {

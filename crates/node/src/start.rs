@@ -46,8 +46,12 @@ use crate::local;
 use crate::node::Node;
 use crate::observe::{Observer, Phase};
 use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::replication::{self, Replication};
-use crate::replica::{repair, upkeep};
+use crate::replica::replication::{self, ListenError, Replication, ReplicationHandles};
+use crate::replica::repair::{self, RepairHandles};
+use crate::replica::cleaner::{CleanerHandles, LogCleaner};
+use crate::replica::roles::ReplicaManager;
+use crate::replica::tier::{TierHandles, TierManager};
+use crate::replica::upkeep::{LogMaintenance, MaintenanceHandles};
 #[cfg(test)]
 use chronik_runtime::config::ClusterConfig;
 
@@ -164,13 +168,13 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let (node, listeners, ready) = prepared.bring_up(founded)?;
     observer.watch(&node);
     let (reactors, dealt) = spawn_reactors(&node).map_err(StartError::System)?;
-    let upkeep = upkeep::spawn(&node).map_err(StartError::System)?;
+    let upkeep = node.log_maintenance.spawn().map_err(StartError::System)?;
     let writers = node.commit.spawn_writers().map_err(StartError::System)?;
-    let replication = replication::spawn(&node).map_err(StartError::System)?;
-    let tier = crate::replica::tier::spawn(&node).map_err(StartError::System)?;
+    let replication = spawn_replication(&node).map_err(StartError::System)?;
+    let tier = node.tier.spawn(node.config.reactor_count() + usize::from(node.replication.has_thread())).map_err(StartError::System)?;
     let control = crate::wiring::control::spawn(&node).map_err(StartError::System)?;
     let disk_watch = crate::wiring::control::spawn_disk_monitor(&node).map_err(StartError::System)?;
-    let repair = repair::spawn(&node).map_err(StartError::System)?;
+    let repair = spawn_repair(&node).map_err(StartError::System)?;
     let (authenticator, sockets, stopping) = (Arc::clone(&node.authenticator), Arc::clone(&node.sockets), node.shutdown.stopping());
     runtime.spawn_local(boxed(async move { authenticator.close_revoked_connections(&sockets, stopping).await }));
     runtime.spawn_local(boxed(local::serve(Arc::clone(&node))));
@@ -335,7 +339,7 @@ pub(crate) fn bring_up_on(disk: Arc<dyn Disk>, config: Config) -> Result<(Arc<No
 #[cfg(test)]
 pub(crate) fn bring_up_told(config: Config, cluster: &ClusterConfig) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
     let mut prepared = Prepared::of(Arc::new(RealDisk), config)?;
-    prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() })?;
+    prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() }).expect("the system gives a port");
     prepared.assemble(None)
 }
 
@@ -378,7 +382,10 @@ impl Prepared {
         }
         let listening: Vec<_> = listeners.iter().take(config.listen.len()).filter_map(|(_, socket)| socket.local_addr().ok()).collect();
         let peers = config.cluster.as_ref().map(|cluster| bind(cluster.raft_listen, ListenerKind::Raft)).transpose()?;
-        let replication = Replication::new(&config)?;
+        let replication = Replication::new(&config).map_err(|ListenError { address, source }| {
+            let listener = if config.cluster.is_some() { ListenerKind::Wal } else { ListenerKind::Receiver };
+            StartError::Listen { address, listener, source }
+        })?;
         if !config.node_id_is_chosen {
             let found = Identity::read_any(disk.as_ref(), &config.data_dir)?.map(|found| found.node_id);
             let drawn = config.follows().then(drawn_node_id);
@@ -427,9 +434,8 @@ impl Prepared {
             Some(founded) => (founded.cluster_id, founded.members),
             None => (identity.cluster_id.clone(), BTreeMap::new()),
         };
-        let tier = crate::replica::tier::Tier::of(&config.tier).map(Arc::new);
         // Every thread that appends: those that serve connections, then replication and tiering, last the one that keeps the metadata.
-        let threads = config.reactor_count() + usize::from(replication.has_thread()) + usize::from(tier.is_some()) + usize::from(peers.is_some());
+        let threads = config.reactor_count() + usize::from(replication.has_thread()) + usize::from(config.tier.store.is_some()) + usize::from(peers.is_some());
         let (upkeep, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(threads)));
         let shutdown = Arc::new(Shutdown::new(Arc::clone(&upkeep)));
         let handles = MetadataHandles { config: &config, settings: &settings, storage: &storage, shutdown: &shutdown, metrics: &metrics, maintenance: &upkeep };
@@ -462,6 +468,49 @@ impl Prepared {
         let commit = GroupCommit::new(Arc::clone(&storage), Arc::clone(&shutdown), Arc::clone(&metrics), Arc::clone(&upkeep));
         let metadata = Arc::new(metadata.in_cluster(cluster.clone()));
         let disk = cluster.as_ref().map(|cluster| Arc::clone(&cluster.disk)).unwrap_or_default();
+        let examiner = Arc::default();
+        let cluster_client = Arc::new(ClusterClient::new(Arc::clone(&config), Arc::clone(&metadata), cluster.clone(), Arc::clone(&transport)));
+        let (partitions, replication) = (Arc::new(PartitionRegistry::new(config.follows())), Arc::new(replication));
+        let cleaner = Arc::new(LogCleaner::new(CleanerHandles {
+            config: Arc::clone(&config),
+            settings: Arc::clone(&settings),
+            dynamic: Arc::clone(&dynamic),
+            storage: Arc::clone(&storage),
+            shutdown: Arc::clone(&shutdown),
+            maintenance: Arc::clone(&upkeep),
+            metadata: Arc::clone(&metadata),
+            cluster_client: Arc::clone(&cluster_client),
+            partitions: Arc::clone(&partitions),
+        }));
+        let log_maintenance = Arc::new(LogMaintenance::new(MaintenanceHandles {
+            config: Arc::clone(&config),
+            settings: Arc::clone(&settings),
+            dynamic: Arc::clone(&dynamic),
+            storage: Arc::clone(&storage),
+            commit: Arc::clone(&commit),
+            shutdown: Arc::clone(&shutdown),
+            metrics: Arc::clone(&metrics),
+            maintenance: Arc::clone(&upkeep),
+            metadata: Arc::clone(&metadata),
+            partitions: Arc::clone(&partitions),
+            cleaner: Arc::clone(&cleaner),
+        }));
+        let tier = Arc::new(TierManager::new(TierHandles {
+            config: Arc::clone(&config),
+            settings: Arc::clone(&settings),
+            live: Arc::clone(&live),
+            dynamic: Arc::clone(&dynamic),
+            commit: Arc::clone(&commit),
+            shutdown: Arc::clone(&shutdown),
+            maintenance: Arc::clone(&upkeep),
+            blocking: Arc::clone(&examiner),
+            metadata: Arc::clone(&metadata),
+            cluster: cluster.clone(),
+            cluster_client: Arc::clone(&cluster_client),
+            partitions: Arc::clone(&partitions),
+            cluster_id: cluster_id.clone(),
+        }));
+        let replicas = Arc::new(ReplicaManager::new(Arc::clone(&config), Arc::clone(&live), Arc::clone(&storage), Arc::clone(&partitions), Arc::clone(&replication), tier.cache()));
         let (audit, log_limiter, sockets) = (Arc::default(), Arc::default(), Arc::default());
         let authenticator = Arc::new(Authenticator::new(&config, credentials, directory_id, &metadata, &client_listeners, &audit, &log_limiter));
         let authorizer = Arc::new(Authorizer::new(&config, &live, &metadata, &audit));
@@ -484,19 +533,19 @@ impl Prepared {
             listeners: &client_listeners,
         }));
         let node = Arc::new(Node {
-            cluster_client: Arc::new(ClusterClient::new(Arc::clone(&config), Arc::clone(&metadata), cluster.clone(), Arc::clone(&transport))),
-            partitions: Arc::new(PartitionRegistry::new(config.follows())),
-            replication: Arc::new(replication),
+            cluster_client,
+            partitions,
+            replicas,
+            replication,
             versions: Arc::default(),
             coordinator: Coordinator::default(),
             transactions: Default::default(),
             fetch_sessions: Arc::new(FetchSessions::new(settings.fetch_session_slots)),
             shares: Default::default(),
-            wal_compactions: Arc::new(upkeep::WalCompactions::new(Arc::clone(&upkeep))),
-            examiner: Arc::default(),
+            log_maintenance,
+            examiner,
             shutdown,
-            upkeep,
-            cleaner: Default::default(),
+            cleaner,
             tier,
             metrics,
             config,
@@ -637,6 +686,41 @@ pub(crate) fn spawn_reactors(node: &Arc<Node>) -> io::Result<(Threads, Vec<Unbou
         dealt.push(sender);
     }
     Ok((threads, dealt))
+}
+
+/// Starts the replication thread, whose reactor follows those that serve connections.
+pub(crate) fn spawn_replication(node: &Arc<Node>) -> io::Result<Option<JoinHandle<()>>> {
+    let handles = ReplicationHandles {
+        config: Arc::clone(&node.config),
+        settings: Arc::clone(&node.settings),
+        storage: Arc::clone(&node.storage),
+        commit: Arc::clone(&node.commit),
+        shutdown: Arc::clone(&node.shutdown),
+        transport: Arc::clone(&node.transport),
+        metadata: Arc::clone(&node.metadata),
+        versions: Arc::clone(&node.versions),
+        partitions: Arc::clone(&node.partitions),
+        replication: Arc::clone(&node.replication),
+        cleaner: Arc::clone(&node.cleaner),
+        cluster_id: node.cluster_id.clone(),
+        directory_id: node.directory_id,
+    };
+    replication::spawn(handles, node.config.reactor_count(), crate::wiring::replica_requests::handler(node))
+}
+
+/// Starts the thread that repairs damaged records.
+pub(crate) fn spawn_repair(node: &Node) -> io::Result<JoinHandle<()>> {
+    repair::spawn(RepairHandles {
+        config: Arc::clone(&node.config),
+        storage: Arc::clone(&node.storage),
+        shutdown: Arc::clone(&node.shutdown),
+        transport: Arc::clone(&node.transport),
+        metadata: Arc::clone(&node.metadata),
+        cluster: node.cluster.clone(),
+        cluster_client: Arc::clone(&node.cluster_client),
+        partitions: Arc::clone(&node.partitions),
+        replication: Arc::clone(&node.replication),
+    })
 }
 
 fn hint(error: &io::Error, address: SocketAddr, listener: ListenerKind) -> String {

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use chronik_log::Storage;
+use chronik_runtime::config::Config;
+use chronik_runtime::live::Live;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LeaderEpoch, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
@@ -12,59 +15,258 @@ use chronik_state::tier::TierRecord;
 use tracing::{error, info};
 
 use crate::controller::metadata::LoadError;
-use crate::coordinator::groups;
-use crate::node::Node;
 use crate::replica::partition::append::log_config;
+use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::partition::{Assignment, Partition};
-use crate::replica::tier::Tiered;
+use crate::replica::replication::Replication;
+use crate::replica::tier_cache::{TierCache, Tiered};
 
 #[cfg(test)]
 mod tests;
 
-/// Opens every replica that `image` assigns to this node, each in its role, and deletes all others.
-pub(crate) fn load(node: &Node, image: &Image) -> Result<(), LoadError> {
-    let is_held = |id: &LogId| {
-        image
-            .partition(id.topic, id.partition)
-            .is_some_and(|partition| partition.replicas.contains(&node.config.node_id))
-    };
-    node.partitions
-        .ids()
-        .iter()
-        .filter(|id| !is_held(id))
-        .for_each(|id| remove_partition(node, id.topic, id.partition));
-    // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
-    node.storage.retain(|id| id == LogId::METADATA || is_held(&id))?;
-    for topic in image.topics() {
-        let settings = Arc::new(topic_settings(node, image, &topic.configs));
-        for (index, partition) in topic.partitions.iter() {
-            if partition.replicas.contains(&node.config.node_id) {
-                let id = LogId { topic: topic.id, partition: *index };
-                // Held already, where a snapshot took the place of what was known: its settings may be others now.
-                node.partitions.partition(id).into_iter().for_each(|held| held.configure(Arc::clone(&settings)));
-                assign(node, image, id, partition, &settings)?;
-                if topic_name::is_internal(&topic.name) {
-                    groups::on_role(node, id);
+/// Keeps this node's replicas as the metadata says, as the part of Kafka's `ReplicaManager` that applies a metadata delta does.
+pub(crate) struct ReplicaManager {
+    config: Arc<Config>,
+    live: Arc<Live>,
+    storage: Arc<Storage>,
+    partitions: Arc<PartitionRegistry>,
+    replication: Arc<Replication>,
+    /// `None` on a node without an object store.
+    tier_cache: Option<Arc<TierCache>>,
+}
+
+/// Is called after a replica of an internal topic has got its role, and after any replica was retired. Coordinators load and
+/// unload their state with it.
+pub(crate) type RoleListener<'a> = &'a dyn Fn(LogId);
+
+impl ReplicaManager {
+    /// Creates the manager, which holds no replica before [`ReplicaManager::load`].
+    pub(crate) fn new(
+        config: Arc<Config>,
+        live: Arc<Live>,
+        storage: Arc<Storage>,
+        partitions: Arc<PartitionRegistry>,
+        replication: Arc<Replication>,
+        tier_cache: Option<Arc<TierCache>>,
+    ) -> Self {
+        ReplicaManager { config, live, storage, partitions, replication, tier_cache }
+    }
+
+    /// Gives replication the brokers and the throttle of `image`. It precedes [`ReplicaManager::load`].
+    pub(crate) fn load_brokers(&self, image: &Image) {
+        self.replication.on_brokers(self.config.node_id, image);
+        self.replication.on_configs(&self.config, image);
+    }
+
+    /// Opens every replica that `image` assigns to this node, each in its role, and deletes all others.
+    pub(crate) fn load(&self, image: &Image, on_role: RoleListener<'_>) -> Result<(), LoadError> {
+        let is_held = |id: &LogId| {
+            image
+                .partition(id.topic, id.partition)
+                .is_some_and(|partition| partition.replicas.contains(&self.config.node_id))
+        };
+        self.partitions
+            .ids()
+            .iter()
+            .filter(|id| !is_held(id))
+            .for_each(|id| self.remove_partition(id.topic, id.partition, on_role));
+        // Only now: what has a role here would meet a log that is gone. Also of partitions that were moved away while this node was down.
+        self.storage.retain(|id| id == LogId::METADATA || is_held(&id))?;
+        for topic in image.topics() {
+            let settings = Arc::new(self.topic_settings(image, &topic.configs));
+            for (index, partition) in topic.partitions.iter() {
+                if partition.replicas.contains(&self.config.node_id) {
+                    let id = LogId { topic: topic.id, partition: *index };
+                    // Held already, where a snapshot took the place of what was known: its settings may be others now.
+                    self.partitions.partition(id).into_iter().for_each(|held| held.configure(Arc::clone(&settings)));
+                    self.assign(image, id, partition, &settings)?;
+                    if topic_name::is_internal(&topic.name) {
+                        on_role(id);
+                    }
                 }
             }
         }
+        Ok(())
     }
-    Ok(())
-}
 
-/// Applies `records`, which lead to `image`, to the replicas.
-pub(crate) async fn apply(node: &Node, image: &Image, records: &[Record], turns: &mut Turns) -> Result<(), LoadError> {
-    let mut settings = LastSettings::default();
-    for record in records {
-        replica_changed(node, image, record, &mut settings)?;
-        turns.step().await;
+    /// Applies `records`, which lead to `image`, to the replicas.
+    pub(crate) async fn apply(
+        &self,
+        image: &Image,
+        records: &[Record],
+        turns: &mut Turns,
+        on_role: RoleListener<'_>,
+    ) -> Result<(), LoadError> {
+        let mut settings = LastSettings::default();
+        for record in records {
+            self.replica_changed(image, record, &mut settings, on_role)?;
+            turns.step().await;
+        }
+        Ok(())
     }
-    Ok(())
-}
 
-/// Gives every replica the current settings of its topic.
-pub(crate) fn configure_all(node: &Node, image: &Image) {
-    image.topics().for_each(|topic| configure_topic(node, image, &topic.name));
+    /// Gives every replica the current settings of its topic.
+    pub(crate) fn configure_all(&self, image: &Image) {
+        image.topics().for_each(|topic| self.configure_topic(image, &topic.name));
+    }
+
+    fn replica_changed(
+        &self,
+        image: &Image,
+        record: &Record,
+        last: &mut LastSettings,
+        on_role: RoleListener<'_>,
+    ) -> Result<(), LoadError> {
+        let (topic_id, index) = match record {
+            Record::Partition(record) => (record.topic_id, record.partition),
+            Record::PartitionChange(record) => (record.topic_id, record.partition),
+            Record::Config(record) => {
+                self.configure(image, &record.resource);
+                return Ok(());
+            }
+            Record::Tier(record) => {
+                self.tier_changed(image, record);
+                return Ok(());
+            }
+            Record::Rebalance(_) => {
+                self.replication.on_configs(&self.config, image);
+                return Ok(());
+            }
+            Record::Broker(_) | Record::UnregisterBroker(_) | Record::Succession(_) => {
+                self.replication.on_configs(&self.config, image);
+                self.replication.on_brokers(self.config.node_id, image);
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        let Some((topic, partition)) = image.topic_by_id(topic_id).zip(image.partition(topic_id, index)) else {
+            // Created and removed in one decision.
+            return Ok(());
+        };
+        if partition.replicas.contains(&self.config.node_id) {
+            let settings = last.of(topic, || self.topic_settings(image, &topic.configs));
+            let id = LogId { topic: topic_id, partition: index };
+            self.assign(image, id, partition, settings)?;
+            if topic_name::is_internal(&topic.name) {
+                on_role(id);
+            }
+        } else if self.partitions.partition(LogId { topic: topic_id, partition: index }).is_some() {
+            info!(topic = %topic.name, partition = index, "replica removed from this node: the partition was reassigned");
+            self.remove_partition(topic_id, index, on_role);
+        }
+        Ok(())
+    }
+
+    fn tier_changed(&self, image: &Image, record: &TierRecord) {
+        let update = |id| {
+            self.partitions
+                .partition(id)
+                .into_iter()
+                .for_each(|held| held.set_tiered(Tiered::of(self.tier_cache.as_ref(), image, id)))
+        };
+        match *record {
+            TierRecord::Segment { log, .. } | TierRecord::Start { log, .. } => update(log),
+            TierRecord::Topic { topic, .. } => {
+                let partitions = image.topic_by_id(topic).into_iter().flat_map(|topic| topic.partitions.iter());
+                partitions.for_each(|(index, _)| update(LogId { topic, partition: *index }));
+            }
+            TierRecord::Root(_) => {}
+        }
+    }
+
+    /// Takes the role that the metadata says, or goes on in it by what is agreed now.
+    fn assign(
+        &self,
+        image: &Image,
+        id: LogId,
+        partition: &state::Partition,
+        settings: &Arc<TopicSettings>,
+    ) -> Result<(), LoadError> {
+        let held = match self.partitions.partition(id) {
+            Some(held) => held,
+            None => {
+                let log = self.storage.create(id, log_config(settings))?;
+                let held = Partition::open(id, log, Arc::clone(settings));
+                self.partitions.insert(Arc::clone(&held));
+                held
+            }
+        };
+        if partition.replicas.len() > 1 {
+            self.replication.add(&held);
+        }
+        let broker_id = self.config.node_id;
+        // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
+        let leader = if self.config.follows() && partition.leader == broker_id { NO_LEADER } else { partition.leader };
+        // Before the role, which depends on it.
+        held.set_tiered(Tiered::of(self.tier_cache.as_ref(), image, id));
+        let was_replicated = held.is_replicated();
+        // A configured leader is chosen by an operator, who gives up the records that it lacks.
+        let notes_losses = image.is_level_6() && self.config.cluster.is_some();
+        held.assign(Assignment {
+            broker_id,
+            broker_epoch: image.broker(broker_id).map_or(-1, |broker| broker.epoch),
+            leader,
+            agreed: AgreedPartition::of(partition, image),
+            unclean_epoch: if notes_losses { partition.unclean_epoch } else { LeaderEpoch::MAX },
+            queue: self.replication.queue(),
+        });
+        // Below the minimum, producers wait for the new replica.
+        let is_throttled =
+            || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
+        held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
+        if held.is_replicated() && !was_replicated {
+            // How long a follower may lag is known only now.
+            held.configure(Arc::clone(settings));
+        }
+        Ok(())
+    }
+
+    /// What a broker's configs say holds for every topic that does not say otherwise.
+    fn configure(&self, image: &Image, resource: &ConfigResource) {
+        match resource.kind {
+            ConfigResourceKind::Topic => self.configure_topic(image, &resource.name),
+            ConfigResourceKind::Broker => {
+                self.replication.on_configs(&self.config, image);
+                image.topics().for_each(|topic| self.configure_topic(image, &topic.name));
+            }
+            // Read from the image with each request.
+            ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => {}
+        }
+    }
+
+    fn configure_topic(&self, image: &Image, name: &str) {
+        let Some(topic) = image.topic(name) else { return };
+        let settings = Arc::new(self.topic_settings(image, &topic.configs));
+        for index in topic.partitions.iter().map(|(index, _)| *index) {
+            if let Some(partition) = self.partitions.partition(LogId { topic: topic.id, partition: index }) {
+                partition.configure(Arc::clone(&settings));
+            }
+        }
+    }
+
+    /// Removes this node's replicas of a deleted topic.
+    pub(crate) async fn remove_topic(&self, topic: &Topic, turns: &mut Turns, on_role: RoleListener<'_>) {
+        for (index, _) in topic.partitions.iter() {
+            self.remove_partition(topic.id, *index, on_role);
+            turns.step().await;
+        }
+    }
+
+    /// This node holds no replica of the partition any more.
+    fn remove_partition(&self, topic: TopicId, partition: PartitionIndex, on_role: RoleListener<'_>) {
+        let Some(partition) = self.partitions.remove(LogId { topic, partition }) else { return };
+        self.replication.remove(partition.id);
+        partition.retire();
+        on_role(partition.id);
+        if let Err(error) = self.storage.delete(partition.id) {
+            error!(partition = %partition.id, "the files of a removed replica could not be deleted: {error}");
+        }
+    }
+
+    /// What holds for a topic: its own configs, then the brokers' dynamic ones, then the node's, then the defaults.
+    fn topic_settings(&self, image: &Image, configs: &ConfigMap) -> TopicSettings {
+        TopicSettings::resolve(configs, self.live.load().layers(image, &self.config.node_id.to_string()))
+    }
 }
 
 /// The settings of the topic that was asked for last: all partitions of a new topic share them.
@@ -78,151 +280,4 @@ impl LastSettings {
         }
         &self.0.as_ref().expect("just set").1
     }
-}
-
-fn replica_changed(node: &Node, image: &Image, record: &Record, last: &mut LastSettings) -> Result<(), LoadError> {
-    let (topic_id, index) = match record {
-        Record::Partition(record) => (record.topic_id, record.partition),
-        Record::PartitionChange(record) => (record.topic_id, record.partition),
-        Record::Config(record) => {
-            configure(node, image, &record.resource);
-            return Ok(());
-        }
-        Record::Tier(record) => {
-            tier_changed(node, image, record);
-            return Ok(());
-        }
-        Record::Rebalance(_) => {
-            node.replication.on_configs(&node.config, image);
-            return Ok(());
-        }
-        Record::Broker(_) | Record::UnregisterBroker(_) | Record::Succession(_) => {
-            node.replication.on_configs(&node.config, image);
-            node.replication.on_brokers(node.config.node_id, image);
-            return Ok(());
-        }
-        _ => return Ok(()),
-    };
-    let Some((topic, partition)) = image.topic_by_id(topic_id).zip(image.partition(topic_id, index)) else {
-        // Created and removed in one decision.
-        return Ok(());
-    };
-    if partition.replicas.contains(&node.config.node_id) {
-        let settings = last.of(topic, || topic_settings(node, image, &topic.configs));
-        let id = LogId { topic: topic_id, partition: index };
-        assign(node, image, id, partition, settings)?;
-        if topic_name::is_internal(&topic.name) {
-            groups::on_role(node, id);
-        }
-    } else if node.partitions.partition(LogId { topic: topic_id, partition: index }).is_some() {
-        info!(topic = %topic.name, partition = index, "replica removed from this node: the partition was reassigned");
-        remove_partition(node, topic_id, index);
-    }
-    Ok(())
-}
-
-fn tier_changed(node: &Node, image: &Image, record: &TierRecord) {
-    let update =
-        |id| node.partitions.partition(id).into_iter().for_each(|held| held.set_tiered(Tiered::of(node, image, id)));
-    match *record {
-        TierRecord::Segment { log, .. } | TierRecord::Start { log, .. } => update(log),
-        TierRecord::Topic { topic, .. } => {
-            let partitions = image.topic_by_id(topic).into_iter().flat_map(|topic| topic.partitions.iter());
-            partitions.for_each(|(index, _)| update(LogId { topic, partition: *index }));
-        }
-        TierRecord::Root(_) => {}
-    }
-}
-
-/// Takes the role that the metadata says, or goes on in it by what is agreed now.
-fn assign(
-    node: &Node,
-    image: &Image,
-    id: LogId,
-    partition: &state::Partition,
-    settings: &Arc<TopicSettings>,
-) -> Result<(), LoadError> {
-    let held = match node.partitions.partition(id) {
-        Some(held) => held,
-        None => {
-            let log = node.storage.create(id, log_config(settings))?;
-            let held = Partition::open(id, log, Arc::clone(settings));
-            node.partitions.insert(Arc::clone(&held));
-            held
-        }
-    };
-    if partition.replicas.len() > 1 {
-        node.replication.add(&held);
-    }
-    let broker_id = node.config.node_id;
-    // What it led itself before it began to follow: nobody leads it until the new leader is heard of.
-    let leader = if node.config.follows() && partition.leader == broker_id { NO_LEADER } else { partition.leader };
-    // Before the role, which depends on it.
-    held.set_tiered(Tiered::of(node, image, id));
-    let was_replicated = held.is_replicated();
-    // A configured leader is chosen by an operator, who gives up the records that it lacks.
-    let notes_losses = image.is_level_6() && node.cluster.is_some();
-    held.assign(Assignment {
-        broker_id,
-        broker_epoch: image.broker(broker_id).map_or(-1, |broker| broker.epoch),
-        leader,
-        agreed: AgreedPartition::of(partition, image),
-        unclean_epoch: if notes_losses { partition.unclean_epoch } else { LeaderEpoch::MAX },
-        shared: &node.replication.shared,
-    });
-    // Below the minimum, producers wait for the new replica.
-    let is_throttled = || image.move_origin(id).is_some() && partition.in_sync.len() >= partition.required_in_sync();
-    held.set_throttled_move(partition.moving.clone().filter(|_| is_throttled()));
-    if held.is_replicated() && !was_replicated {
-        // How long a follower may lag is known only now.
-        held.configure(Arc::clone(settings));
-    }
-    Ok(())
-}
-
-/// What a broker's configs say holds for every topic that does not say otherwise.
-fn configure(node: &Node, image: &Image, resource: &ConfigResource) {
-    match resource.kind {
-        ConfigResourceKind::Topic => configure_topic(node, image, &resource.name),
-        ConfigResourceKind::Broker => {
-            node.replication.on_configs(&node.config, image);
-            image.topics().for_each(|topic| configure_topic(node, image, &topic.name));
-        }
-        // Read from the image with each request.
-        ConfigResourceKind::ClientMetrics | ConfigResourceKind::Group => {}
-    }
-}
-
-fn configure_topic(node: &Node, image: &Image, name: &str) {
-    let Some(topic) = image.topic(name) else { return };
-    let settings = Arc::new(topic_settings(node, image, &topic.configs));
-    for index in topic.partitions.iter().map(|(index, _)| *index) {
-        if let Some(partition) = node.partitions.partition(LogId { topic: topic.id, partition: index }) {
-            partition.configure(Arc::clone(&settings));
-        }
-    }
-}
-
-/// Removes this node's replicas of a deleted topic.
-pub(crate) async fn remove_topic(node: &Node, topic: &Topic, turns: &mut Turns) {
-    for (index, _) in topic.partitions.iter() {
-        remove_partition(node, topic.id, *index);
-        turns.step().await;
-    }
-}
-
-/// This node holds no replica of the partition any more.
-fn remove_partition(node: &Node, topic: TopicId, partition: PartitionIndex) {
-    let Some(partition) = node.partitions.remove(LogId { topic, partition }) else { return };
-    node.replication.remove(partition.id);
-    partition.retire();
-    groups::on_role(node, partition.id);
-    if let Err(error) = node.storage.delete(partition.id) {
-        error!(partition = %partition.id, "the files of a removed replica could not be deleted: {error}");
-    }
-}
-
-/// What holds for a topic: its own configs, then the brokers' dynamic ones, then the node's, then the defaults.
-fn topic_settings(node: &Node, image: &Image, configs: &ConfigMap) -> TopicSettings {
-    TopicSettings::resolve(configs, node.live.load().layers(image, &node.config.node_id.to_string()))
 }

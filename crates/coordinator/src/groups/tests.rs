@@ -240,7 +240,7 @@ fn a_partition_that_is_led_anew_is_read_anew() {
         let agreed = AgreedPartition::of(image.partition(topic, former.id.partition).unwrap(), &image);
         let agreed = AgreedPartition { leader_epoch: 7, ..agreed };
         let broker_id = node.config.node_id;
-        former.assign(Assignment { broker_id, broker_epoch: 1, leader: broker_id, agreed, unclean_epoch: i32::MAX, shared: &node.replication.shared });
+        former.assign(Assignment { broker_id, broker_epoch: 1, leader: broker_id, agreed, unclean_epoch: i32::MAX, queue: node.replication.queue() });
         assert_eq!(committed(reactor, "g").await, Ok(vec![("t".into(), 1)]));
         let Ok(Reply::Join(reply)) = joining.await else { panic!("a join is answered") };
         assert_eq!(reply.error, Some(chronik_state::group::GroupError::NotCoordinator));
@@ -261,7 +261,7 @@ fn lead_anew(reactor: &Rc<Reactor>, partition: &Arc<Partition>, leader: i32) {
     let leader_epoch = partition.leader_epoch() + 1;
     let agreed = AgreedPartition { leader_epoch, ..agreed };
     let broker_id = node.config.node_id;
-    partition.assign(Assignment { broker_id, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, shared: &node.replication.shared });
+    partition.assign(Assignment { broker_id, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, queue: node.replication.queue() });
 }
 
 #[test]

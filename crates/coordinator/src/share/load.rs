@@ -20,7 +20,7 @@ use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::replica::partition::Partition;
-use crate::replica::tier::{Search, find_by_time};
+use crate::replica::tier::TimestampSearch;
 
 struct Claim {
     partition: Arc<Partition>,
@@ -105,8 +105,9 @@ async fn initial_offset(node: &Node, claim: &Claim, reset: OffsetReset) -> Optio
         OffsetReset::Earliest => Some(partition.start_offset()),
         OffsetReset::Latest => end_offset,
         OffsetReset::ByDuration { ms } => {
-            let (end_offset, search) = (end_offset?, Search::Since(now_ms().saturating_sub(ms).max(0)));
-            let found = find_by_time(node, partition, search, end_offset, tokio::time::Instant::now()).await.ok()?;
+            let (end_offset, search) = (end_offset?, TimestampSearch::Since(now_ms().saturating_sub(ms).max(0)));
+            let found =
+                node.tier.find_by_time(partition, search, end_offset, tokio::time::Instant::now()).await.ok()?;
             Some(found.map_or(end_offset, |record| record.offset))
         }
     }

@@ -16,7 +16,7 @@ use super::group::LedShare;
 use super::session::Session;
 use crate::kafka::dispatch::errors;
 use crate::replica::partition::read::NotGiven;
-use crate::replica::tier::read::{Purpose, Records, no_records};
+use crate::replica::tier_cache::read::{Purpose, Records, no_records};
 
 /// After this many reads without a deliverable record, as in a large aborted transaction, the fetch checks its deadline.
 const EMPTY_READS_MAX: usize = 16;

@@ -56,7 +56,7 @@ pub(crate) fn read_here(node: &Node, leader_id: &mut BrokerId, replicas: &mut [B
 
 /// Where clients reach the node that leads everything, as the follower at hand knows it.
 pub(crate) fn leader_of_all(node: &Node) -> Option<(String, u16)> {
-    let (id, ip) = node.replication.shared.guided_by()?;
+    let (id, ip) = node.replication.configured_leader()?;
     let image = node.metadata.image();
     let endpoint = image.broker(id)?.endpoints.iter().find(|endpoint| endpoint.name == "PLAINTEXT")?;
     // A leader that was not told what to advertise does not know where others see it.

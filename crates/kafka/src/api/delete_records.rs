@@ -110,7 +110,7 @@ async fn delete(reactor: &Reactor, image: &Image, topic: &str, index: i32, offse
     }
     if partition.settings().tier.is_some() && offset > partition.start_offset() {
         let change = Change { log: partition.id, leader_epoch, action: Action::DeleteBefore(offset) };
-        match crate::replica::tier::commit(reactor, &change).await {
+        match reactor.node.cluster_client.alter_tier(reactor, &change).await {
             Outcome::Committed if partition.leads_since(leader_epoch) => {}
             Outcome::Committed | Outcome::Refused => return Err(ErrorCode::NotLeaderOrFollower),
             Outcome::NotSent | Outcome::Unanswered => return Err(ErrorCode::RequestTimedOut),

@@ -56,7 +56,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn own_report(request: &Request<'_>, image: &Image) -> MemberReport {
     let (node, access) = (request.node(), request.access());
-    let observations = &node.replication.shared.observations;
+    let observations = node.replication.observations();
     let mut own = MemberReport {
         unreachable: observations.unreachable(image),
         delays: observations.delays(),

@@ -12,7 +12,7 @@ pub(super) fn config(node: &Node, asked: &DescribeConfigsResource) -> Option<Con
     asked.configuration_keys.as_deref()?.iter().find(|name| is_own && name.as_str() == FAILURE_CONFIG)?;
     Some(ConfigDescription {
         name: FAILURE_CONFIG,
-        value: Some(crate::replica::tier::status::of_deleted_topics(node)?),
+        value: Some(node.tier.topic_deletion_failure()?),
         source: ConfigSource::StaticBroker,
         synonyms: Vec::new(),
         config_type: ConfigType::String,

@@ -34,7 +34,7 @@ use crate::kafka::request::{Request, serves};
 use crate::node::Node;
 use crate::replica::cleaner::{ANY_REPLICA, CLEAN_OFFSET};
 use crate::replica::partition::Partition;
-use crate::replica::tier::{self, Search};
+use crate::replica::tier::TimestampSearch;
 
 serves!(ListOffsets, InHandler);
 
@@ -109,7 +109,7 @@ impl Lookup<'_> {
     async fn topics(&self, topics: &[ListOffsetsTopic]) -> Vec<ListOffsetsTopicResponse> {
         let respond = |topic: &ListOffsetsTopic| message!(ListOffsetsTopicResponse { name: topic.name.clone() });
         let mut responses: Vec<_> = topics.iter().map(respond).collect();
-        let parallel = self.node.tier.as_ref().map_or(1, |tier| tier.concurrency);
+        let parallel = self.node.tier.concurrency();
         let (mut running, mut turns) = (FuturesOrdered::new(), Turns::default());
         for (number, topic) in topics.iter().enumerate() {
             let allowed = self.access.check(Operation::Describe, Resource::Topic(&topic.name));
@@ -157,7 +157,7 @@ impl Lookup<'_> {
             let (offset, leader_epoch) = (partition.log.log_end_offset(), partition.leader_epoch());
             let (is_damaged, transaction_age_ms) = (partition.log.has_damage(), partition.transaction_age_ms());
             // A failure names the object store and quotes its answer.
-            let tier = tier::status::of(self.node, &partition);
+            let tier = self.node.tier.status(&partition);
             let tier = tier.filter(|_| self.access.allows(Operation::Describe, Resource::Cluster));
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier }));
         }
@@ -235,10 +235,10 @@ async fn find(lookup: &Lookup<'_>, partition: &Partition, timestamp: i64) -> Res
             return Ok((tiered.segment_count() > 0).then(|| at(partition, tiered.end_offset() - 1)));
         }
         EARLIEST_PENDING_UPLOAD => return Ok(partition.settings().tier.map(|_| at(partition, partition.first_untiered_offset()))),
-        MAX_TIMESTAMP => Search::Newest,
-        timestamp => Search::Since(timestamp),
+        MAX_TIMESTAMP => TimestampSearch::Newest,
+        timestamp => TimestampSearch::Since(timestamp),
     };
-    match tier::find_by_time(node, partition, search, end_offset, began).await? {
+    match node.tier.find_by_time(partition, search, end_offset, began).await.map_err(|error| errors::not_given(&error))? {
         Some(record) => Ok(Some(found(record))),
         None => end,
     }

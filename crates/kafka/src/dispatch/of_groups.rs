@@ -13,7 +13,6 @@ use crate::controller::messages::Origin;
 use crate::kafka::api::brokers;
 use crate::kafka::context::Connection;
 use crate::node::Node;
-use crate::replica::replication::requests::LeaderLink;
 
 /// Members may wait for a rebalance for as long as they like; but a leader that is gone without a word must not hold them for ever.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(600);
@@ -58,7 +57,7 @@ pub(super) async fn ask_leader(node: &Node, connection: &Connection, frame: &Byt
 }
 
 async fn ask(node: &Node, origin: Origin, frame: &Bytes) -> Option<Bytes> {
-    if let Some(link) = LeaderLink::of(node) {
+    if let Some(link) = node.replication.leader_link() {
         return link.ask(frame.clone(), origin).await;
     }
     // On its client port the leader would not learn the principal.

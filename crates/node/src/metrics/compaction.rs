@@ -7,7 +7,7 @@ use super::text::Text;
 use crate::node::Node;
 
 pub(super) fn compaction(text: &mut Text, node: &Node) {
-    let status = node.cleaner.status.lock();
+    let status = node.cleaner.status();
     let partitions = || status.partitions.values();
     let mut bytes = text.family(&COMPACTION_BYTES);
     bytes.sample(&["clean"], partitions().map(|partition| partition.clean_bytes).sum::<u64>() as f64);

@@ -112,7 +112,7 @@ fn replication(text: &mut Text, node: &Node) {
     text.one(&ISR_SHRINKS, metrics.isr_shrinks.value() as f64);
     text.one(&ISR_EXPANDS, metrics.isr_expands.value() as f64);
     text.one(&LEADER_CHANGES, metrics.leader_changes.value() as f64);
-    let discovery = node.replication.shared.discovery.snapshot();
+    let discovery = node.replication.leader_discovery_times().snapshot();
     text.family(&DISCOVERY_DURATION).histogram(&[], &discovery);
     text.family(&DISCOVERY_TIME).quantiles(&[], &discovery, 1.0);
 }

@@ -3,32 +3,30 @@
 use super::catalogue::*;
 use super::text::Text;
 use crate::node::Node;
-use crate::replica::tier::status::{self, Work};
 
 pub(super) fn write(text: &mut Text, node: &Node) {
-    let replicas = crate::replica::tier::replicas(node);
-    let is_used = node.tier.is_some() || !replicas.is_empty();
+    let (replicas, counters) = (node.tier.replicas(), node.tier.counters());
+    let is_used = counters.is_some() || !replicas.is_empty();
     let mut one = |metric, value: f64| {
         let mut family = text.family(metric);
         if is_used {
             family.sample(&[], value);
         }
     };
-    let statuses: Vec<_> = replicas.iter().filter_map(|partition| status::of(node, partition)).collect();
+    let statuses: Vec<_> = replicas.iter().filter_map(|partition| node.tier.status(partition)).collect();
     one(&TIER_LAG_BYTES, statuses.iter().map(|status| status.lag_bytes).sum::<u64>() as f64);
     one(&TIER_LAG_SECONDS, statuses.iter().map(|status| status.lag_ms).max().unwrap_or(0) as f64 / 1e3);
     let failing = statuses.iter().filter(|status| status.error.is_some()).count();
-    one(&TIER_FAILING, failing.max(status::of_deleted_topics(node).is_some().into()) as f64);
-    one(&TIER_OWNER_MISSING, node.tier.as_ref().is_some_and(|tier| tier.board.is_owner_missing()).into());
+    one(&TIER_FAILING, failing.max(node.tier.topic_deletion_failure().is_some().into()) as f64);
+    one(&TIER_OWNER_MISSING, counters.as_ref().is_some_and(|tier| tier.is_owner_missing).into());
     let led =
         || replicas.iter().filter(|partition| partition.leads_in().is_some()).map(|partition| partition.tiered_log());
     one(&TIER_STORED_BYTES, led().map(|log| log.bytes()).sum::<u64>() as f64);
     one(&TIER_SEGMENTS, led().map(|log| log.segment_count()).sum::<usize>() as f64);
-    one(&TIER_CACHE_BYTES, node.tier.as_ref().map_or(0.0, |tier| tier.loads.cache_bytes() as f64));
-    one(&TIER_COPIED_BYTES, node.tier.as_ref().map_or(0.0, |tier| tier.copied_bytes.value() as f64));
+    one(&TIER_CACHE_BYTES, counters.as_ref().map_or(0.0, |tier| tier.cache_bytes as f64));
+    one(&TIER_COPIED_BYTES, counters.as_ref().map_or(0.0, |tier| tier.copied_bytes as f64));
     let mut failures = text.family(&TIER_FAILURES);
-    let Some(tier) = &node.tier else { return };
-    for work in Work::ALL {
-        failures.sample(&[work.as_str()], tier.board.failure_counts[work as usize].value() as f64);
+    for (work, count) in counters.into_iter().flat_map(|tier| tier.failures) {
+        failures.sample(&[work.as_str()], count as f64);
     }
 }

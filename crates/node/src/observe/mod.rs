@@ -98,7 +98,7 @@ impl Observer {
     /// Problems that do not keep clients away: a read-only follower can be read while its leader is away.
     pub fn warnings(&self) -> Vec<Reason> {
         let follower = self.node().filter(|node| node.config.follows());
-        let silence = follower.and_then(|node| node.replication.shared.leader_silence());
+        let silence = follower.and_then(|node| node.replication.leader_silence());
         let warning = |silence: Duration| Reason {
             code: "LEADER_UNREACHABLE",
             detail: format!("no contact with the leader for {} s: reads work, writes and consumer groups fail", silence.as_secs()),

@@ -65,7 +65,7 @@ pub struct OwnReport {
 /// Who leads the metadata, as far as the node knows.
 pub(crate) fn metadata_leader(node: &Node) -> Option<BrokerId> {
     match &node.cluster {
-        None if node.config.follows() => match node.replication.shared.leader_silence() {
+        None if node.config.follows() => match node.replication.leader_silence() {
             None => configured_leader(node),
             Some(_) => None,
         },
@@ -102,14 +102,14 @@ pub(crate) fn configured_leader(node: &Node) -> Option<BrokerId> {
     let last = image.succession().last().copied();
     let copied = last.and_then(|last| image.brokers().find(|broker| broker.directory_id == last).map(|broker| broker.id));
     // Before its metadata has been copied, the leader is known by its connection.
-    copied.or_else(|| node.replication.shared.guided_by().map(|(id, _)| id))
+    copied.or_else(|| node.replication.configured_leader().map(|(id, _)| id))
 }
 
 /// For how long no metadata leader has been known; none while one is.
 pub(crate) fn leaderless_ms(node: &Node) -> Option<u64> {
     let leaderless = match &node.cluster {
         Some(cluster) => cluster.leaderless().or_else(|| lost_leader_silence(node, cluster)),
-        None if node.config.follows() => node.replication.shared.leader_silence(),
+        None if node.config.follows() => node.replication.leader_silence(),
         None => None,
     };
     leaderless.map(whole_ms)
@@ -141,12 +141,12 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
             examination.damaged(&topic.name, segment.log.partition, node.config.node_id);
         }
     }
-    for partition in crate::replica::tier::replicas(node) {
-        if let Some((topic, status)) = image.topic_by_id(partition.id.topic).zip(crate::replica::tier::status::of(node, &partition)) {
+    for partition in node.tier.replicas() {
+        if let Some((topic, status)) = image.topic_by_id(partition.id.topic).zip(node.tier.status(&partition)) {
             examination.tiered(&topic.name, partition.id.partition, &status);
         }
     }
-    crate::replica::tier::status::of_deleted_topics(node).iter().for_each(|error| examination.tier_deletion_fails(error));
+    node.tier.topic_deletion_failure().iter().for_each(|error| examination.tier_deletion_fails(error));
     for held in crate::metrics::transactions::held_back(node, image) {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }
@@ -156,7 +156,7 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
 
 /// A node knows only its own connections.
 fn add_observations(examination: &mut Examination, node: &Node, image: &Image) {
-    let (own, observations) = (node.config.node_id, &node.replication.shared.observations);
+    let (own, observations) = (node.config.node_id, node.replication.observations());
     for peer in observations.unreachable(image) {
         examination.wal_unreachable(own, peer.id, &peer.address, &peer.reason);
     }

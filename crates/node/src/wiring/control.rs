@@ -21,7 +21,7 @@ use crate::coordinator::share;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::replica::partition::appender;
-use crate::replica::{replication, tier};
+use crate::replica::tier;
 
 /// Starts the control thread on a member of a cluster. Its reactor is the last one.
 pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Option<JoinHandle<()>>> {
@@ -91,11 +91,11 @@ impl LocalReplicas for Replicas {
     }
 
     fn hearing(&self) -> Hearing {
-        self.0.replication.shared.hearing()
+        self.0.replication.hearing()
     }
 
     fn unreachable(&self, image: &Image) -> Vec<UnreachableNode> {
-        self.0.replication.shared.observations.unreachable(image)
+        self.0.replication.observations().unreachable(image)
     }
 
     fn on_brokers(&self, image: &Image) {
@@ -103,7 +103,7 @@ impl LocalReplicas for Replicas {
     }
 
     fn settle_proposals<'a>(&'a self, alter: &'a AlterPartition<'a>) -> LocalBoxFuture<'a, ()> {
-        Box::pin(replication::settle_proposals(&self.0, async |proposals| alter(proposals).await))
+        Box::pin(self.0.replication.settle_proposals(&self.0.partitions, async |proposals| alter(proposals).await))
     }
 }
 
@@ -119,10 +119,10 @@ struct Snapshots(Arc<Node>);
 
 impl SnapshotStore for Snapshots {
     fn store(&self, index: u64, data: Bytes) -> LocalBoxFuture<'_, Option<StoredSnapshot>> {
-        Box::pin(tier::snapshot::store(&self.0, index, data))
+        Box::pin(tier::snapshot::store(&self.0.tier, index, data))
     }
 
     fn load(&self, stored: StoredSnapshot) -> LocalBoxFuture<'_, Option<Bytes>> {
-        Box::pin(tier::snapshot::load(&self.0, stored))
+        Box::pin(tier::snapshot::load(&self.0.tier, stored))
     }
 }

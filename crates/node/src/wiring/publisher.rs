@@ -9,8 +9,8 @@ use futures_util::future::LocalBoxFuture;
 use tracing::info;
 
 use crate::controller::metadata::{LoadError, MetadataPublisher};
+use crate::coordinator::groups;
 use crate::node::Node;
-use crate::replica::{cleaner, roles};
 
 impl MetadataPublisher for Node {
     fn before_delta<'a>(
@@ -20,7 +20,7 @@ impl MetadataPublisher for Node {
         turns: &'a mut Turns,
     ) -> LocalBoxFuture<'a, Result<(), LoadError>> {
         Box::pin(async move {
-            roles::apply(self, image, records, turns).await?;
+            self.replicas.apply(image, records, turns, &|id| groups::on_role(self, id)).await?;
             self.quotas.on_records(image, records);
             self.authorizer.follow_stored_acls(image);
             if records.iter().any(is_broker_config) {
@@ -41,12 +41,12 @@ impl MetadataPublisher for Node {
                 if let Record::RemoveTopic(removed) = record
                     && let Some(topic) = before.topic_by_id(removed.topic_id)
                 {
-                    roles::remove_topic(self, topic, turns).await;
+                    self.replicas.remove_topic(topic, turns, &|id| groups::on_role(self, id)).await;
                     self.coordinator.on_topic_deleted(self, before, topic);
                     info!(name = %topic.name, id = format_id(topic.id.0), "topic deleted");
                 }
             }
-            cleaner::on_change(self);
+            self.cleaner.on_metadata_change();
         })
     }
 
@@ -55,12 +55,11 @@ impl MetadataPublisher for Node {
     }
 
     fn load(&self, image: &Image) -> Result<(), LoadError> {
-        self.replication.on_brokers(self.config.node_id, image);
-        self.replication.on_configs(&self.config, image);
+        self.replicas.load_brokers(image);
         self.quotas.on_image(image);
         apply_broker_configs(self, image);
-        roles::load(self, image)?;
-        cleaner::on_change(self);
+        self.replicas.load(image, &|id| groups::on_role(self, id))?;
+        self.cleaner.on_metadata_change();
         Ok(())
     }
 
@@ -74,8 +73,8 @@ impl MetadataPublisher for Node {
 pub(crate) async fn reconfigure(node: &Node, config: &Config) {
     let _no_change = node.metadata.quiet().await;
     if node.live.replace(config) {
-        roles::configure_all(node, &node.metadata.image());
-        cleaner::on_change(node);
+        node.replicas.configure_all(&node.metadata.image());
+        node.cleaner.on_metadata_change();
     }
 }
 

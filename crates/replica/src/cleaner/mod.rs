@@ -15,27 +15,43 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_log::Storage;
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::maintenance::MaintenanceWaker;
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Image;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tracing::warn;
 
-use crate::node::Node;
-use crate::replica::compact::TopicsCompacted;
+use crate::controller::client::ClusterClient;
+use crate::controller::metadata::Metadata;
 use crate::replica::partition::Partition;
+use crate::replica::partition::registry::PartitionRegistry;
+use reports::Reports;
 
 pub(crate) use replicas::{ANY_REPLICA, CLEAN_OFFSET};
-pub(crate) use reports::Reports;
+pub(crate) use reports::is_report;
 
 /// A shorter `log.cleaner.backoff.ms` would keep a core busy.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
-/// The state that the cleaner shares with metrics and commands.
-#[derive(Default)]
-pub(crate) struct Cleaner {
-    pub(crate) status: Mutex<Status>,
-    pub(crate) reports: Reports,
+/// Compacts this node's replicas of compacted topics, as Kafka's `LogCleaner` does.
+pub(crate) struct LogCleaner {
+    config: Arc<Config>,
+    settings: Arc<Settings>,
+    dynamic: Arc<Dynamic>,
+    storage: Arc<Storage>,
+    shutdown: Arc<Shutdown>,
+    maintenance: Arc<MaintenanceWaker>,
+    metadata: Arc<Metadata>,
+    cluster_client: Arc<ClusterClient>,
+    partitions: Arc<PartitionRegistry>,
+    status: Mutex<CleanerStatus>,
+    reports: Reports,
     /// `compact` commands that wait for the next round.
     commands: Mutex<Vec<oneshot::Sender<TopicsCompacted>>>,
     is_running: AtomicBool,
@@ -43,15 +59,44 @@ pub(crate) struct Cleaner {
     has_changed: AtomicBool,
 }
 
+/// The parts that a [`LogCleaner`] uses.
+pub(crate) struct CleanerHandles {
+    pub(crate) config: Arc<Config>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) maintenance: Arc<MaintenanceWaker>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) cluster_client: Arc<ClusterClient>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+}
+
+/// The replicas of compacted topics on a node, after their compaction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TopicsCompacted {
+    /// Their number.
+    pub partitions: u64,
+    /// How many of them could not be compacted.
+    pub failed_partitions: u64,
+    /// The bytes that were removed.
+    pub removed_bytes: u64,
+    /// Their size now.
+    pub bytes: u64,
+    /// The part of it that is too new, or belongs to an open transaction.
+    pub dirty_bytes: u64,
+}
+
 /// The totals since the start, and the result of the last round.
 #[derive(Default)]
-pub(crate) struct Status {
+pub(crate) struct CleanerStatus {
     pub(crate) passes: u64,
     pub(crate) removed_bytes: u64,
     pub(crate) busy: Duration,
     pub(crate) partitions: BTreeMap<LogId, PartitionStatus>,
 }
 
+/// The sizes of a compacted replica at its last survey.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct PartitionStatus {
     pub(crate) dirty_bytes: u64,
@@ -60,18 +105,56 @@ pub(crate) struct PartitionStatus {
     pub(crate) failed_at: Option<Instant>,
 }
 
-/// Wakes upkeep after partitions or their settings have changed.
-pub(crate) fn on_change(node: &Node) {
-    node.cleaner.has_changed.store(true, Ordering::Release);
-    node.upkeep.wake();
-}
+impl LogCleaner {
+    /// Creates the cleaner. The maintenance thread starts its rounds.
+    pub(crate) fn new(handles: CleanerHandles) -> Self {
+        let CleanerHandles {
+            config,
+            settings,
+            dynamic,
+            storage,
+            shutdown,
+            maintenance,
+            metadata,
+            cluster_client,
+            partitions,
+        } = handles;
+        LogCleaner {
+            config,
+            settings,
+            dynamic,
+            storage,
+            shutdown,
+            maintenance,
+            metadata,
+            cluster_client,
+            partitions,
+            status: Mutex::default(),
+            reports: Reports::default(),
+            commands: Mutex::default(),
+            is_running: AtomicBool::new(false),
+            has_changed: AtomicBool::new(false),
+        }
+    }
 
-/// Compacts all partitions now. The receiver gets the result, unless the node stops first.
-pub(crate) fn compact_now(node: &Node) -> oneshot::Receiver<TopicsCompacted> {
-    let (sender, receiver) = oneshot::channel();
-    node.cleaner.commands.lock().push(sender);
-    node.upkeep.wake();
-    receiver
+    /// Returns the status, for the metrics. A round waits while the caller holds it.
+    pub(crate) fn status(&self) -> MutexGuard<'_, CleanerStatus> {
+        self.status.lock()
+    }
+
+    /// Wakes upkeep after partitions or their settings have changed.
+    pub(crate) fn on_metadata_change(&self) {
+        self.has_changed.store(true, Ordering::Release);
+        self.maintenance.wake();
+    }
+
+    /// Compacts all partitions now. The receiver gets the result, unless the node stops first.
+    pub(crate) fn compact_now(&self) -> oneshot::Receiver<TopicsCompacted> {
+        let (sender, receiver) = oneshot::channel();
+        self.commands.lock().push(sender);
+        self.maintenance.wake();
+        receiver
+    }
 }
 
 /// Starts the rounds. Dropping it waits for the current one, which ends early when the node stops.
@@ -83,31 +166,31 @@ pub(crate) struct Rounds {
 
 impl Rounds {
     /// Starts a round if one is due. Returns when to call again, apart from after commands and changes of the metadata.
-    pub(crate) fn poll(&mut self, node: &Arc<Node>) -> Option<Instant> {
-        if node.cleaner.is_running.load(Ordering::Acquire) {
+    pub(crate) fn poll(&mut self, cleaner: &Arc<LogCleaner>) -> Option<Instant> {
+        if cleaner.is_running.load(Ordering::Acquire) {
             return None;
         }
         let now = Instant::now();
         let has_ended = self.thread.take().map(JoinHandle::join).is_some();
-        let has_changed = node.cleaner.has_changed.swap(false, Ordering::AcqRel);
-        let backoff = Duration::from_millis(node.dynamic.load().cleaner_backoff_ms);
+        let has_changed = cleaner.has_changed.swap(false, Ordering::AcqRel);
+        let backoff = Duration::from_millis(cleaner.dynamic.load().cleaner_backoff_ms);
         let after_backoff = now.checked_add(backoff.max(BACKOFF_MIN));
-        let after_backoff = after_backoff.filter(|_| node.settings.cleaner_enabled);
+        let after_backoff = after_backoff.filter(|_| cleaner.settings.cleaner_enabled);
         if has_ended || has_changed {
             // The backoff may have been shortened.
             self.next_at = self.next_at.into_iter().chain(after_backoff).min();
         }
-        let commands = std::mem::take(&mut *node.cleaner.commands.lock());
+        let commands = std::mem::take(&mut *cleaner.commands.lock());
         if commands.is_empty() && self.next_at.is_none_or(|next_at| now < next_at) {
             return self.next_at;
         }
-        let partitions = compacted_partitions(node, &node.metadata.image());
+        let partitions = compacted_partitions(cleaner, &cleaner.metadata.image());
         self.next_at = None;
         if partitions.is_empty() && commands.is_empty() {
-            node.cleaner.status.lock().partitions.clear();
-        } else if let Err(error) = self.start(Arc::clone(node), partitions, commands) {
+            cleaner.status.lock().partitions.clear();
+        } else if let Err(error) = self.start(Arc::clone(cleaner), partitions, commands) {
             warn!("compaction is delayed, because its thread cannot be started: {error}");
-            node.cleaner.is_running.store(false, Ordering::Release);
+            cleaner.is_running.store(false, Ordering::Release);
             self.next_at = after_backoff;
         }
         self.next_at
@@ -115,21 +198,21 @@ impl Rounds {
 
     fn start(
         &mut self,
-        node: Arc<Node>,
+        cleaner: Arc<LogCleaner>,
         partitions: Vec<Arc<Partition>>,
         commands: Vec<oneshot::Sender<TopicsCompacted>>,
     ) -> std::io::Result<()> {
-        node.cleaner.is_running.store(true, Ordering::Release);
+        cleaner.is_running.store(true, Ordering::Release);
         self.thread = Some(std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || {
-            match catch_unwind(AssertUnwindSafe(|| round::run(&node, partitions, !commands.is_empty()))) {
+            match catch_unwind(AssertUnwindSafe(|| round::run(&cleaner, partitions, !commands.is_empty()))) {
                 Ok(done) => commands.into_iter().for_each(|command| _ = command.send(done)),
                 // It may have been in the middle of a swap, which the next start completes.
                 Err(_) => {
-                    node.shutdown.fail(&"the log cleaner panicked; this is a bug, and the lines above show where")
+                    cleaner.shutdown.fail(&"the log cleaner panicked; this is a bug, and the lines above show where")
                 }
             }
-            node.cleaner.is_running.store(false, Ordering::Release);
-            node.upkeep.wake();
+            cleaner.is_running.store(false, Ordering::Release);
+            cleaner.maintenance.wake();
         })?);
         Ok(())
     }
@@ -141,10 +224,10 @@ impl Drop for Rounds {
     }
 }
 
-fn compacted_partitions(node: &Node, image: &Image) -> Vec<Arc<Partition>> {
-    let ids = if image.allows_compaction() { node.partitions.ids() } else { Vec::new() };
+fn compacted_partitions(cleaner: &LogCleaner, image: &Image) -> Vec<Arc<Partition>> {
+    let ids = if image.allows_compaction() { cleaner.partitions.ids() } else { Vec::new() };
     ids.into_iter()
-        .filter_map(|id| node.partitions.partition(id))
+        .filter_map(|id| cleaner.partitions.partition(id))
         .filter(|partition| partition.settings().compact)
         .collect()
 }

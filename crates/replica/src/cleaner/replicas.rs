@@ -9,7 +9,8 @@ use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
 use chronik_wire::{StrBytes, decode_response, encode_request, message};
 use tokio::runtime::LocalRuntime;
 
-use crate::node::Node;
+use super::LogCleaner;
+use crate::controller::client::ClusterClient;
 
 /// The replica id of a ListOffsets request that any replica answers, with its log end (Kafka's `DEBUGGING_REPLICA_ID`).
 pub(crate) const ANY_REPLICA: i32 = -2;
@@ -21,25 +22,25 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const LENGTH_BYTES: usize = 4;
 
 pub(super) struct Replicas<'a> {
-    node: &'a Node,
+    cleaner: &'a LogCleaner,
     runtime: Option<LocalRuntime>,
     /// These nodes did not answer, and are not asked again in this round.
     silent: BTreeSet<BrokerId>,
 }
 
 impl<'a> Replicas<'a> {
-    pub(super) fn new(node: &'a Node) -> Self {
-        Replicas { node, runtime: None, silent: BTreeSet::new() }
+    pub(super) fn new(cleaner: &'a LogCleaner) -> Self {
+        Replicas { cleaner, runtime: None, silent: BTreeSet::new() }
     }
 
     /// Returns the lowest clean offset of the other replicas: 0 if one does not answer, `Offset::MAX` if there are none.
     pub(super) fn shared_offset(&mut self, id: LogId) -> Offset {
-        let (node, image) = (self.node, self.node.metadata.image());
+        let (cleaner, image) = (self.cleaner, self.cleaner.metadata.image());
         let Some((topic, partition)) = image.topic_by_id(id.topic).zip(image.partition(id.topic, id.partition)) else {
             return 0;
         };
-        if node.cluster.is_none() {
-            return node.cleaner.reports.lowest(node, id, partition, None);
+        if !cleaner.cluster_client.is_in_cluster() {
+            return cleaner.lowest_reported(id, partition, None);
         }
         let asked = message!(ListOffsetsPartition {
             partition_index: id.partition,
@@ -49,7 +50,7 @@ impl<'a> Replicas<'a> {
         let topics =
             vec![message!(ListOffsetsTopic { name: StrBytes::from(topic.name.to_string()), partitions: vec![asked] })];
         let request = message!(ListOffsetsRequest { replica_id: ANY_REPLICA, topics });
-        let others = partition.replicas.iter().filter(|replica| **replica != node.config.node_id);
+        let others = partition.replicas.iter().filter(|replica| **replica != cleaner.config.node_id);
         others.map(|replica| self.clean_offset(*replica, &request).unwrap_or(0)).min().unwrap_or(Offset::MAX)
     }
 
@@ -58,7 +59,7 @@ impl<'a> Replicas<'a> {
             return None;
         }
         self.runtime = self.runtime.take().or_else(|| chronik_runtime::thread::event_loop().ok());
-        let asked = async { tokio::time::timeout(TIMEOUT, ask(self.node, replica, request)).await };
+        let asked = async { tokio::time::timeout(TIMEOUT, ask(&self.cleaner.cluster_client, replica, request)).await };
         let response = self.runtime.as_ref()?.block_on(asked).ok()??;
         self.silent.remove(&replica);
         let answer = response.topics.first()?.partitions.first()?;
@@ -66,10 +67,10 @@ impl<'a> Replicas<'a> {
     }
 }
 
-async fn ask(node: &Node, replica: BrokerId, request: &ListOffsetsRequest) -> Option<ListOffsetsResponse> {
+async fn ask(client: &ClusterClient, replica: BrokerId, request: &ListOffsetsRequest) -> Option<ListOffsetsResponse> {
     let mut buffer = bytes::BytesMut::new();
     encode_request(&mut buffer, 0, None, request, VERSION).ok()?;
-    let frame = node.cluster_client.exchange_with_other(replica, buffer.freeze().slice(LENGTH_BYTES..)).await;
+    let frame = client.exchange_with_other(replica, buffer.freeze().slice(LENGTH_BYTES..)).await;
     let frame = frame.filter(|frame| frame.len() > LENGTH_BYTES)?.slice(LENGTH_BYTES..);
     decode_response(frame, VERSION).ok().map(|(_, response)| response)
 }

@@ -8,7 +8,7 @@ use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use chronik_state::metadata::Partition;
 use parking_lot::Mutex;
 
-use crate::node::Node;
+use super::LogCleaner;
 
 /// The first byte of a report. Metadata begin with a length below 2³¹.
 const MARK: u8 = 0xff;
@@ -19,33 +19,34 @@ type Report = BTreeMap<(LogId, LeaderEpoch), Offset>;
 
 /// The last report of each connected node.
 #[derive(Default)]
-pub(crate) struct Reports(Mutex<BTreeMap<BrokerId, Report>>);
+pub(super) struct Reports(Mutex<BTreeMap<BrokerId, Report>>);
 
-impl Reports {
-    pub(crate) fn is_report(bytes: &[u8]) -> bool {
-        bytes.first() == Some(&MARK)
-    }
+/// Tells a report from the metadata, which come on the same connection.
+pub(crate) fn is_report(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&MARK)
+}
 
+impl LogCleaner {
     /// Replaces the report of `sender`. Bytes that are no report leave an empty one.
-    pub(crate) fn receive(&self, sender: BrokerId, bytes: &[u8]) {
+    pub(crate) fn receive_report(&self, sender: BrokerId, bytes: &[u8]) {
         let (entries, _) = bytes.strip_prefix(&[MARK]).unwrap_or_default().as_chunks::<ENTRY_BYTES>();
         let decode = |entry: &[u8; ENTRY_BYTES]| {
             let number = |at: usize| entry[at..].first_chunk().copied().map(i32::from_be_bytes);
             let id = LogId { topic: TopicId(*entry.first_chunk()?), partition: number(16)? };
             Some(((id, number(20)?), i64::from_be_bytes(*entry.last_chunk()?)))
         };
-        self.0.lock().insert(sender, entries.iter().filter_map(decode).collect());
+        self.reports.0.lock().insert(sender, entries.iter().filter_map(decode).collect());
     }
 
     /// Returns the report for `receiver`; `None` if this node has compacted nothing.
-    pub(crate) fn encode(&self, node: &Node, receiver: BrokerId) -> Option<Vec<u8>> {
-        let image = Some(node.metadata.image()).filter(|image| image.allows_compaction())?;
-        let ids: Vec<_> = node.cleaner.status.lock().partitions.keys().copied().collect();
+    pub(crate) fn encode_report(&self, receiver: BrokerId) -> Option<Vec<u8>> {
+        let image = Some(self.metadata.image()).filter(|image| image.allows_compaction())?;
+        let ids: Vec<_> = self.status.lock().partitions.keys().copied().collect();
         let entry = |id: LogId| {
-            let (partition, log) = (image.partition(id.topic, id.partition)?, node.storage.log(id)?);
+            let (partition, log) = (image.partition(id.topic, id.partition)?, self.storage.log(id)?);
             let own =
                 Some(log).filter(|log| log.log_end_offset() > 0)?.clean_offset().ok().filter(|offset| *offset > 0)?;
-            let offset = own.min(self.lowest(node, id, partition, Some(receiver)));
+            let offset = own.min(self.lowest_reported(id, partition, Some(receiver)));
             Some(
                 [
                     &id.topic.0[..],
@@ -61,12 +62,12 @@ impl Reports {
     }
 
     /// Returns the lowest offset that the replicas which report to this node have reported, apart from `except`.
-    pub(super) fn lowest(&self, node: &Node, id: LogId, partition: &Partition, except: Option<BrokerId>) -> Offset {
-        let senders: Vec<_> = match node.config.follows() {
+    pub(super) fn lowest_reported(&self, id: LogId, partition: &Partition, except: Option<BrokerId>) -> Offset {
+        let senders: Vec<_> = match self.config.follows() {
             true => vec![partition.leader],
-            false => partition.replicas.iter().copied().filter(|replica| *replica != node.config.node_id).collect(),
+            false => partition.replicas.iter().copied().filter(|replica| *replica != self.config.node_id).collect(),
         };
-        let reports = self.0.lock();
+        let reports = self.reports.0.lock();
         let reported = |sender| reports.get(&sender)?.get(&(id, partition.leader_epoch)).copied();
         let offsets =
             senders.into_iter().filter(|sender| Some(*sender) != except).map(|sender| reported(sender).unwrap_or(0));

@@ -13,10 +13,8 @@ use tracing::{info, warn};
 
 use super::pace::Pace;
 use super::replicas::Replicas;
-use crate::node::Node;
-use crate::replica::compact::TopicsCompacted;
-use crate::replica::partition::Partition;
-use crate::replica::repair::name;
+use super::{LogCleaner, TopicsCompacted};
+use crate::replica::partition::{Partition, display_name};
 
 /// A throttled pass notices within this time that the node stops.
 const SLEEP_MAX: Duration = Duration::from_millis(50);
@@ -24,20 +22,20 @@ const SLEEP_MAX: Duration = Duration::from_millis(50);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 struct Round<'a> {
-    node: &'a Node,
+    cleaner: &'a LogCleaner,
     is_command: bool,
     replicas: Replicas<'a>,
     done: TopicsCompacted,
 }
 
-pub(super) fn run(node: &Node, partitions: Vec<Arc<Partition>>, is_command: bool) -> TopicsCompacted {
+pub(super) fn run(cleaner: &LogCleaner, partitions: Vec<Arc<Partition>>, is_command: bool) -> TopicsCompacted {
     let ids: BTreeSet<_> = partitions.iter().map(|partition| partition.id).collect();
-    node.cleaner.status.lock().partitions.retain(|id, _| ids.contains(id));
+    cleaner.status.lock().partitions.retain(|id, _| ids.contains(id));
     let done = TopicsCompacted { partitions: partitions.len() as u64, ..TopicsCompacted::default() };
-    let mut round = Round { node, is_command, replicas: Replicas::new(node), done };
+    let mut round = Round { cleaner, is_command, replicas: Replicas::new(cleaner), done };
     let mut due = Vec::new();
     for partition in &partitions {
-        let failed_at = node.cleaner.status.lock().partitions.get(&partition.id).and_then(|status| status.failed_at);
+        let failed_at = cleaner.status.lock().partitions.get(&partition.id).and_then(|status| status.failed_at);
         if is_command || failed_at.is_none_or(|failed_at| failed_at.elapsed() >= RETRY_AFTER) {
             match round.plan(partition) {
                 Ok(Some(plan)) => due.push((plan.priority, partition)),
@@ -50,7 +48,7 @@ pub(super) fn run(node: &Node, partitions: Vec<Arc<Partition>>, is_command: bool
         let compacted = round.compact(partition);
         round.note(partition, compacted);
     }
-    let status = node.cleaner.status.lock();
+    let status = cleaner.status.lock();
     let dirty_bytes = status.partitions.values().map(|partition| partition.dirty_bytes).sum();
     let bytes = dirty_bytes + status.partitions.values().map(|partition| partition.clean_bytes).sum::<u64>();
     TopicsCompacted { bytes, dirty_bytes, ..round.done }
@@ -67,7 +65,7 @@ impl Round<'_> {
         if survey.must_roll(&policy, now_ms) {
             log.roll_before(Offset::MAX, now_ms)?;
         }
-        let image = self.node.metadata.image();
+        let image = self.cleaner.metadata.image();
         let demand = match image.topic_by_id(partition.id.topic) {
             _ if self.is_command => Demand::Now,
             Some(topic) if topic_name::is_internal(&topic.name) => Demand::Eager,
@@ -91,14 +89,15 @@ impl Round<'_> {
 
     /// Returns the new clean offset.
     fn pass(&mut self, partition: &Partition, end_offset: Offset) -> Result<Offset, CompactError> {
-        let (node, id) = (self.node, partition.id);
-        let replicas = || node.metadata.image().partition(id.topic, id.partition).map(|known| known.replicas.clone());
+        let (cleaner, id) = (self.cleaner, partition.id);
+        let replicas =
+            || cleaner.metadata.image().partition(id.topic, id.partition).map(|known| known.replicas.clone());
         let asked = replicas();
         let compact = Compact {
             end_offset,
             shared_offset: self.replicas.shared_offset(partition.id),
             delete_retention_ms: partition.settings().compaction.delete_retention_ms,
-            index_bytes_max: self.node.dynamic.load().cleaner_buffer_bytes as usize,
+            index_bytes_max: self.cleaner.dynamic.load().cleaner_buffer_bytes as usize,
             now_ms: now_ms(),
         };
         // The log may have been truncated while the other replicas were asked.
@@ -106,13 +105,13 @@ impl Round<'_> {
             return Err(CompactError::Interrupted);
         }
         let began = Instant::now();
-        let bytes_per_second_max = self.node.dynamic.load().cleaner_bytes_per_second_max;
-        let mut pace = Pace { bytes_per_second_max, allowed_at: began, lsn: self.node.storage.entries_lsn(false) };
+        let bytes_per_second_max = self.cleaner.dynamic.load().cleaner_bytes_per_second_max;
+        let mut pace = Pace { bytes_per_second_max, allowed_at: began, lsn: self.cleaner.storage.entries_lsn(false) };
         // A replica that is added meanwhile may copy a value whose tombstone this pass removes.
         let mut throttle = |bytes| self.throttle(partition, bytes, &mut pace) && replicas() == asked;
         let compacted = partition.log.compact(&compact, &mut throttle)?;
         let (bytes_before, bytes_after, took) = (compacted.bytes_before, compacted.bytes_after, began.elapsed());
-        let partition = name(&self.node.metadata.image(), partition.id);
+        let partition = display_name(&self.cleaner.metadata.image(), partition.id);
         let (clean_offset, duration_ms) = (compacted.clean_offset, took.as_millis() as u64);
         info!(partition, clean_offset, bytes_before, bytes_after, duration_ms, "compacted the log");
         if compacted.unreadable_batches > 0 {
@@ -122,7 +121,7 @@ impl Round<'_> {
                 "compaction keeps batches that are malformed or decompress to more than 128 MiB, and all later tombstones"
             );
         }
-        let (removed_bytes, mut status) = (bytes_before.saturating_sub(bytes_after), self.node.cleaner.status.lock());
+        let (removed_bytes, mut status) = (bytes_before.saturating_sub(bytes_after), self.cleaner.status.lock());
         self.done.removed_bytes += removed_bytes;
         status.removed_bytes += removed_bytes;
         status.passes += 1;
@@ -133,10 +132,10 @@ impl Round<'_> {
     /// Sleeps until the next step is allowed. Returns whether the pass goes on.
     fn throttle(&self, partition: &Partition, bytes: u64, pace: &mut Pace) -> bool {
         // Upkeep frees the space of replaced segments.
-        self.node.upkeep.wake_if_needed(&self.node.storage);
-        pace.after_step(bytes, self.node.storage.entries_lsn(false), Instant::now());
+        self.cleaner.maintenance.wake_if_needed(&self.cleaner.storage);
+        pace.after_step(bytes, self.cleaner.storage.entries_lsn(false), Instant::now());
         while self.may_compact(partition) {
-            pace.set_rate(self.node.dynamic.load().cleaner_bytes_per_second_max, Instant::now());
+            pace.set_rate(self.cleaner.dynamic.load().cleaner_bytes_per_second_max, Instant::now());
             let Some(left) = pace.allowed_at.checked_duration_since(Instant::now()) else { return true };
             std::thread::sleep(left.min(SLEEP_MAX));
         }
@@ -145,16 +144,16 @@ impl Round<'_> {
 
     /// A repair needs the lock that a pass holds.
     fn may_compact(&self, partition: &Partition) -> bool {
-        !self.node.shutdown.is_stopping()
-            && self.node.metadata.image().allows_compaction()
-            && self.node.partitions.partition(partition.id).is_some()
+        !self.cleaner.shutdown.is_stopping()
+            && self.cleaner.metadata.image().allows_compaction()
+            && self.cleaner.partitions.partition(partition.id).is_some()
             && partition.settings().compact
             && !partition.log.has_damage()
     }
 
     fn survey(&self, partition: &Partition) -> Result<Survey, CompactError> {
         let survey = partition.log.survey(now_ms())?;
-        let mut status = self.node.cleaner.status.lock();
+        let mut status = self.cleaner.status.lock();
         let status = status.partitions.entry(partition.id).or_default();
         (status.dirty_bytes, status.clean_bytes) = (survey.dirty_bytes(), survey.clean_bytes());
         Ok(survey)
@@ -163,15 +162,15 @@ impl Round<'_> {
     fn note(&mut self, partition: &Partition, result: Result<(), CompactError>) {
         self.done.failed_partitions += u64::from(result.is_err());
         let failure = match result {
-            Err(CompactError::Write(UpkeepError::Fatal(fatal))) => return self.node.shutdown.fail(&fatal),
+            Err(CompactError::Write(UpkeepError::Fatal(fatal))) => return self.cleaner.shutdown.fail(&fatal),
             Err(_) if partition.log.has_damage() => Some("it has damaged records that are not repaired yet".to_owned()),
             Ok(()) | Err(CompactError::Interrupted | CompactError::Read(ReadError::Deleted)) => None,
             Err(error) => Some(error.to_string()),
         };
-        let mut status = self.node.cleaner.status.lock();
+        let mut status = self.cleaner.status.lock();
         let failed_at = &mut status.partitions.entry(partition.id).or_default().failed_at;
         if let Some(failure) = failure.as_ref().filter(|_| failed_at.is_none() || self.is_command) {
-            let partition = name(&self.node.metadata.image(), partition.id);
+            let partition = display_name(&self.cleaner.metadata.image(), partition.id);
             warn!(partition, "the log cannot be compacted: {failure}. The node tries again every minute");
         }
         *failed_at = failure.map(|_| Instant::now());

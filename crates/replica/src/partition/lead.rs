@@ -216,7 +216,7 @@ impl Partition {
     fn count_discovery(&self) {
         let Some(link) = self.link.get() else { return };
         let took_ms = steady_ms().saturating_sub(link.led_since_ms.load(Ordering::Relaxed));
-        link.shared.discovery.observe(Duration::from_millis(took_ms.max(0).unsigned_abs()));
+        link.queue.discovery.observe(Duration::from_millis(took_ms.max(0).unsigned_abs()));
     }
 
     /// A follower says how far it is.

@@ -14,6 +14,7 @@ mod lag;
 pub(crate) mod lead;
 pub(crate) mod probe;
 mod purged;
+pub(crate) mod queue;
 pub(crate) mod read;
 pub(crate) mod registry;
 pub(crate) mod restore;
@@ -34,14 +35,14 @@ use chronik_log::{Lsn, PartitionLog};
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::metrics::Traffic;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset};
-use chronik_state::metadata::Move;
 use chronik_state::metadata::configs::{SyncPolicy, TopicSettings};
+use chronik_state::metadata::{Image, Move};
 use chronik_state::partition::leader::{Confirmation, Effects, Proposal, Rules};
 use chronik_state::partition::stream::BatchBounds;
 use parking_lot::Mutex;
 
-use crate::replica::replication::Shared;
-use crate::replica::tier::Tiered;
+use crate::replica::tier_cache::Tiered;
+use queue::ReplicationQueue;
 use role::Role;
 pub(crate) use role::Assignment;
 pub(crate) use waiters::{Waiter, Waiters};
@@ -73,7 +74,7 @@ struct Used {
 
 /// What ties a partition with several replicas to the thread that replicates.
 struct Link {
-    shared: Arc<Shared>,
+    queue: Arc<ReplicationQueue>,
     /// It waits to be looked at by that thread.
     is_ready: AtomicBool,
     /// What was appended before this position of the write-ahead log may have been cut since: its coming to the disk says
@@ -237,14 +238,14 @@ impl Partition {
             self.is_ready(link);
         }
         if let Some(proposal) = after.propose {
-            link.shared.propose(self.id, proposal);
+            link.queue.propose(self.id, proposal);
         }
     }
 
     /// Has the replicating thread look at this partition.
     fn is_ready(self: &Arc<Self>, link: &Link) {
         if !link.is_ready.swap(true, Ordering::AcqRel) {
-            link.shared.note_ready(Arc::clone(self));
+            link.queue.note_ready(Arc::clone(self));
         }
     }
 
@@ -276,7 +277,7 @@ impl Partition {
     }
 
     fn rules(&self, settings: &TopicSettings) -> Rules {
-        rules(settings, self.link.get().map_or(LAG_MAX_MS, |link| link.shared.lag_max_ms))
+        rules(settings, self.link.get().map_or(LAG_MAX_MS, |link| link.queue.lag_max_ms))
     }
 }
 
@@ -291,4 +292,10 @@ fn rules(settings: &TopicSettings, lag_max_ms: i64) -> Rules {
 /// What a frame says of a batch.
 pub(crate) fn bounds(batch: &BatchView<'_>) -> BatchBounds {
     batch.bounds()
+}
+
+/// Returns `topic-index`, or the id of the log if its topic is unknown.
+pub(crate) fn display_name(image: &Image, id: LogId) -> String {
+    let topic = image.topic_by_id(id.topic);
+    topic.map_or_else(|| id.to_string(), |topic| format!("{}-{}", topic.name, id.partition))
 }

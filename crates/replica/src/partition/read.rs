@@ -11,7 +11,7 @@ use chronik_state::partition::producers::AbortedTransaction;
 
 use super::Partition;
 use super::role::Role;
-use crate::replica::tier::read::Purpose;
+use crate::replica::tier_cache::read::Purpose;
 
 #[cfg(any(test, feature = "harness"))]
 thread_local! {

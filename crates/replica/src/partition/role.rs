@@ -13,8 +13,8 @@ use chronik_state::partition::leader::{AgreedPartition, Election, Leader, Propos
 
 use super::follow::Following;
 use super::lead::NO_PROPOSAL;
+use super::queue::ReplicationQueue;
 use super::{Aftermath, LAG_MAX_MS, Link, Partition, rules};
-use crate::replica::replication::Shared;
 
 /// Not in any leadership yet.
 const NO_EPOCH: LeaderEpoch = -1;
@@ -29,7 +29,7 @@ pub(super) enum Role {
     },
 }
 
-/// What the metadata says of a partition that this node is a replica of.
+/// The leader and the replicas of a partition, as the metadata has them.
 pub(crate) struct Assignment<'a> {
     /// This node.
     pub(crate) broker_id: BrokerId,
@@ -41,7 +41,7 @@ pub(crate) struct Assignment<'a> {
     /// A follower may truncate committed records of earlier leader epochs only.
     pub(crate) unclean_epoch: LeaderEpoch,
     /// For partitions with several replicas.
-    pub(crate) shared: &'a Arc<Shared>,
+    pub(crate) queue: &'a Arc<ReplicationQueue>,
 }
 
 impl Role {
@@ -83,7 +83,7 @@ impl Partition {
     pub(crate) fn assign(self: &Arc<Self>, assignment: Assignment<'_>) {
         let was_alone = self.link.get().is_none();
         if assignment.agreed.replicas.len() > 1 {
-            self.link.get_or_init(|| Box::new(Link::to(assignment.shared)));
+            self.link.get_or_init(|| Box::new(Link::to(assignment.queue)));
         }
         let mut role = self.role.lock();
         let goes_on = role.is(&assignment);
@@ -165,7 +165,7 @@ impl Partition {
             }
             // Before anyone is answered: an epoch without a record still ends the one before it.
             self.log.begin_epoch(leader_epoch);
-            let lag_max_ms = self.link.get().map_or(LAG_MAX_MS, |link| link.shared.lag_max_ms);
+            let lag_max_ms = self.link.get().map_or(LAG_MAX_MS, |link| link.queue.lag_max_ms);
             let (leader, effects) = Leader::elect(Election {
                 broker_id,
                 broker_epoch,
@@ -220,9 +220,9 @@ impl Partition {
 }
 
 impl Link {
-    fn to(shared: &Arc<Shared>) -> Self {
+    fn to(queue: &Arc<ReplicationQueue>) -> Self {
         Link {
-            shared: Arc::clone(shared),
+            queue: Arc::clone(queue),
             is_ready: AtomicBool::new(false),
             throttled_move: Default::default(),
             cut_lsn: AtomicU64::new(0),

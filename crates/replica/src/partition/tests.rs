@@ -13,8 +13,7 @@ use chronik_state::partition::stream::{Ack, Frame, Replicate, SessionId, Verdict
 use super::follow::{Followed, Says};
 use super::role::Role;
 use super::{Assignment, Partition, bounds};
-use crate::kafka::net::reactor::Reactor;
-use crate::testing::on_node;
+use crate::replica::testing::{ReplicaFixture, on_replicas};
 
 const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
 const SELF: i32 = 1;
@@ -22,14 +21,14 @@ const LEADER: i32 = 2;
 /// Records of a batch that is written to its segment only.
 const LARGE: usize = 40_000;
 
-fn partition(reactor: &Reactor) -> Arc<Partition> {
+fn partition(fixture: &ReplicaFixture) -> Arc<Partition> {
     let settings = TopicSettings::resolve(&ConfigMap::new(), BrokerLayers::of_node(&ConfigMap::new()));
-    let log = reactor.node.storage.create(LOG, LogConfig::default()).unwrap();
+    let log = fixture.storage.create(LOG, LogConfig::default()).unwrap();
     Partition::open(LOG, log, Arc::new(settings))
 }
 
 /// `leader` leads in `leader_epoch`; the replicas are this node and two others.
-fn assign(reactor: &Reactor, partition: &Arc<Partition>, leader: i32, leader_epoch: i32) {
+fn assign(fixture: &ReplicaFixture, partition: &Arc<Partition>, leader: i32, leader_epoch: i32) {
     let standing = Standing { broker_epoch: 1, eligible: true };
     let agreed = AgreedPartition {
         leader_epoch,
@@ -39,7 +38,7 @@ fn assign(reactor: &Reactor, partition: &Arc<Partition>, leader: i32, leader_epo
         copies: 3,
         min_in_sync_replicas: 1,
     };
-    partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, shared: &reactor.node.replication.shared });
+    partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, queue: fixture.replication.queue() });
 }
 
 fn asked(partition: &Partition) -> Replicate {
@@ -76,14 +75,14 @@ fn feed(partition: &Arc<Partition>, session: SessionId, offset: i64, count: usiz
 
 #[test]
 fn what_was_cut_does_not_count_as_durable_though_its_sync_comes_later() {
-    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-        let partition = partition(reactor);
-        let first = follow(reactor, &partition);
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        let first = follow(fixture, &partition);
         feed(&partition, first, 0, 2);
         let (position, end_offset) = feed(&partition, first, 2, 4).appended.expect("it fits");
         assert_eq!((partition.says_to(LEADER), end_offset), (None, 6), "nothing is on the disk yet");
         // The next leadership's log ends at 2, and goes on with other records.
-        assign(reactor, &partition, LEADER, 1);
+        assign(fixture, &partition, LEADER, 1);
         partition.on_connected(LEADER, false);
         answer(&partition, |asked| {
             assert_eq!((asked.log_end_offset, asked.durable_end_offset), (6, 0));
@@ -110,8 +109,8 @@ fn what_was_cut_does_not_count_as_durable_though_its_sync_comes_later() {
 /// The node as a whole is durable only up to that batch, which lies before the cut.
 #[test]
 fn a_cut_voids_earlier_confirmations_while_a_large_batch_of_another_log_waits() {
-    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-        let (partition, storage) = (partition(reactor), &reactor.node.storage);
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let (partition, storage) = (partition(fixture), &fixture.storage);
         let other = storage.create(LogId { partition: 1, ..LOG }, LogConfig::default()).unwrap();
         let mut large = BatchBuilder::new();
         large.record(1, None, Some(&vec![0; 300 << 10]), &[]);
@@ -120,9 +119,9 @@ fn a_cut_voids_earlier_confirmations_while_a_large_batch_of_another_log_waits() 
         storage.commit_segments(false, 1).unwrap();
         assert!(other.append(large.as_valid(), append).unwrap().needs_segments);
 
-        let first = follow(reactor, &partition);
+        let first = follow(fixture, &partition);
         let (position, end_offset) = feed(&partition, first, 0, 4).appended.expect("it fits");
-        assign(reactor, &partition, LEADER, 1);
+        assign(fixture, &partition, LEADER, 1);
         partition.on_connected(LEADER, false);
         answer(&partition, |_| Verdict::Diverged { epoch: 0, end_offset: 0 });
         assert!(storage.durable_lsn() < position.lsn);
@@ -136,9 +135,9 @@ fn a_cut_voids_earlier_confirmations_while_a_large_batch_of_another_log_waits() 
 
 #[test]
 fn a_follower_names_the_end_of_its_log_only_when_its_large_batches_are_written() {
-    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-        let (partition, storage) = (partition(reactor), &reactor.node.storage);
-        let session = follow(reactor, &partition);
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let (partition, storage) = (partition(fixture), &fixture.storage);
+        let session = follow(fixture, &partition);
         feed(&partition, session, 0, LARGE);
         storage.commit_segments(false, 1).unwrap();
         let (_, end_offset) = feed(&partition, session, LARGE as i64, LARGE).appended.expect("it fits");
@@ -153,24 +152,24 @@ fn a_follower_names_the_end_of_its_log_only_when_its_large_batches_are_written()
 /// With `interval`, the leader commits records that are written, and it counts its whole log as written.
 #[test]
 fn a_new_leader_first_writes_its_large_unsynced_batches() {
-    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-        let (partition, storage) = (partition(reactor), &reactor.node.storage);
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let (partition, storage) = (partition(fixture), &fixture.storage);
         let configs = ConfigMap::from([("chronik.sync".to_owned(), "interval".to_owned())]);
         partition.configure(Arc::new(TopicSettings::resolve(&configs, BrokerLayers::of_node(&ConfigMap::new()))));
-        let session = follow(reactor, &partition);
+        let session = follow(fixture, &partition);
         feed(&partition, session, 0, LARGE);
         storage.commit_segments(false, 1).unwrap();
         feed(&partition, session, LARGE as i64, LARGE);
         assert!(partition.log.has_unwritten_references());
-        assign(reactor, &partition, SELF, 1);
+        assign(fixture, &partition, SELF, 1);
         assert!(!partition.log.has_unwritten_references(), "the leader has a batch in memory only");
     });
 }
 
 /// Begins a session in the first leadership.
-fn follow(reactor: &Reactor, partition: &Arc<Partition>) -> SessionId {
+fn follow(fixture: &ReplicaFixture, partition: &Arc<Partition>) -> SessionId {
     let session = SessionId { leader_epoch: 0, number: 1 };
-    assign(reactor, partition, LEADER, 0);
+    assign(fixture, partition, LEADER, 0);
     partition.on_connected(LEADER, false);
     answer(partition, |_| Verdict::Stream(session));
     session
@@ -179,9 +178,9 @@ fn follow(reactor: &Reactor, partition: &Arc<Partition>) -> SessionId {
 /// What came to the disk between the question and its answer is news to the leader.
 #[test]
 fn what_is_durable_by_the_time_of_the_answer_is_told() {
-    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-        let partition = partition(reactor);
-        let first = follow(reactor, &partition);
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
+        let first = follow(fixture, &partition);
         let (position, end_offset) = feed(&partition, first, 0, 3).appended.expect("it fits");
         partition.on_disconnected(LEADER);
         partition.on_connected(LEADER, false);
@@ -199,24 +198,24 @@ fn what_is_durable_by_the_time_of_the_answer_is_told() {
 /// A replica that is deposed in the middle of everything takes nothing more, and says so.
 #[test]
 fn nothing_is_appended_in_a_role_that_is_over() {
-    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-        let partition = partition(reactor);
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, _| {
+        let partition = partition(fixture);
         let mut batch = BatchBuilder::new();
         batch.record(1, None, Some(b"x"), &[]);
         let batch = batch.build();
         let append = || partition.append_own(batch.as_valid(), 1, false, partition.leads_in().unwrap_or(0));
         assert!(append().is_err(), "nobody is known to lead");
-        assign(reactor, &partition, SELF, 0);
+        assign(fixture, &partition, SELF, 0);
         let taken = append().unwrap();
         assert_eq!(partition.committed(taken.end_offset, taken.leader_epoch), None);
-        assign(reactor, &partition, LEADER, 1);
+        assign(fixture, &partition, LEADER, 1);
         assert!(append().is_err());
         assert!(partition.committed(taken.end_offset, taken.leader_epoch).unwrap().is_err());
         // An older record of the metadata changes nothing.
-        assign(reactor, &partition, SELF, 0);
+        assign(fixture, &partition, SELF, 0);
         assert!(append().is_err());
         // Led anew, it is another leadership: what was taken in the first may have been cut in between.
-        assign(reactor, &partition, SELF, 2);
+        assign(fixture, &partition, SELF, 2);
         assert!(partition.committed(taken.end_offset, taken.leader_epoch).unwrap().is_err());
         assert_eq!(append().unwrap().leader_epoch, 2);
         partition.retire();

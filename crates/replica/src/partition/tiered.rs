@@ -16,8 +16,8 @@ use super::follow::Following;
 use super::read::NotGiven;
 use super::role::Role;
 use super::{Aftermath, Partition};
-use crate::replica::tier::read::{Purpose, Records};
-use crate::replica::tier::{Tiered, Unavailable};
+use crate::replica::tier_cache::read::{Purpose, Records};
+use crate::replica::tier_cache::{Tiered, Unavailable};
 
 /// The source from which a follower takes its next records.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -144,7 +144,7 @@ impl Partition {
     /// Switches a follower to the store if that has records for it. `is_out_of_range`: its leader no longer has them.
     pub(super) fn turn_to_store(&self, following: &mut Following, is_out_of_range: bool) -> bool {
         let Some(tiered) = self.tiered().filter(|_| following.source == Source::Leader) else { return false };
-        let Some(tier) = tiered.tier.as_ref().filter(|_| !following.follower.mends()) else { return false };
+        let Some(cache) = tiered.cache.as_ref().filter(|_| !following.follower.mends()) else { return false };
         let is_behind = self.with_local(|local| match is_out_of_range {
             true => tiered.log.catch_up(Retention::default(), local, 0).is_some(),
             false => tiered.log.is_far_ahead_of(local),
@@ -152,7 +152,7 @@ impl Partition {
         if is_behind {
             following.source = Source::Store;
             following.follower.on_disconnected();
-            tier.catch_up_wanted.notify_one();
+            cache.catch_up_wanted.notify_one();
         }
         is_behind
     }

@@ -6,12 +6,12 @@ use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LeaderEpoch, Offset};
 use chronik_state::partition::compaction::CopySource;
 
+use super::RepairHandles;
 use super::peer::{self, Answer, Records, Route};
-use crate::node::Node;
 
 /// One step of a repair from one replica.
 pub(super) struct Transfer<'a> {
-    pub(super) node: &'a Node,
+    pub(super) handles: &'a RepairHandles,
     pub(super) log: &'a PartitionLog,
     pub(super) route: &'a Route,
     pub(super) leader_epoch: LeaderEpoch,
@@ -22,10 +22,10 @@ pub(super) struct Transfer<'a> {
 impl Transfer<'_> {
     /// Repairs the damage at `place`. `records` are the batches that the replica has there.
     pub(super) async fn repair(&self, place: Place, records: &Records) -> Result<(), MendError> {
-        let Transfer { node, log, shared_end_offset, .. } = *self;
+        let Transfer { handles, log, shared_end_offset, .. } = *self;
         let terms = RepairTerms {
-            is_topic_compacted: node.partitions.partition(log.id()).is_some_and(|known| known.settings().compact),
-            allows_compaction: node.metadata.image().allows_compaction(),
+            is_topic_compacted: handles.partitions.partition(log.id()).is_some_and(|known| known.settings().compact),
+            allows_compaction: handles.metadata.image().allows_compaction(),
             shared_end_offset,
             now_ms: now_ms(),
         };
@@ -39,7 +39,7 @@ impl Transfer<'_> {
     async fn complete(&self, mut copy: SegmentCopy<'_>, first: &Records) -> Result<(), CompactError> {
         let mut source = self.source_of(first);
         while let Some(offset) = copy.next_offset() {
-            match peer::fetch(self.node, self.route, self.log.id(), offset).await {
+            match peer::fetch(self.handles, self.route, self.log.id(), offset).await {
                 Ok(Answer::Records(records)) => {
                     copy.extend(&records.bytes)?;
                     source = self.source_of(&records).or(source);

@@ -25,22 +25,30 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use chronik_log::{Checked, DamagedSegment, MendError, PartitionLog, Place};
+use chronik_log::{Checked, DamagedSegment, MendError, PartitionLog, Place, Storage};
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_security::nodes::Transport;
 use chronik_state::ids::{BrokerId, LogId, Offset};
-use chronik_state::metadata::{Image, Partition};
+use chronik_state::metadata::Partition;
 use chronik_state::partition::compaction::truncation_drops_log;
 use chronik_state::partition::damage::waits_for_mending;
 use chronik_state::tier::{Retention, Span};
 use tokio::sync::Notify;
 use tracing::{debug, error, info, warn};
 
-use crate::node::Node;
+use crate::controller::client::ClusterClient;
+use crate::controller::cluster::Cluster;
+use crate::controller::metadata::Metadata;
+use crate::replica::partition::display_name;
+use crate::replica::partition::registry::PartitionRegistry;
+use crate::replica::replication::Replication;
 use copy::Transfer;
 use inventory::Inventory;
 use peer::Answer;
-pub(crate) use peer::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 use scrub::Scrub;
+pub(crate) use peer::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 
 /// How often known damage is looked at. Without any, the thread sleeps until damage is found, or the inventory or the scrub is due.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -54,12 +62,25 @@ const STEP_PAUSE: Duration = Duration::from_millis(2);
 /// How long one segment is worked on before the others, and the replicas' places, are looked at.
 const TURN: Duration = Duration::from_millis(200);
 
-/// Starts the thread. It ends when the node stops.
-pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<JoinHandle<()>> {
-    let node = Arc::clone(node);
+/// The parts that the repair thread uses.
+pub(crate) struct RepairHandles {
+    pub(crate) config: Arc<Config>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) metadata: Arc<Metadata>,
+    /// `None` outside a cluster with automatic elections.
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) cluster_client: Arc<ClusterClient>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) replication: Arc<Replication>,
+}
+
+/// Starts the thread that finds damaged records and repairs them from other replicas. It ends when the node stops.
+pub(crate) fn spawn(handles: RepairHandles) -> io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("repair".to_owned()).spawn(move || {
         let ended = catch_unwind(AssertUnwindSafe(|| match chronik_runtime::thread::event_loop() {
-            Ok(runtime) => runtime.block_on(run(&node)),
+            Ok(runtime) => runtime.block_on(run(&handles)),
             Err(error) => error!("damaged records cannot be repaired: the repair thread could not create its event queue: {error}"),
         }));
         if ended.is_err() {
@@ -68,19 +89,19 @@ pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<JoinHandle<()>> {
     })
 }
 
-async fn run(node: &Node) {
-    let mut stopping = node.shutdown.stopping();
+async fn run(handles: &RepairHandles) {
+    let mut stopping = handles.shutdown.stopping();
     tokio::select! {
         _ = stopping.wait_for(|stopping| *stopping) => {}
-        () = work(node) => {}
+        () = work(handles) => {}
     }
 }
 
-async fn work(node: &Node) {
-    let (mut repair, mut inventory, mut scrub) = (Repair::default(), Inventory::new(), Scrub::new(node));
+async fn work(handles: &RepairHandles) {
+    let (mut repair, mut inventory, mut scrub) = (Repair::default(), Inventory::new(), Scrub::new(handles));
     let damage_found = Arc::new(Notify::new());
     let waker = Arc::clone(&damage_found);
-    node.storage.wake_on_damage_with(move || waker.notify_one());
+    handles.storage.wake_on_damage_with(move || waker.notify_one());
     // The first look covers damage that was known before the waker was set.
     let mut look_at = Some(Instant::now() + LOOK_EVERY);
     loop {
@@ -89,9 +110,9 @@ async fn work(node: &Node) {
             Some(at) => tokio::time::sleep_until(at.min(due_at).into()).await,
             None => _ = tokio::time::timeout_at(due_at.into(), damage_found.notified()).await,
         }
-        inventory.step(&node.storage, |id| name(&node.metadata.image(), id));
-        scrub.step(node);
-        let pause = if repair.look(node).await { STEP_PAUSE } else { LOOK_EVERY };
+        inventory.step(&handles.storage, |id| display_name(&handles.metadata.image(), id));
+        scrub.step(handles);
+        let pause = if repair.look(handles).await { STEP_PAUSE } else { LOOK_EVERY };
         look_at = (!repair.is_idle()).then(|| Instant::now() + pause);
     }
 }
@@ -135,8 +156,8 @@ impl Repair {
     }
 
     /// Goes on with all that is damaged. True if there is more to do at once.
-    async fn look(&mut self, node: &Node) -> bool {
-        let damaged = node.storage.damaged_segments();
+    async fn look(&mut self, handles: &RepairHandles) -> bool {
+        let damaged = handles.storage.damaged_segments();
         if damaged.is_empty() && self.is_idle() {
             return false;
         }
@@ -148,12 +169,12 @@ impl Repair {
             });
             self.waiting.insert(segment.log);
         }
-        if let Some(cluster) = node.cluster.as_ref().filter(|_| self.attempts.len() > known) {
+        if let Some(cluster) = handles.cluster.as_ref().filter(|_| self.attempts.len() > known) {
             cluster.hurry_heartbeat();
         }
         self.attempts
             .retain(|(log, base), _| damaged.iter().any(|segment| (segment.log, segment.base) == (*log, *base)));
-        self.place_replicas(node);
+        self.place_replicas(handles);
         let mut continues = false;
         for segment in damaged {
             let Some(attempt) =
@@ -161,7 +182,7 @@ impl Repair {
             else {
                 continue;
             };
-            let outcome = mend(node, segment, attempt).await;
+            let outcome = mend(handles, segment, attempt).await;
             let pause = match outcome {
                 Outcome::Continues => Duration::ZERO,
                 Outcome::Lost => LOST_AGAIN,
@@ -170,33 +191,33 @@ impl Repair {
             attempt.next = Instant::now() + pause;
             continues |= matches!(outcome, Outcome::Continues);
             match outcome {
-                Outcome::Mended => node.storage.forget_damaged(segment.log, segment.base),
-                Outcome::Lost | Outcome::Diverged => node.storage.set_lost(segment.log, segment.base, true),
-                Outcome::Unreplicated | Outcome::Later | Outcome::Continues => node.storage.set_lost(segment.log, segment.base, false),
+                Outcome::Mended => handles.storage.forget_damaged(segment.log, segment.base),
+                Outcome::Lost | Outcome::Diverged => handles.storage.set_lost(segment.log, segment.base, true),
+                Outcome::Unreplicated | Outcome::Later | Outcome::Continues => handles.storage.set_lost(segment.log, segment.base, false),
             }
-            node.storage.set_unreplicated(segment.log, segment.base, matches!(outcome, Outcome::Unreplicated));
+            handles.storage.set_unreplicated(segment.log, segment.base, matches!(outcome, Outcome::Unreplicated));
         }
-        self.place_replicas(node);
-        if let Err(error) = node.storage.save_damaged_segments() {
+        self.place_replicas(handles);
+        if let Err(error) = handles.storage.save_damaged_segments() {
             debug!("the list of damaged segments could not be written: {error}");
         }
         continues
     }
 
     /// Followers with damaged records wait; the metadata leader hears of it with the next heartbeat.
-    fn place_replicas(&mut self, node: &Node) {
-        let image = node.metadata.image();
+    fn place_replicas(&mut self, handles: &RepairHandles) {
+        let image = handles.metadata.image();
         let attempts = &self.attempts;
         self.waiting.retain(|id| {
-            let Some(partition) = node.partitions.partition(*id) else { return false };
+            let Some(partition) = handles.partitions.partition(*id) else { return false };
             let is_damaged = partition.log.is_damaged();
             let found = attempts.range((*id, Offset::MIN)..=(*id, Offset::MAX)).map(|(_, attempt)| attempt.found).min();
             let known_ms = found.map_or(i64::MAX, |found| found.elapsed().as_millis() as i64);
             let record = image.partition(id.topic, id.partition);
             let waits =
-                record.is_some_and(|record| waits_for_mending(record, node.config.node_id, is_damaged, known_ms));
+                record.is_some_and(|record| waits_for_mending(record, handles.config.node_id, is_damaged, known_ms));
             if partition.wait_for_mending(waits) {
-                node.cluster.iter().for_each(|cluster| cluster.hurry_heartbeat());
+                handles.cluster.iter().for_each(|cluster| cluster.hurry_heartbeat());
             }
             is_damaged
         });
@@ -204,11 +225,11 @@ impl Repair {
 }
 
 /// Writes what other replicas have over all that is damaged of a segment, for a short while.
-async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Outcome {
+async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut Attempt) -> Outcome {
     let DamagedSegment { log: id, base, .. } = segment;
-    let Some(log) = node.storage.log(id) else { return Outcome::Mended };
-    let partition = name(&node.metadata.image(), id);
-    if node.partitions.partition(id).is_none() {
+    let Some(log) = handles.storage.log(id) else { return Outcome::Mended };
+    let partition = display_name(&handles.metadata.image(), id);
+    if handles.partitions.partition(id).is_none() {
         // The node is starting, and knows neither the other replicas nor the name of the topic.
         return Outcome::Later;
     }
@@ -231,11 +252,11 @@ async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Ou
             Ok(Checked::Damaged(at)) => {
                 attempt.place = at;
                 if shared_end_offset.is_none() {
-                    shared_end_offset = Some(leader::compare(node, &log).await);
+                    shared_end_offset = Some(leader::compare(handles, &log).await);
                 }
-                match mend_at(node, &log, at, shared_end_offset.unwrap_or(Offset::MAX), &mut attempt.warnings).await {
+                match mend_at(handles, &log, at, shared_end_offset.unwrap_or(Offset::MAX), &mut attempt.warnings).await {
                     Ok(source) => _ = attempt.sources.insert(source),
-                    Err(Outcome::Lost | Outcome::Unreplicated | Outcome::Later) if leave_to_store(node, &log, at) => {
+                    Err(Outcome::Lost | Outcome::Unreplicated | Outcome::Later) if leave_to_store(handles, &log, at) => {
                         info!(partition, offset = at.offset, "the object store has the damaged records: deleting their local copy");
                     }
                     Err(outcome) => {
@@ -250,7 +271,7 @@ async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Ou
                                 "records are damaged on the disk of this node, and no other replica has them: they \
                                  cannot be read. All other records can. {cause}. Fix: stop the node and put the file back \
                                  from a backup, or give these records up: chronik-server repair -d {} --accept-data-loss",
-                                node.config.data_dir.display()
+                                handles.config.data_dir.display()
                             );
                         }
                         return outcome;
@@ -258,10 +279,10 @@ async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Ou
                 }
             }
             Err(error) => {
-                let is_replicated = node.partitions.partition(id).is_some_and(|known| known.is_replicated());
+                let is_replicated = handles.partitions.partition(id).is_some_and(|known| known.is_replicated());
                 let cause = is_replicated.then(|| log.set_unreadable_directory_aside()).and_then(Result::err);
                 let reason = cause.map_or_else(|| error.to_string(), |cause| format!("{error}, and it cannot be renamed: {cause}"));
-                if attempt.warnings.insert(node.config.node_id, reason.clone()).as_ref() != Some(&reason) {
+                if attempt.warnings.insert(handles.config.node_id, reason.clone()).as_ref() != Some(&reason) {
                     warn!(partition, segment = base, "the damaged segment cannot be read: {reason}");
                 }
                 return Outcome::Later;
@@ -274,27 +295,27 @@ async fn mend(node: &Node, segment: DamagedSegment, attempt: &mut Attempt) -> Ou
 
 /// Mends the batch at `at` and what is damaged behind it, as far as one answer goes. Says who had the records.
 async fn mend_at(
-    node: &Node,
+    handles: &RepairHandles,
     log: &PartitionLog,
     at: Place,
     shared_end_offset: Offset,
     warnings: &mut BTreeMap<BrokerId, String>,
 ) -> Result<BrokerId, Outcome> {
-    let image = node.metadata.image();
+    let image = handles.metadata.image();
     let Some(partition) = image.partition(log.id().topic, log.id().partition) else { return Err(Outcome::Later) };
     let offset = log.needed_offset(at);
-    let is_compacted = node.partitions.partition(log.id()).is_some_and(|known| known.settings().compact);
+    let is_compacted = handles.partitions.partition(log.id()).is_some_and(|known| known.settings().compact);
     if offset >= shared_end_offset || (is_compacted && truncation_drops_log(shared_end_offset, log.high_watermark())) {
         return Err(Outcome::Diverged);
     }
     // Only the follower decides to give up committed records.
     let shared_end_offset = shared_end_offset.max(log.high_watermark());
     let (mut all_lack_them, mut is_unreplicated, leader_epoch) = (true, false, partition.leader_epoch);
-    for id in others(partition, node.config.node_id) {
-        let routes = if let Some(broker) = image.broker(id) { peer::routes(node, broker).await } else { Vec::new() };
+    for id in others(partition, handles.config.node_id) {
+        let routes = if let Some(broker) = image.broker(id) { peer::routes(handles, broker).await } else { Vec::new() };
         let mut answer = None;
         for route in routes {
-            match peer::fetch(node, &route, log.id(), offset).await {
+            match peer::fetch(handles, &route, log.id(), offset).await {
                 Ok(found) => {
                     answer = Some((found, route));
                     break;
@@ -303,10 +324,10 @@ async fn mend_at(
             }
         }
         match answer {
-            Some((Answer::Records(records), route)) => match (Transfer { node, log, route: &route, leader_epoch, shared_end_offset }).repair(at, &records).await {
+            Some((Answer::Records(records), route)) => match (Transfer { handles, log, route: &route, leader_epoch, shared_end_offset }).repair(at, &records).await {
                 Ok(()) => return Ok(id),
                 Err(MendError::Fatal(fatal)) => {
-                    node.shutdown.fail(&fatal);
+                    handles.shutdown.fail(&fatal);
                     return Err(Outcome::Later);
                 }
                 Err(MendError::Moved) => return Err(Outcome::Continues),
@@ -315,7 +336,7 @@ async fn mend_at(
                     all_lack_them &= !matches!(error, MendError::Read(_) | MendError::Postponed(_));
                     let reason = error.to_string();
                     if warnings.get(&id) != Some(&reason) {
-                        warn!(partition = %name(&image, log.id()), node = id, offset = at.offset, "damaged records \
+                        warn!(partition = %display_name(&image, log.id()), node = id, offset = at.offset, "damaged records \
                             could not be replaced: {reason}. The node keeps trying");
                         warnings.insert(id, reason);
                     }
@@ -337,8 +358,8 @@ async fn mend_at(
 }
 
 /// Deletes the local records up to the end of the damaged segment, as far as they are tiered. True if the damage at `at` has gone with them.
-fn leave_to_store(node: &Node, log: &PartitionLog, at: Place) -> bool {
-    let Some(partition) = node.partitions.partition(log.id()) else { return false };
+fn leave_to_store(handles: &RepairHandles, log: &PartitionLog, at: Place) -> bool {
+    let Some(partition) = handles.partitions.partition(log.id()) else { return false };
     let (offset, tiered_end_offset) = (log.needed_offset(at), partition.tiered_log().end_offset().min(log.high_watermark()));
     let Some((_, end_offset)) = (offset < tiered_end_offset).then(|| log.describe_damage(at, now_ms())).flatten() else { return false };
     let damaged = Span { base_offset: at.base, end_offset: end_offset.min(tiered_end_offset), bytes: 0, newest_ms: -1 };
@@ -351,10 +372,4 @@ fn others(partition: &Partition, own: BrokerId) -> Vec<BrokerId> {
     let mut others: Vec<BrokerId> = partition.replicas.iter().copied().filter(|id| *id != own).collect();
     others.sort_by_key(|id| (*id != partition.leader, !partition.in_sync.contains(id)));
     others
-}
-
-/// As people know a partition.
-pub(crate) fn name(image: &Image, id: LogId) -> String {
-    let topic = image.topic_by_id(id.topic);
-    topic.map_or_else(|| id.to_string(), |topic| format!("{}-{}", topic.name, id.partition))
 }

@@ -1,14 +1,12 @@
 //! Finds the damaged records of a stopped node, and gives them up if the operator accepts that (`chronik-server repair`).
 
+use std::error::Error;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use chronik_log::{Checked, PartitionLog, Place, Storage};
 use chronik_runtime::clock::now_ms;
-use chronik_runtime::config::Config;
 use chronik_state::ids::{LogId, Offset};
-
-use crate::replica::compact::{CompactError, open_stopped};
 
 /// A segment with damaged or missing records.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,22 +21,17 @@ pub struct Damage {
     pub discarded: Vec<Range<Offset>>,
 }
 
-/// Reads all records of a stopped node. With `discards`, empty batches take the place of the damaged ones.
-///
-/// # Errors
-/// [`CompactError`]; all intact records are there in any case.
-pub fn repair_stopped(config: &Config, discards: bool) -> Result<Vec<Damage>, CompactError> {
-    let failed = |error: &dyn std::error::Error| CompactError::Failed(error.to_string());
-    let (storage, _) = open_stopped(config)?;
+/// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
+pub(crate) fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> Result<Vec<Damage>, Box<dyn Error>> {
     storage.load_damaged_segments();
     let mut ids = storage.log_ids();
     ids.sort_unstable();
     let mut found = Vec::new();
     for log in ids.into_iter().filter(|id| *id != LogId::METADATA).filter_map(|id| storage.log(id)) {
         let id = log.id();
-        let directory = config.data_dir.join("topics").join(id.topic.to_string()).join(id.partition.to_string());
-        for base in log.segments(now_ms()).map_err(|error| failed(&error))? {
-            let damage = examine(&storage, &log, base, discards).map_err(|error| failed(&error))?;
+        let directory = data_dir.join("topics").join(id.topic.to_string()).join(id.partition.to_string());
+        for base in log.segments(now_ms())? {
+            let damage = examine(storage, &log, base, discards)?;
             found.extend(damage.map(|(offset, cause, discarded)| Damage {
                 directory: directory.clone(),
                 offset,
@@ -47,8 +40,7 @@ pub fn repair_stopped(config: &Config, discards: bool) -> Result<Vec<Damage>, Co
             }));
         }
     }
-    storage.save_damaged_segments().map_err(|error| failed(&error))?;
-    storage.close(now_ms()).map_err(|error| failed(&error))?;
+    storage.save_damaged_segments()?;
     Ok(found)
 }
 

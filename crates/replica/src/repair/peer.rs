@@ -15,12 +15,12 @@ use chronik_wire::messages::{FetchRequest, FetchResponse};
 use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 use tokio::time::timeout;
 
+use super::RepairHandles;
 use crate::controller::client::client_port;
 use crate::controller::dns;
 use crate::controller::endpoints::wal_address;
 use crate::controller::messages::Origin;
-use crate::node::Node;
-use crate::replica::replication::requests::{self, LeaderLink};
+use crate::replica::replication::requests::LeaderLink;
 
 /// The replica id of a node that repairs its log. Kafka does not use it, and versions before 0.8 take it for a consumer.
 pub(crate) const REPAIRING_REPLICA: i32 = -10_010;
@@ -70,14 +70,15 @@ pub(super) enum Route {
 }
 
 /// Returns the routes in the order in which they are tried.
-pub(super) async fn routes(node: &Node, broker: &BrokerRecord) -> Vec<Route> {
-    let mut routes = Vec::from_iter(LeaderLink::of(node).filter(|link| link.leader() == broker.id).map(Route::Leader));
+pub(super) async fn routes(handles: &RepairHandles, broker: &BrokerRecord) -> Vec<Route> {
+    let mut routes =
+        Vec::from_iter(handles.replication.leader_link().filter(|link| link.leader() == broker.id).map(Route::Leader));
     if let Some(listed) = wal_address(broker) {
-        let dns = node.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
+        let dns = handles.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
         let places = dns::places(dns, broker.id, dns::WAL, &[listed]).await;
         routes.extend(places.into_iter().map(|place| Route::WalPort(broker.id, place)));
     }
-    if node.cluster_client.may_use_client_port() {
+    if handles.cluster_client.may_use_client_port() {
         routes.extend(addresses(broker).into_iter().map(Route::ClientPort));
     }
     routes
@@ -93,10 +94,11 @@ fn addresses(broker: &BrokerRecord) -> Vec<HostPort> {
 }
 
 /// Asks for the records from `offset` on.
-pub(super) async fn fetch(node: &Node, route: &Route, log: LogId, offset: Offset) -> io::Result<Answer> {
+pub(super) async fn fetch(handles: &RepairHandles, route: &Route, log: LogId, offset: Offset) -> io::Result<Answer> {
     let wanted =
         message!(FetchPartition { partition: log.partition, fetch_offset: offset, partition_max_bytes: BYTES });
-    let Some(PartitionData { error_code, records, high_watermark, .. }) = ask(node, route, log, wanted).await? else {
+    let Some(PartitionData { error_code, records, high_watermark, .. }) = ask(handles, route, log, wanted).await?
+    else {
         return Ok(Answer::Later);
     };
     let lacks =
@@ -111,7 +113,7 @@ pub(super) async fn fetch(node: &Node, route: &Route, log: LogId, offset: Offset
 
 /// Asks the leader of `current_leader_epoch` whether it has a log that ends with this epoch and offset (KIP-595).
 pub(super) async fn compare(
-    node: &Node,
+    handles: &RepairHandles,
     route: &Route,
     log: LogId,
     current_leader_epoch: LeaderEpoch,
@@ -119,12 +121,17 @@ pub(super) async fn compare(
 ) -> Option<Compared> {
     let wanted =
         message!(FetchPartition { partition: log.partition, current_leader_epoch, fetch_offset, last_fetched_epoch });
-    let answer = ask(node, route, log, wanted).await.ok()?.filter(|answer| answer.error_code == 0)?;
+    let answer = ask(handles, route, log, wanted).await.ok()?.filter(|answer| answer.error_code == 0)?;
     let end = EpochEnd { epoch: answer.diverging_epoch.epoch, end_offset: answer.diverging_epoch.end_offset };
     Some(Compared { diverging: Some(end).filter(|end| end.end_offset >= 0), log_start_offset: answer.log_start_offset })
 }
 
-async fn ask(node: &Node, route: &Route, log: LogId, wanted: FetchPartition) -> io::Result<Option<PartitionData>> {
+async fn ask(
+    handles: &RepairHandles,
+    route: &Route,
+    log: LogId,
+    wanted: FetchPartition,
+) -> io::Result<Option<PartitionData>> {
     let topic = message!(FetchTopic { topic_id: Uuid::from_bytes(log.topic.0), partitions: vec![wanted] });
     let request = message!(FetchRequest {
         replica_id: REPAIRING_REPLICA,
@@ -134,18 +141,20 @@ async fn ask(node: &Node, route: &Route, log: LogId, wanted: FetchPartition) -> 
         session_epoch: -1,
         topics: vec![topic]
     });
-    let frame = timeout(PATIENCE, exchange(node, route, &request)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+    let frame = timeout(PATIENCE, exchange(handles, route, &request)).await.map_err(|_| io::ErrorKind::TimedOut)??;
     let (_, response) = decode_response::<FetchResponse>(frame, FETCH_VERSION).map_err(io::Error::other)?;
     let partition = response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());
     Ok(partition.filter(|_| response.error_code == 0))
 }
 
-async fn exchange(node: &Node, route: &Route, request: &FetchRequest) -> io::Result<Bytes> {
+async fn exchange(handles: &RepairHandles, route: &Route, request: &FetchRequest) -> io::Result<Bytes> {
     let mut buffer = BytesMut::new();
     encode_request(&mut buffer, 1, Some(REPAIR_CLIENT_ID), request, FETCH_VERSION).map_err(io::Error::other)?;
     let frame = buffer.freeze().slice(LENGTH_BYTES..);
     let response = match route {
-        Route::WalPort(id, address) => requests::ask_at(node, *id, address, frame).await?,
+        Route::WalPort(id, address) => {
+            handles.replication.request_at(&handles.transport, handles.config.node_id, *id, address, frame).await?
+        }
         Route::Leader(link) => link.ask(frame, Origin::of_node()).await.unwrap_or_default(),
         Route::ClientPort(HostPort { host, port }) => client_port::ask(host, *port, &frame, FRAME_BYTES_MAX).await?,
     };

@@ -9,7 +9,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::ids::random_id;
 use chronik_state::ids::LogId;
 
-use crate::node::Node;
+use super::RepairHandles;
 
 /// Read at once; then the disk is left to others for as long as the rate asks for.
 const STEP_BYTES: u64 = 1 << 20;
@@ -33,8 +33,8 @@ pub(super) struct Scrub {
 }
 
 impl Scrub {
-    pub(super) fn new(node: &Node) -> Self {
-        let (rate, now) = (node.config.scrub_bytes_per_second, Instant::now());
+    pub(super) fn new(handles: &RepairHandles) -> Self {
+        let (rate, now) = (handles.config.scrub_bytes_per_second, Instant::now());
         Scrub { rate, next_at: now, pass_began: now, rests: true, logs: Vec::new(), place: None, segments: Vec::new() }
     }
 
@@ -44,32 +44,32 @@ impl Scrub {
     }
 
     /// Reads the next batches, if it is time.
-    pub(super) fn step(&mut self, node: &Node) {
+    pub(super) fn step(&mut self, handles: &RepairHandles) {
         if self.rate == 0 || Instant::now() < self.next_at {
             return;
         }
         if std::mem::take(&mut self.rests) {
-            self.begin(node);
+            self.begin(handles);
         }
-        let Some((id, place)) = self.place.take().or_else(|| self.next_segment(node)) else {
+        let Some((id, place)) = self.place.take().or_else(|| self.next_segment(handles)) else {
             self.rests = true;
             self.next_at = (self.pass_began + PASS_EVERY).max(Instant::now() + PASS_PAUSE);
             return;
         };
-        let Some(log) = node.storage.log(id) else { return };
+        let Some(log) = handles.storage.log(id) else { return };
         match log.check(place, STEP_BYTES, now_ms()) {
             Ok(Checked::Until(next)) => self.place = Some((id, next)),
             Ok(Checked::Whole) => {}
             // The rest of the segment is read when it is mended.
-            Ok(Checked::Damaged(_)) => node.storage.note_damaged(id, place.base),
+            Ok(Checked::Damaged(_)) => handles.storage.note_damaged(id, place.base),
             Err(error) => tracing::warn!(partition = %id, "a segment could not be checked for damage: {error}"),
         }
         self.next_at = Instant::now() + Duration::from_micros(STEP_BYTES.saturating_mul(1_000_000) / self.rate);
     }
 
-    fn begin(&mut self, node: &Node) {
+    fn begin(&mut self, handles: &RepairHandles) {
         self.pass_began = Instant::now();
-        self.logs = node.storage.log_ids();
+        self.logs = handles.storage.log_ids();
         // Other replicas of the metadata log need not have the same batches, and replace it by a snapshot.
         self.logs.retain(|id| *id != LogId::METADATA);
         self.logs.sort_unstable();
@@ -80,7 +80,7 @@ impl Scrub {
         }
     }
 
-    fn next_segment(&mut self, node: &Node) -> Option<(LogId, Place)> {
+    fn next_segment(&mut self, handles: &RepairHandles) -> Option<(LogId, Place)> {
         loop {
             let id = *self.logs.last()?;
             if let Some(base) = self.segments.pop() {
@@ -89,7 +89,7 @@ impl Scrub {
                 }
                 return Some((id, Place::start_of(base)));
             }
-            let segments = node.storage.log(id).and_then(|log| log.segments(now_ms()).ok()).unwrap_or_default();
+            let segments = handles.storage.log(id).and_then(|log| log.segments(now_ms()).ok()).unwrap_or_default();
             if segments.is_empty() {
                 self.logs.pop();
             }

@@ -223,7 +223,7 @@ impl Channel {
         let mut buffer = BytesMut::new();
         let mut turn_began = Instant::now();
         // A frame holds one batch at least, and a batch came as one request.
-        let records_bytes_max = hub.node.settings.request_bytes_max.max(BUFFER_BYTES_MAX) + READ_BYTES;
+        let records_bytes_max = hub.settings.request_bytes_max.max(BUFFER_BYTES_MAX) + READ_BYTES;
         loop {
             while let Some(length) =
                 frame::frame_bytes(&buffer, records_bytes_max)?.filter(|length| buffer.len() >= *length)
@@ -255,7 +255,7 @@ impl Channel {
     /// Until the log can take so much: nothing is dropped, the peer waits.
     async fn wait_for_room(&self, hub: &Hub, bytes: usize) {
         if self.direction == Direction::Follows {
-            hub.node.commit.wait_for_room(bytes).await;
+            hub.commit.wait_for_room(bytes).await;
         }
     }
 
@@ -303,7 +303,7 @@ impl Channel {
     fn on_replicate(&self, hub: &Hub, id: LogId, asked: &Replicate) -> Result<(), Ended> {
         // Of a partition that this node has not heard of yet, no more is known than of a leadership.
         let unknown = || asked.answer(Verdict::UnknownEpoch);
-        let may_probe = hub.node.metadata.image().is_level_6();
+        let may_probe = hub.metadata.image().is_level_6();
         let answer = hub.partition(id).map_or_else(unknown, |partition| partition.on_replicate(asked, may_probe));
         let mut lanes = self.lanes.borrow_mut();
         let lane = lanes.entry(id).or_default();
@@ -371,11 +371,11 @@ impl Channel {
         followed: Result<Followed, FollowError>,
     ) -> Result<(), Ended> {
         let followed = followed.map_err(|error| {
-            hub.node.shutdown.fail(&error);
+            hub.shutdown.fail(&error);
             Ended::Failed(error)
         })?;
         if let Some((position, end_offset)) = followed.appended {
-            hub.reactor.show_at(position, partition, end_offset);
+            hub.appender.show_at(position, partition, end_offset);
         }
         if let Some(misfit) = followed.misfit {
             tracing::warn!(partition = %partition.id, node = self.peer, "restarting replication from the leader: {misfit}");
@@ -446,7 +446,7 @@ impl Channel {
         if let Some(answer) = lane.answer.take() {
             frame::encode(&Message::Answer(id, answer), out);
             if let Verdict::Stream(session) = answer.verdict
-                && hub.node.metadata.image().allows_compaction()
+                && hub.metadata.image().allows_compaction()
                 && let Some(offset) = hub.partition(id).and_then(|partition| partition.purged_offset_for(session))
             {
                 frame::encode(&Message::Purged(id, session, offset), out);
@@ -469,7 +469,7 @@ impl Channel {
             self.end(lane);
             return false;
         };
-        let is_throttled = partition.is_throttled(hub.node.config.node_id, self.peer);
+        let is_throttled = partition.is_throttled(hub.config.node_id, self.peer);
         let held_back = is_throttled && !hub.may_catch_up(self.peer, id);
         let room = self.has_room() && !held_back;
         let before = fed.bytes_on_the_way();

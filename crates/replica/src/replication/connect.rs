@@ -100,13 +100,13 @@ impl Drop for Dialling {
 
 /// Who knows where the others are.
 fn asked(hub: &Hub) -> Option<&Dns> {
-    hub.node.config.cluster.as_ref()?.dns.as_ref()
+    hub.config.cluster.as_ref()?.dns.as_ref()
 }
 
 async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<Notify>) {
     let mut pause = Pause::new();
     let mut at = 0;
-    let observations = &hub.node.replication.shared.observations;
+    let observations = &hub.replication.observations;
     loop {
         let places = dns::places(asked(&hub), id, dns::WAL, std::slice::from_ref(&address)).await;
         let (listed, address) = (&address, &places[at % places.len()]);
@@ -122,7 +122,7 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
             }
             Err(refused) => {
                 at += 1;
-                let listed = crate::observe::report::host_port(&listed.host, listed.port);
+                let listed = listed.to_string();
                 observations.on_dial_failed(broker_epoch, UnreachableNode { id, address: listed, reason: refused.to_string() });
                 match pause.is_worth_a_word() {
                     true => info!(node = id, host = %address.host, port = address.port, "cannot connect to node {id}: {refused}"),
@@ -139,7 +139,7 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
 }
 
 async fn dial(hub: &Hub, id: BrokerId, address: &HostPort) -> Result<(NodeStream, i64), Refused> {
-    let mut stream = hub.node.transport.connect(&address.host, address.port).await?;
+    let mut stream = hub.transport.connect(&address.host, address.port).await?;
     say_hello(hub, id, &mut stream).await?;
     let hello = hear_hello(&mut stream).await?;
     check(hub, &hello)?;
@@ -151,11 +151,10 @@ async fn dial(hub: &Hub, id: BrokerId, address: &HostPort) -> Result<(NodeStream
 
 /// Takes connections of other nodes until the task is ended.
 pub(super) async fn accept(hub: Rc<Hub>, listener: std::net::TcpListener) {
-    let mut listener = match Incoming::new(&hub.node.transport, listener) {
+    let mut listener = match Incoming::new(&hub.transport, listener) {
         Ok(listener) => listener,
         Err(error) => {
             return hub
-                .node
                 .shutdown
                 .fail(&format_args!("the listener for other nodes could not be registered with its thread: {error}"));
         }
@@ -206,7 +205,7 @@ async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, stream: NodeStream) {
         fn drop(&mut self) {
             if std::thread::panicking() {
                 // The task's panic would be nobody's, and the connection made again, and again.
-                self.0.node.shutdown.fail(&"replication with another node panicked; this is a bug, and the lines above show where");
+                self.0.shutdown.fail(&"replication with another node panicked; this is a bug, and the lines above show where");
             }
             self.0.ended(self.1);
         }
@@ -247,11 +246,10 @@ async fn answer_first(hub: &Hub, stream: &mut NodeStream) -> Result<First, Refus
 
 /// A cluster that expects its own member of this number here shares addresses with this one, and so perhaps clients.
 fn note_other_cluster(hub: &Hub, hello: &Hello, peer: std::net::SocketAddr) {
-    let node = &hub.node;
-    if hello.cluster_id != node.cluster_id
-        && hello.to == node.config.node_id
-        && node.cluster.is_some()
-        && node.replication.shared.observations.on_foreign(&hello.cluster_id, hello.from, peer.ip())
+    if hello.cluster_id != hub.cluster_id
+        && hello.to == hub.config.node_id
+        && hub.config.cluster.is_some()
+        && hub.replication.observations.on_foreign(&hello.cluster_id, hello.from, peer.ip())
     {
         warn!(
             %peer, node = hello.from, cluster_id = ?hello.cluster_id,
@@ -265,7 +263,7 @@ async fn say_hello(hub: &Hub, to: BrokerId, stream: &mut NodeStream) -> Result<(
     let hello = {
         let peers = hub.peers();
         let broker_epoch = peers.own_epoch.ok_or(Refused::Unregistered)?;
-        Hello { cluster_id: peers.cluster_id.clone(), from: hub.node.config.node_id, to, broker_epoch }
+        Hello { cluster_id: peers.cluster_id.clone(), from: hub.config.node_id, to, broker_epoch }
     };
     Ok(guide::say_bytes(stream, &Message::Hello(hello)).await?)
 }
@@ -288,7 +286,7 @@ fn check(hub: &Hub, hello: &Hello) -> Result<(), Refused> {
     if hello.cluster_id != peers.cluster_id {
         return Err(Refused::OtherCluster(hello.cluster_id.clone()));
     }
-    if hello.to != hub.node.config.node_id {
+    if hello.to != hub.config.node_id {
         return Err(Refused::OtherNode { from: hello.from, to: hello.to });
     }
     let known = peers.others.get(&hello.from).ok_or(Refused::Unknown(hello.from))?.broker_epoch;
@@ -302,11 +300,11 @@ fn check_opening(hub: &Hub, body: &[u8]) -> Result<Opening, Refused> {
     let opening = Opening::decode(body).map_err(Parted::from)?;
     let peers = hub.peers();
     // A new follower has no metadata yet.
-    let cluster_id = if peers.cluster_id.is_empty() { &hub.node.cluster_id } else { &peers.cluster_id };
+    let cluster_id = if peers.cluster_id.is_empty() { &hub.cluster_id } else { &peers.cluster_id };
     if opening.cluster_id != *cluster_id {
         return Err(Refused::OtherCluster(opening.cluster_id));
     }
-    if opening.to != hub.node.config.node_id {
+    if opening.to != hub.config.node_id {
         return Err(Refused::OtherNode { from: opening.from, to: opening.to });
     }
     Ok(opening)

@@ -29,8 +29,8 @@ impl Echoes {
         match partition.prepare_echo(peer, session, probe.log_start_offset) {
             Readiness::SessionOver => return None,
             Readiness::Later => {}
-            Readiness::At(position) if !hub.reactor.reached(position) => {
-                let reactor = Rc::clone(&hub.reactor);
+            Readiness::At(position) if !hub.appender.reached(position) => {
+                let reactor = Rc::clone(hub.appender.reactor());
                 spawn_local(async move {
                     if reactor.until(position).await.is_ok() {
                         partition.on_log_start();

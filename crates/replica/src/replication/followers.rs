@@ -24,11 +24,9 @@ use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, Parted, identity};
 use super::requests::Offer;
 use super::thread::Hub;
-use super::settle_proposals;
 use crate::controller::endpoints::{WAL_ENDPOINT, wal_address};
 use crate::controller::messages::Levels;
 use crate::controller::metadata::SubmitError;
-use crate::node::Node;
 
 /// How often a follower that says nothing is asked whether it lives.
 const HEARTBEAT_MAX: Duration = Duration::from_secs(1);
@@ -73,9 +71,9 @@ pub(super) async fn look_after(hub: Rc<Hub>, address: HostPort) {
 
 /// From greeting to end. `found` is set once the follower is one.
 async fn guide(hub: &Rc<Hub>, address: &HostPort, found: &mut Option<Follower>) -> Result<Infallible, Parted> {
-    let connecting = timeout(HANDSHAKE_MAX, hub.node.transport.connect(&address.host, address.port));
+    let connecting = timeout(HANDSHAKE_MAX, hub.transport.connect(&address.host, address.port));
     let mut stream = connecting.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
-    let greeting = Greeting::of(&hub.node.cluster_id, hub.node.config.node_id, &hub.node.metadata.image());
+    let greeting = Greeting::of(&hub.cluster_id, hub.config.node_id, &hub.metadata.image());
     guide::say(&mut stream, &greeting).await?;
     let greeted: Greeted = guide::answer(&mut stream, HANDSHAKE_MAX).await?;
     if !greeted.refusal.is_empty() {
@@ -90,7 +88,7 @@ async fn guide(hub: &Rc<Hub>, address: &HostPort, found: &mut Option<Follower>) 
 
 /// Registers the follower, and has it hold everything.
 async fn admit(hub: &Hub, address: &HostPort, greeted: &Greeted) -> Result<Follower, Parted> {
-    let (id, metadata) = (greeted.node_id, &hub.node.metadata);
+    let (id, metadata) = (greeted.node_id, &hub.metadata);
     let registration = BrokerRegistration {
         id,
         incarnation_id: identity(&greeted.incarnation_id)?,
@@ -119,12 +117,12 @@ async fn admit(hub: &Hub, address: &HostPort, greeted: &Greeted) -> Result<Follo
             Decision { records: registered.records, reply: Ok(registered.reply) }
         }
     };
-    let epoch = metadata.submit_at(&hub.reactor, register).await??;
-    hub.node.versions.heard(id, epoch, levels, greeted.program.clone());
+    let epoch = metadata.submit_at(&hub.appender, register).await??;
+    hub.versions.heard(id, epoch, levels, greeted.program.clone());
     let image = metadata.image();
     let at_its_address = |other: &BrokerRecord| other.id != id && wal_address(other).as_ref() == Some(address);
     let in_place_of: Vec<_> = image.brokers().filter(|other| at_its_address(other)).map(|other| other.id).collect();
-    metadata.submit(&hub.reactor, |controller| controller.add_follower(id, &in_place_of)).await?;
+    metadata.submit(&hub.appender, |controller| controller.add_follower(id, &in_place_of)).await?;
     Ok(Follower { id, epoch })
 }
 
@@ -145,23 +143,23 @@ fn taken(image: &Image, registration: &BrokerRegistration, address: &HostPort) -
 /// Sends all metadata whenever something has changed, and asks in between whether the follower lives.
 async fn keep_informed(hub: &Hub, follower: Follower, mut stream: NodeStream) -> Result<Infallible, Parted> {
     let Follower { id, epoch } = follower;
-    let patience = Duration::from_millis(hub.node.replication.shared.lag_max_ms.unsigned_abs());
+    let patience = Duration::from_millis(hub.replication.queue.lag_max_ms.unsigned_abs());
     let heartbeat = (patience / 4).min(HEARTBEAT_MAX);
-    let mut published = hub.node.metadata.published();
+    let mut published = hub.metadata.published();
     let mut lacked = None;
     // It may have come back with an empty directory.
-    hub.node.cleaner.reports.receive(id, &[]);
+    hub.cleaner.receive_report(id, &[]);
     loop {
         published.mark_unchanged();
-        let image = hub.node.metadata.image();
-        tell_in_sync(&hub.node, id, &image, &mut lacked);
+        let image = hub.metadata.image();
+        tell_in_sync(hub.config.node_id, id, &image, &mut lacked);
         guide::say_bytes(&mut stream, &Message::Guide(&decision::encode(&image.to_records()))).await?;
         let copied: Copied = guide::answer(&mut stream, patience).await?;
         if !copied.refusal.is_empty() {
             return Err(Parted::Refused(copied.refusal));
         }
         // Changes nothing but the first time.
-        let let_in = hub.node.metadata.submit(&hub.reactor, |controller| controller.unfence_broker(id, epoch)).await?;
+        let let_in = hub.metadata.submit(&hub.appender, |controller| controller.unfence_broker(id, epoch)).await?;
         let_in.map_err(|error| Parted::Refused(error.to_string()))?;
         while !changes(&mut published, &mut stream, heartbeat).await? {
             guide::say_bytes(&mut stream, &Message::Heartbeat).await?;
@@ -169,11 +167,11 @@ async fn keep_informed(hub: &Hub, follower: Follower, mut stream: NodeStream) ->
             if guide::decode(&frame)? != Message::Heartbeat {
                 return Err(Parted::OutOfPlace);
             }
-            if let Some(report) = hub.node.cleaner.reports.encode(&hub.node, id) {
+            if let Some(report) = hub.cleaner.encode_report(id) {
                 guide::say_bytes(&mut stream, &Message::Guide(&report)).await?;
                 let frame = guide::hear(&mut stream, guide::METADATA_BYTES_MAX, patience).await?;
                 let Message::Guide(report) = guide::decode(&frame)? else { return Err(Parted::OutOfPlace) };
-                hub.node.cleaner.reports.receive(id, report);
+                hub.cleaner.receive_report(id, report);
             }
         }
     }
@@ -195,7 +193,7 @@ async fn changes(published: &mut watch::Receiver<()>, stream: &mut NodeStream, h
 }
 
 /// Whoever wants to know which follower may take over finds it in the log, too.
-fn tell_in_sync(node: &Node, id: BrokerId, image: &Image, lacked: &mut Option<bool>) {
+fn tell_in_sync(leader: BrokerId, id: BrokerId, image: &Image, lacked: &mut Option<bool>) {
     let mut partitions = image.topics().flat_map(|topic| topic.partitions.values());
     let lacks = partitions.any(|partition| !partition.in_sync.contains(&id));
     if lacked.replace(lacks) == Some(lacks) {
@@ -205,7 +203,7 @@ fn tell_in_sync(node: &Node, id: BrokerId, image: &Image, lacked: &mut Option<bo
         true => info!(node = id, "node {id} is not in sync yet: it may lack acknowledged records"),
         false => info!(
             node = id,
-            leader = node.config.node_id,
+            leader,
             "node {id} is in sync: it has every record that was acknowledged with acks=all"
         ),
     }
@@ -214,7 +212,7 @@ fn tell_in_sync(node: &Node, id: BrokerId, image: &Image, lacked: &mut Option<bo
 /// It leaves every in-sync set.
 async fn fence(hub: &Hub, follower: Follower) {
     let Follower { id, epoch } = follower;
-    match hub.node.metadata.submit(&hub.reactor, |controller| controller.fence_broker(id, epoch)).await {
+    match hub.metadata.submit(&hub.appender, |controller| controller.fence_broker(id, epoch)).await {
         Ok(Ok(())) => {}
         // It has been started anew, and is looked after already.
         Ok(Err(error)) => debug!(node = id, "{error}"),
@@ -227,14 +225,14 @@ async fn fence(hub: &Hub, follower: Follower) {
 pub(super) async fn decide_in_sync(hub: Rc<Hub>) {
     let decide = async |proposals: &[(LogId, Proposal)]| {
         let command = AlterPartitions {
-            broker_id: hub.node.config.node_id,
-            broker_epoch: hub.node.metadata.broker_epoch(),
+            broker_id: hub.config.node_id,
+            broker_epoch: hub.metadata.broker_epoch(),
             proposals: proposals.iter().map(|(id, proposal)| (id.topic, id.partition, proposal.clone())).collect(),
         };
-        let decided = hub.node.metadata.submit(&hub.reactor, |controller| controller.alter_partitions(&command)).await;
+        let decided = hub.metadata.submit(&hub.appender, |controller| controller.alter_partitions(&command)).await;
         decided.ok().and_then(Result::ok).unwrap_or_default().iter().map(outcome_of).collect()
     };
-    settle_proposals(&hub.node, decide).await;
+    hub.replication.settle_proposals(&hub.partitions, decide).await;
 }
 
 impl From<SubmitError> for Parted {

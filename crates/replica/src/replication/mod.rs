@@ -1,7 +1,7 @@
 //! Records on their way between nodes: leaders push, followers confirm ([`docs/replication.md`]).
 //!
 //! One thread owns all connections of a node, in both directions; a node on its own has none. Other threads tell it two things:
-//! that a partition has something to say or to send ([`Shared::note_ready`]), and where the other nodes are.
+//! that a partition has something to say or to send ([`ReplicationQueue`]), and where the other nodes are.
 //!
 //! ```text
 //!   partition ── ready ──▶ thread ──▶ channel to each of its peers ──▶ socket
@@ -30,15 +30,19 @@ mod throttle;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_log::Storage;
+use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::{Config, HostPort, OneLeader, Part};
 use chronik_runtime::ids::random_id;
 use chronik_runtime::metrics::Histogram;
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
+use chronik_runtime::thread::spawn_event_loop;
 use chronik_security::nodes::{Incoming, Transport};
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::Image;
@@ -47,14 +51,18 @@ use chronik_state::metadata::record::BrokerRecord;
 use chronik_state::partition::leader::{Outcome, Proposal, Standing};
 use parking_lot::{Mutex, RwLock};
 use rustc_hash::FxHashMap;
-use tokio::sync::Notify;
-use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use thiserror::Error;
 
 use crate::controller::endpoints::wal_address;
-use crate::node::Node;
+use crate::controller::metadata::Metadata;
+use crate::controller::versions::Versions;
+use crate::replica::cleaner::LogCleaner;
+use crate::replica::partition::queue::{Proposals, ReplicationQueue};
+use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::partition::{LAG_MAX_MS, Partition};
-use crate::start::{ListenerKind, StartError};
+use requests::CreateRequestHandler;
 use thread::Times;
+pub(crate) use observations::Observations;
 
 /// Proposals that are decided upon together.
 const PROPOSALS_TOGETHER: usize = 1000;
@@ -62,35 +70,22 @@ const PROPOSALS_TOGETHER: usize = 1000;
 const LEADER_SILENCE_MAX: Duration = Duration::from_secs(5);
 const CATCH_UP_RATE: &str = "leader.replication.throttled.rate";
 
-/// The node's part in replication.
+/// The state of replication that other threads read and change. [`spawn`] starts the thread that moves the records.
 pub(crate) struct Replication {
-    pub(crate) shared: Arc<Shared>,
+    queue: Arc<ReplicationQueue>,
     /// Those with several replicas.
     partitions: RwLock<FxHashMap<LogId, Arc<Partition>>>,
     times: Option<Times>,
-    /// Whether leaders send consumers to followers. A follower answers those who come in any case: its leader may think otherwise.
-    pub(crate) followers_are_read: bool,
-    proposals: Mutex<Option<UnboundedReceiver<(LogId, Proposal)>>>,
+    followers_are_read: bool,
+    proposals: Mutex<Option<Proposals>>,
     listener: Mutex<Option<TcpListener>>,
     listening: Option<SocketAddr>,
     /// Of this process, as a follower says it to a leader of everything.
     incarnation_id: [u8; 16],
-}
-
-/// What other threads may touch.
-pub(crate) struct Shared {
-    /// `replica_lag_max_ms`
-    pub(crate) lag_max_ms: i64,
     /// Bytes a second for followers that are not in sync, of the partitions that are to be throttled (KIP-73).
     catch_up_rate: AtomicU64,
-    /// How long it takes until a leader feeds those who follow it.
-    pub(crate) discovery: Histogram,
-    pub(crate) observations: observations::Observations,
-    ready: Mutex<Vec<Arc<Partition>>>,
+    observations: Observations,
     peers: Mutex<Peers>,
-    /// Something above has changed.
-    wake: Notify,
-    proposals: UnboundedSender<(LogId, Proposal)>,
     /// Whose metadata this node copies, and from where that one came last.
     guided_by: Mutex<Option<(BrokerId, IpAddr)>>,
     /// The open connections on which configured leaders serve requests, the newest last.
@@ -99,6 +94,32 @@ pub(crate) struct Shared {
     hearing: Mutex<Hearing>,
     /// When the configured leader that this node follows last sent something.
     leader_heard_at: Mutex<Instant>,
+}
+
+/// The parts that the replication thread uses.
+pub(crate) struct ReplicationHandles {
+    pub(crate) config: Arc<Config>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) versions: Arc<Versions>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) replication: Arc<Replication>,
+    pub(crate) cleaner: Arc<LogCleaner>,
+    pub(crate) cluster_id: String,
+    /// The id of the data directory (KIP-858).
+    pub(crate) directory_id: [u8; 16],
+}
+
+/// The port on which this node receives records from leaders cannot be bound.
+#[derive(Debug, Error)]
+#[error("cannot listen on {address}: {source}")]
+pub(crate) struct ListenError {
+    pub(crate) address: SocketAddr,
+    pub(crate) source: io::Error,
 }
 
 /// The cluster as the metadata has it.
@@ -120,38 +141,32 @@ struct Peer {
 }
 
 impl Replication {
-    /// Takes the port, if the node has one for this; everything else waits for [`spawn`].
-    pub(crate) fn new(config: &Config) -> Result<Self, StartError> {
-        let (proposals, receiver) = mpsc::unbounded_channel();
+    /// Binds the port for records, if the node has one. Everything else waits for [`spawn`].
+    pub(crate) fn new(config: &Config) -> Result<Self, ListenError> {
         let (times, address) = match (&config.cluster, &config.one_leader) {
-            (Some(cluster), _) => (Some(Times::of(cluster)), Some((cluster.wal_listen, ListenerKind::Wal))),
+            (Some(cluster), _) => (Some(Times::of(cluster)), Some(cluster.wal_listen)),
             (None, Some(OneLeader { part: Part::Follows { listen }, replica_lag_max_ms })) => {
-                (Some(Times::by_lag(*replica_lag_max_ms)), Some((*listen, ListenerKind::Receiver)))
+                (Some(Times::by_lag(*replica_lag_max_ms)), Some(*listen))
             }
             (None, Some(OneLeader { replica_lag_max_ms, .. })) => (Some(Times::by_lag(*replica_lag_max_ms)), None),
             (None, None) => (None, None),
         };
-        let bind = |(address, listener)| {
-            chronik_runtime::socket::bind(address).map_err(|source| StartError::Listen { address, listener, source })
+        let bind = |address| {
+            chronik_runtime::socket::bind(address).map_err(|source| ListenError { address, source })
         };
         let listener = address.map(bind).transpose()?;
         let lag_max_ms = config.cluster.as_ref().map(|cluster| cluster.replica_lag_max_ms);
         let lag_max_ms = lag_max_ms.or(config.one_leader.as_ref().map(|one| one.replica_lag_max_ms)).map_or(LAG_MAX_MS, |ms| ms as i64);
+        let (queue, receiver) = ReplicationQueue::new(lag_max_ms);
         Ok(Replication {
-            shared: Arc::new(Shared {
-                lag_max_ms,
-                catch_up_rate: AtomicU64::new(u64::MAX),
-                discovery: Histogram::default(),
-                observations: Default::default(),
-                ready: Mutex::default(),
-                peers: Mutex::default(),
-                wake: Notify::new(),
-                proposals,
-                guided_by: Mutex::default(),
-                leader_links: Mutex::default(),
-                hearing: Mutex::default(),
-                leader_heard_at: Mutex::new(Instant::now()),
-            }),
+            queue,
+            catch_up_rate: AtomicU64::new(u64::MAX),
+            observations: Observations::default(),
+            peers: Mutex::default(),
+            guided_by: Mutex::default(),
+            leader_links: Mutex::default(),
+            hearing: Mutex::default(),
+            leader_heard_at: Mutex::new(Instant::now()),
             partitions: RwLock::default(),
             times,
             followers_are_read: config.cluster.as_ref().is_none_or(|cluster| cluster.fetch_from_followers),
@@ -162,24 +177,24 @@ impl Replication {
         })
     }
 
-    /// Whether the node has a thread for this.
+    /// Returns whether [`spawn`] starts a thread.
     pub(crate) fn has_thread(&self) -> bool {
         self.times.is_some()
     }
 
-    /// Waits for the first word of a leader, on a node that has none yet: the cluster that it is of.
+    /// Waits until a configured leader connects to this new follower, and returns the id of its cluster.
     pub(crate) async fn first_leader(&self, transport: &Arc<Transport>) -> io::Result<String> {
         let listener = self.listener.lock().as_ref().map(TcpListener::try_clone).transpose()?;
         receiver::first_leader(Incoming::new(transport, listener.ok_or(io::ErrorKind::NotConnected)?)?).await
     }
 
-    /// Where the node listens for leaders.
+    /// Returns the address on which this node receives records from leaders.
     pub(crate) fn listening(&self) -> Option<SocketAddr> {
         self.listening
     }
 
-    /// What leaders on this node ask of the controller. Once: there is one who sends them.
-    fn proposals(&self) -> Option<UnboundedReceiver<(LogId, Proposal)>> {
+    /// Returns the receiver of the proposals for in-sync sets, at the first call.
+    pub(crate) fn take_proposals(&self) -> Option<Proposals> {
         self.proposals.lock().take()
     }
 
@@ -200,17 +215,17 @@ impl Replication {
         let rate = layers.into_iter().find_map(|configs| configs.get(CATCH_UP_RATE)?.trim().parse().ok());
         let cluster = config.cluster.as_ref().filter(|_| image.has_member_changes());
         let of_moves = cluster.map(|cluster| image.rebalance().throttle_bytes_per_second.unwrap_or(cluster.move_bytes_per_second));
-        self.shared.catch_up_rate.store(rate.into_iter().chain(of_moves).min().unwrap_or(u64::MAX), Ordering::Relaxed);
+        self.catch_up_rate.store(rate.into_iter().chain(of_moves).min().unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
-    /// Brokers came, went, moved, or were fenced.
+    /// Takes over the brokers of `image`: their addresses, epochs and fencing.
     pub(crate) fn on_brokers(&self, own_id: BrokerId, image: &Image) {
         let peers = Peers::of(own_id, image);
         {
-            let mut known = self.shared.peers.lock();
+            let mut known = self.peers.lock();
             if *known != peers {
                 *known = peers;
-                self.shared.wake.notify_one();
+                self.queue.wake.notify_one();
             }
         }
         for partition in self.all() {
@@ -221,22 +236,42 @@ impl Replication {
     fn all(&self) -> Vec<Arc<Partition>> {
         self.partitions.read().values().map(Arc::clone).collect()
     }
-}
 
-impl Shared {
-    /// The partition has something to send.
-    pub(crate) fn note_ready(&self, partition: Arc<Partition>) {
-        self.ready.lock().push(partition);
-        self.wake.notify_one();
+    /// Returns the queue that a partition gets with its role.
+    pub(crate) fn queue(&self) -> &Arc<ReplicationQueue> {
+        &self.queue
     }
 
-    /// From whom this node hears something on the connections for records.
+    /// Returns whether leaders send consumers to followers (KIP-392). A follower serves the consumers that come in any case: its
+    /// leader may be configured otherwise.
+    pub(crate) fn allows_fetch_from_followers(&self) -> bool {
+        self.followers_are_read
+    }
+
+    /// Returns the state of the connections to other nodes, for the status of the cluster.
+    pub(crate) fn observations(&self) -> &Observations {
+        &self.observations
+    }
+
+    /// Returns the times from an election until an in-sync follower replicates from the new leader.
+    pub(crate) fn leader_discovery_times(&self) -> &Histogram {
+        &self.queue.discovery
+    }
+
+    /// Forgets all other nodes, as if the changes of the metadata had been lost.
+    #[cfg(any(test, feature = "harness"))]
+    pub(crate) fn forget_peers(&self) {
+        *self.peers.lock() = Peers::default();
+        self.queue.wake.notify_one();
+    }
+
+    /// Returns which nodes are silent on the connections for records.
     pub(crate) fn hearing(&self) -> Hearing {
         self.hearing.lock().clone()
     }
 
-    /// Whose metadata this node copies, and from where that one came last; none before it has come.
-    pub(crate) fn guided_by(&self) -> Option<(BrokerId, IpAddr)> {
+    /// Returns the id and the address of the configured leader that this node follows; `None` before it has connected.
+    pub(crate) fn configured_leader(&self) -> Option<(BrokerId, IpAddr)> {
         *self.guided_by.lock()
     }
 
@@ -255,27 +290,21 @@ impl Shared {
         self.catch_up_rate.load(Ordering::Relaxed)
     }
 
-    /// A leader's proposal leaves for the controller.
-    pub(crate) fn propose(&self, id: LogId, proposal: Proposal) {
-        // Nobody listens any more: the node stops.
-        let _ = self.proposals.send((id, proposal));
-    }
-}
-
-/// Takes what this node's partitions want their in-sync sets to be to whoever decides, and the outcomes back to them, in the same order; a
-/// partition for which there is none asks again.
-pub(crate) async fn settle_proposals(node: &Node, decide: impl AsyncFn(&[(LogId, Proposal)]) -> Vec<Option<Outcome>>) {
-    let Some(mut proposals) = node.replication.proposals() else { return };
+/// Passes the proposals of this node's leaders for their in-sync sets to `decide`, and its outcomes, in the same order, back to
+/// the partitions. A partition without an outcome proposes again. Returns at once if another task does this already.
+pub(crate) async fn settle_proposals(&self, partitions: &PartitionRegistry, decide: impl AsyncFn(&[(LogId, Proposal)]) -> Vec<Option<Outcome>>) {
+    let Some(mut proposals) = self.take_proposals() else { return };
     let mut together = Vec::new();
     while proposals.recv_many(&mut together, PROPOSALS_TOGETHER).await > 0 {
         let mut outcomes = decide(&together).await.into_iter();
         for (id, proposal) in together.drain(..) {
             let outcome = outcomes.next().flatten();
-            if let Some(partition) = node.partitions.partition(id) {
+            if let Some(partition) = partitions.partition(id) {
                 partition.on_outcome(proposal.partition_epoch, outcome);
             }
         }
     }
+}
 }
 
 impl Peers {
@@ -295,22 +324,17 @@ impl Peers {
     }
 }
 
-/// Starts the thread that replicates, if the node does. It ends when the node stops.
-pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Option<JoinHandle<()>>> {
-    let listener = node.replication.listener.lock().take();
-    let Some(times) = node.replication.times else { return Ok(None) };
-    if let Some(address) = node.replication.listening() {
+/// Starts the thread `replication`, unless the node is alone. It ends when the node stops.
+///
+/// `reactor_index` is the index of its reactor. `requests` runs on that thread, and creates the handler of the Kafka requests
+/// that other nodes send to it.
+pub(crate) fn spawn(handles: ReplicationHandles, reactor_index: usize, requests: CreateRequestHandler) -> io::Result<Option<JoinHandle<()>>> {
+    let listener = handles.replication.listener.lock().take();
+    let Some(times) = handles.replication.times else { return Ok(None) };
+    if let Some(address) = handles.replication.listening() {
         tracing::info!(%address, "listening for records from other nodes");
     }
-    let node = Arc::clone(node);
-    let thread = std::thread::Builder::new().name("replication".to_owned()).spawn(move || {
-        let ended = catch_unwind(AssertUnwindSafe(|| match chronik_runtime::thread::event_loop() {
-            Ok(runtime) => runtime.block_on(thread::run(Arc::clone(&node), listener, times)),
-            Err(error) => node.shutdown.fail(&format_args!("the replication thread could not create its event queue: {error}")),
-        }));
-        if ended.is_err() {
-            node.shutdown.fail(&"the replication thread panicked; this is a bug, and the lines above show where");
-        }
-    });
-    thread.map(Some)
+    let shutdown = Arc::clone(&handles.shutdown);
+    let run = async move || thread::run(handles, reactor_index, requests, listener, times).await;
+    spawn_event_loop("replication".to_owned(), "the replication thread", &shutdown, run).map(Some)
 }

@@ -15,6 +15,7 @@ const UNREACHABLE_AFTER: Duration = Duration::from_secs(3);
 const FOREIGN_FOR: Duration = Duration::from_secs(6);
 const FOREIGN_CLUSTERS_MAX: usize = 8;
 
+/// The nodes that this node cannot reach, the delays of its followers, and the nodes of other clusters that connect to it.
 #[derive(Default)]
 pub(crate) struct Observations {
     failures: Mutex<BTreeMap<BrokerId, DialFailure>>,

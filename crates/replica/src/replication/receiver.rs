@@ -18,7 +18,7 @@ use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, METADATA_BYTES_MAX, Parted, VERSION};
 use super::thread::Hub;
 use crate::controller::messages::Levels;
-use crate::replica::cleaner::Reports;
+use crate::replica::cleaner::is_report;
 
 /// Between two connections that brought nothing.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -35,16 +35,16 @@ pub(super) async fn follow(hub: &Hub, mut stream: NodeStream, peer: SocketAddr, 
 async fn serve(hub: &Hub, stream: &mut NodeStream, peer: SocketAddr, greeting: &[u8]) -> Result<Infallible, Parted> {
     let greeting = read(greeting)?;
     let checked = check(hub, &greeting);
-    let replication = &hub.node.replication;
+    let replication = &hub.replication;
     let greeted = Greeted {
         version: VERSION,
-        node_id: hub.node.config.node_id,
-        directory_id: hub.node.directory_id.to_vec(),
+        node_id: hub.config.node_id,
+        directory_id: hub.directory_id.to_vec(),
         incarnation_id: replication.incarnation_id.to_vec(),
-        syncs_first: hub.node.config.sync == SyncPolicy::Commit,
+        syncs_first: hub.config.sync == SyncPolicy::Commit,
         refusal: checked.as_ref().err().map(ToString::to_string).unwrap_or_default(),
         levels: Some(Levels::OURS),
-        program: hub.node.config.program.clone(),
+        program: hub.config.program.clone(),
         sends_requests: true,
     };
     guide::say(stream, &greeted).await?;
@@ -52,7 +52,7 @@ async fn serve(hub: &Hub, stream: &mut NodeStream, peer: SocketAddr, greeting: &
     let leader = greeting.node_id;
     let connection = hub.greetings.get() + 1;
     hub.greetings.set(connection);
-    if replication.shared.guided_by.lock().replace((leader, peer.ip())).is_none_or(|(before, _)| before != leader) {
+    if replication.guided_by.lock().replace((leader, peer.ip())).is_none_or(|(before, _)| before != leader) {
         info!(node = leader, "following node {leader}: this node is read-only");
     }
     loop {
@@ -65,20 +65,19 @@ async fn serve(hub: &Hub, stream: &mut NodeStream, peer: SocketAddr, greeting: &
         // Another one may have taken over since: this one is to hear of it, also if it has nothing new to tell.
         check(hub, &greeting)?;
         // Of two that were both let in, the one that is followed has the groups.
-        *replication.shared.guided_by.lock() = Some((leader, peer.ip()));
-        replication.shared.hear_leader();
+        *replication.guided_by.lock() = Some((leader, peer.ip()));
+        replication.hear_leader();
         match guide::decode(&frame)? {
             Message::Heartbeat => guide::say_bytes(stream, &Message::Heartbeat).await?,
-            Message::Guide(report) if Reports::is_report(report) => {
-                let reports = &hub.node.cleaner.reports;
-                reports.receive(greeting.node_id, report);
-                let own = reports.encode(&hub.node, greeting.node_id).unwrap_or_default();
+            Message::Guide(report) if is_report(report) => {
+                hub.cleaner.receive_report(greeting.node_id, report);
+                let own = hub.cleaner.encode_report(greeting.node_id).unwrap_or_default();
                 guide::say_bytes(stream, &Message::Guide(&own)).await?;
             }
             Message::Guide(records) => {
                 let copied = copy(hub, records).await;
                 // The leader waits for the answer, however long the disk takes.
-                replication.shared.hear_leader();
+                replication.hear_leader();
                 let refusal = copied.as_ref().err().map(ToString::to_string).unwrap_or_default();
                 guide::say(stream, &Copied { refusal }).await?;
                 copied?;
@@ -99,29 +98,29 @@ fn read(frame: &[u8]) -> Result<Greeting, Parted> {
 /// Before the leader counts on this node: it would wait for one that does not follow.
 fn check(hub: &Hub, greeting: &Greeting) -> Result<(), Parted> {
     let refuse = |why: &str| Err(Parted::Refused(why.to_owned()));
-    if !hub.node.config.follows() {
+    if !hub.config.follows() {
         return refuse("it is a node of a cluster with automatic elections: correct the leader's list of followers");
     }
-    if greeting.node_id == hub.node.config.node_id {
+    if greeting.node_id == hub.config.node_id {
         return refuse(
             "it has the same node_id as its leader: remove node_id from its configuration, or set another one and start with an empty data directory",
         );
     }
     let leaders = greeting.succession()?;
-    if leaders.last() == Some(&hub.node.directory_id) {
+    if leaders.last() == Some(&hub.directory_id) {
         return refuse("its data directory is a copy of its leader's: start it with an empty data directory");
     }
-    if greeting.cluster_id != hub.node.cluster_id {
-        let (own, leaders) = (hub.node.cluster_id.clone(), greeting.cluster_id.clone());
+    if greeting.cluster_id != hub.cluster_id {
+        let (own, leaders) = (hub.cluster_id.clone(), greeting.cluster_id.clone());
         return Err(NotFollowed::OtherCluster { own, leaders }.into());
     }
-    Ok(may_follow(hub.node.directory_id, &hub.node.metadata.image(), &leaders, &greeting.starts()?)?)
+    Ok(may_follow(hub.directory_id, &hub.metadata.image(), &leaders, &greeting.starts()?)?)
 }
 
 async fn copy(hub: &Hub, records: &[u8]) -> Result<(), Parted> {
     let image = decision::image(records)
         .map_err(|error| Parted::Refused(format!("the leader's metadata cannot be decoded: {error}")))?;
-    Ok(hub.node.metadata.copy(&hub.reactor, &image).await??)
+    Ok(hub.metadata.copy(&hub.appender, &image).await??)
 }
 
 impl From<NotFollowed> for Parted {

@@ -6,23 +6,31 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use chronik_runtime::config::ClusterConfig;
+use chronik_log::Storage;
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::config::{ClusterConfig, Config};
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::spawn_local;
+use chronik_security::nodes::Transport;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::hearing::Hearing;
 use chronik_wire::members::FollowerDelay;
 use rustc_hash::FxHashMap;
-use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 use tracing::{info, warn};
 
 use super::channel::{Channel, DAMAGED_AGAIN_TICKS};
+use super::requests::{CreateRequestHandler, RequestHandler};
 use super::throttle::{HeldBack, Throttle};
-use super::{Peers, connect, followers};
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use super::{Peers, Replication, ReplicationHandles, connect, followers};
+use crate::controller::metadata::Metadata;
+use crate::controller::versions::Versions;
+use crate::replica::cleaner::LogCleaner;
 use crate::replica::partition::Partition;
+use crate::replica::partition::appender::{self, Appender};
+use crate::replica::partition::registry::PartitionRegistry;
 
 /// How often followers that wait ask their leader again.
 const ASK_AGAIN: Duration = Duration::from_millis(50);
@@ -36,8 +44,21 @@ const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
 /// What the tasks of the thread share.
 pub(super) struct Hub {
-    pub(super) node: Arc<Node>,
-    pub(super) reactor: Rc<Reactor>,
+    pub(super) config: Arc<Config>,
+    pub(super) settings: Arc<Settings>,
+    pub(super) storage: Arc<Storage>,
+    pub(super) commit: Arc<GroupCommit>,
+    pub(super) shutdown: Arc<Shutdown>,
+    pub(super) transport: Arc<Transport>,
+    pub(super) metadata: Arc<Metadata>,
+    pub(super) versions: Arc<Versions>,
+    pub(super) partitions: Arc<PartitionRegistry>,
+    pub(super) replication: Arc<Replication>,
+    pub(super) cleaner: Arc<LogCleaner>,
+    pub(super) cluster_id: String,
+    pub(super) directory_id: [u8; 16],
+    pub(super) appender: Rc<Appender>,
+    pub(super) requests: Box<dyn RequestHandler>,
     pub(super) times: Times,
     peers: RefCell<Peers>,
     /// To those who follow this node.
@@ -98,14 +119,13 @@ impl Times {
 }
 
 /// Replicates until the node stops.
-pub(super) async fn run(node: Arc<Node>, listener: Option<TcpListener>, times: Times) {
-    let reactor = Reactor::new(Arc::clone(&node), node.replication_index());
-    // Kafka's clients go elsewhere: this thread only commits what it appends.
-    let (dealt, accepted) = mpsc::unbounded_channel();
-    let committing = spawn_local(crate::wiring::reactors::run(Arc::clone(&reactor.node), Rc::clone(&reactor), accepted));
+pub(super) async fn run(handles: ReplicationHandles, reactor_index: usize, requests: CreateRequestHandler, listener: Option<TcpListener>, times: Times) {
+    let ReplicationHandles { config, settings, storage, commit, shutdown, transport, metadata, versions, partitions, replication, cleaner, cluster_id, directory_id } = handles;
+    let appender = appender::start(Arc::clone(&commit), reactor_index);
     let hub = Rc::new(Hub {
-        node: Arc::clone(&node),
-        reactor,
+        config, settings, storage, commit, shutdown, transport, metadata, versions, partitions, replication, cleaner, cluster_id, directory_id,
+        requests: requests(&appender),
+        appender,
         times,
         peers: RefCell::default(),
         dialled: RefCell::default(),
@@ -124,31 +144,29 @@ pub(super) async fn run(node: Arc<Node>, listener: Option<TcpListener>, times: T
         is_leader_missed: Cell::default(),
     });
     // Before that, the node was not there to be found.
-    node.replication.shared.hear_leader();
+    hub.replication.hear_leader();
     let mut tasks: Vec<_> = listener.map(|listener| spawn_local(connect::accept(Rc::clone(&hub), listener))).into_iter().collect();
-    let followers = node.config.followers();
+    let followers = hub.config.followers();
     tasks.extend(followers.iter().map(|address| spawn_local(followers::look_after(Rc::clone(&hub), address.clone()))));
     if !followers.is_empty() {
         tasks.push(spawn_local(followers::decide_in_sync(Rc::clone(&hub))));
     }
     hub.serve().await;
     // A round of the metadata that has begun ends first, and no other begins: the tasks that end here may be in one.
-    let _quiet = match &node.config.one_leader {
-        Some(_) => Some(node.metadata.quiet().await),
+    let _quiet = match &hub.config.one_leader {
+        Some(_) => Some(hub.metadata.quiet().await),
         None => None,
     };
     tasks.iter().for_each(JoinHandle::abort);
     hub.dialling.borrow_mut().clear();
     hub.close_all();
-    drop(dealt);
-    if committing.await.is_err_and(|error| error.is_panic()) {
-        node.shutdown.fail(&"the replication thread panicked; this is a bug, and the lines above show where");
-    }
+    // The tasks of the connections end while no round of the metadata can begin.
+    tokio::task::yield_now().await;
 }
 
 impl Hub {
     async fn serve(self: &Rc<Self>) {
-        let mut stopping = self.node.shutdown.stopping();
+        let mut stopping = self.shutdown.stopping();
         let mut ticks = tokio::time::interval_at(Instant::now() + self.times.tick, self.times.tick);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -157,7 +175,7 @@ impl Hub {
                 biased;
                 _ = stopping.wait_for(|stopping| *stopping) => return,
                 _ = ticks.tick() => {
-                    self.node.replication.all().iter().for_each(Partition::on_tick);
+                    self.replication.all().iter().for_each(Partition::on_tick);
                     self.dialled.borrow().values().for_each(|channel| channel.on_tick());
                     self.wake_resting();
                     self.note_hearing();
@@ -166,7 +184,7 @@ impl Hub {
                 }
                 () = until(self.ask_again_at.get()) => self.ask_again(),
                 () = until(self.go_on_at.get()) => self.go_on(),
-                () = self.node.replication.shared.wake.notified() => self.look(),
+                () = self.replication.queue.wake.notified() => self.look(),
             }
         }
     }
@@ -189,22 +207,22 @@ impl Hub {
                 false => hearing.heard += 1,
             }
         }
-        *self.node.replication.shared.hearing.lock() = hearing;
+        *self.replication.hearing.lock() = hearing;
     }
 
     fn note_delays(&self) {
         let delay = |channel: &Rc<Channel>| {
             Some(FollowerDelay { id: channel.peer, delay_ms: channel.delay.borrow_mut().on_tick()?.as_millis() as u64 })
         };
-        self.node.replication.shared.observations.set_delays(self.dialled.borrow().values().filter_map(delay).collect());
+        self.replication.observations.set_delays(self.dialled.borrow().values().filter_map(delay).collect());
     }
 
     /// Logs when a follower loses its configured leader, and when it has it back.
     fn report_leader(&self) {
-        if !self.node.config.follows() {
+        if !self.config.follows() {
             return;
         }
-        let silence = self.node.replication.shared.leader_silence();
+        let silence = self.replication.leader_silence();
         match (self.is_leader_missed.replace(silence.is_some()), silence) {
             (false, Some(silence)) => warn!(
                 "no contact with the leader for {} s: this node serves the records that it has; writes and consumer groups fail. \
@@ -218,13 +236,11 @@ impl Hub {
 
     /// What other threads have to tell.
     fn look(self: &Rc<Self>) {
-        let shared = &self.node.replication.shared;
-        let peers = shared.peers.lock().clone();
+        let peers = self.replication.peers.lock().clone();
         if *self.peers.borrow() != peers {
             self.take_peers(peers);
         }
-        let ready = std::mem::take(&mut *shared.ready.lock());
-        for partition in ready {
+        for partition in self.replication.queue.take_ready() {
             partition.is_looked_at();
             self.dispatch(&partition);
         }
@@ -271,22 +287,22 @@ impl Hub {
     pub(super) fn waits(&self, partition: &Arc<Partition>) {
         self.waiting.borrow_mut().insert(partition.id, Arc::clone(partition));
         if self.ask_again_at.get().is_none() {
-            let pause = if self.node.storage.is_scarce() { ASK_AGAIN_FOR_SPACE } else { ASK_AGAIN };
+            let pause = if self.storage.is_scarce() { ASK_AGAIN_FOR_SPACE } else { ASK_AGAIN };
             self.ask_again_at.set(Some(Instant::now() + pause));
             // The loop that sleeps does not know yet.
-            self.node.replication.shared.wake.notify_one();
+            self.replication.queue.wake.notify_one();
         }
     }
 
     /// May a follower that is throttled get records of the partition now? Else it is its turn again when they may go.
     pub(super) fn may_catch_up(&self, follower: BrokerId, id: LogId) -> bool {
-        let rate = self.node.replication.shared.catch_up_rate();
+        let rate = self.replication.catch_up_rate();
         let Some(free_at) = self.throttle.until(rate, Instant::now()) else { return true };
         self.held_back.borrow_mut().add(follower, id);
         if self.go_on_at.get().is_none() {
             self.go_on_at.set(Some(free_at.min(Instant::now() + LOOK_AGAIN)));
             // The loop that sleeps does not know yet.
-            self.node.replication.shared.wake.notify_one();
+            self.replication.queue.wake.notify_one();
         }
         false
     }
@@ -300,7 +316,7 @@ impl Hub {
     }
 
     pub(super) fn partition(&self, id: LogId) -> Option<Arc<Partition>> {
-        self.node.replication.partitions.read().get(&id).map(Arc::clone)
+        self.replication.partitions.read().get(&id).map(Arc::clone)
     }
 
     pub(super) fn peers(&self) -> std::cell::Ref<'_, Peers> {
@@ -323,7 +339,7 @@ impl Hub {
             peers.others.get(id).and_then(|peer| peer.address.as_ref()) == Some(dialling.address())
         });
         // A node that only follows has nothing to bring to anyone.
-        let leads = !self.node.config.follows();
+        let leads = !self.config.follows();
         for (id, peer) in peers.others.iter().filter(|(_, peer)| registered && leads && peer.is_let_in) {
             if let Some(address) = &peer.address {
                 dialling.entry(*id).or_insert_with(|| connect::Dialling::begin(self, *id, address.clone())).hurry();
@@ -343,7 +359,7 @@ impl Hub {
     /// Those partitions that `channel`'s peer leads are fed by it from now on.
     pub(super) fn accepted(&self, channel: &Rc<Channel>) {
         let earlier = self.accepted.borrow_mut().insert(channel.peer, Rc::clone(channel));
-        let partitions = self.node.replication.all();
+        let partitions = self.replication.all();
         if let Some(earlier) = earlier {
             earlier.close("a newer connection has replaced this one");
             partitions.iter().for_each(|partition| partition.on_disconnected(channel.peer));
@@ -366,7 +382,7 @@ impl Hub {
         if accepted.get(&channel.peer).is_some_and(|current| Rc::ptr_eq(current, channel)) {
             accepted.remove(&channel.peer);
             drop(accepted);
-            self.node.replication.all().iter().for_each(|partition| partition.on_disconnected(channel.peer));
+            self.replication.all().iter().for_each(|partition| partition.on_disconnected(channel.peer));
         }
     }
 

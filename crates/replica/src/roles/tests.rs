@@ -4,18 +4,18 @@ use std::sync::Arc;
 
 use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::reactor::Reactor;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
 use chronik_state::metadata::{
     ConfigChange, ConfigOperation, CreatableTopic, CreateTopics, IncrementalAlterConfigs, ResourceChanges,
 };
 
-use crate::kafka::net::reactor::Reactor;
 use crate::replica::partition::Partition;
-use crate::testing::on_node;
+use crate::replica::testing::{ReplicaFixture, on_replicas};
 
 /// The only partition of a topic; the topic is made where there is none.
-async fn partition(reactor: &Reactor, name: &str) -> Arc<Partition> {
+async fn partition(fixture: &ReplicaFixture, reactor: &Reactor, name: &str) -> Arc<Partition> {
     let command = CreateTopics {
         topics: vec![CreatableTopic {
             name: name.to_owned(),
@@ -27,13 +27,13 @@ async fn partition(reactor: &Reactor, name: &str) -> Arc<Partition> {
         }],
         validate_only: false,
     };
-    let metadata = &reactor.node.metadata;
+    let metadata = &fixture.metadata;
     let _ = metadata.submit(reactor, |controller| controller.create_topics(&command)).await.unwrap();
     let topic = metadata.image().topic(name).unwrap().id;
-    reactor.node.partitions.partition(LogId { topic, partition: 0 }).unwrap()
+    fixture.partitions.partition(LogId { topic, partition: 0 }).unwrap()
 }
 
-async fn configure(reactor: &Reactor, kind: ConfigResourceKind, resource: &str, name: &str, value: Option<&str>) {
+async fn configure(fixture: &ReplicaFixture, reactor: &Reactor, kind: ConfigResourceKind, resource: &str, name: &str, value: Option<&str>) {
     let operation = if value.is_some() { ConfigOperation::Set } else { ConfigOperation::Delete };
     let change = ConfigChange { name: name.to_owned(), operation, value: value.map(str::to_owned) };
     let resource = ConfigResource { kind, name: resource.to_owned() };
@@ -41,35 +41,35 @@ async fn configure(reactor: &Reactor, kind: ConfigResourceKind, resource: &str, 
         resources: vec![ResourceChanges { resource, changes: vec![change] }],
         validate_only: false,
     };
-    let altered = reactor.node.metadata.submit_at(reactor, |controller, offset| controller.incremental_alter_configs(&command, offset)).await;
+    let altered = fixture.metadata.submit_at(reactor, |controller, offset| controller.incremental_alter_configs(&command, offset)).await;
     assert_eq!(altered.unwrap(), [Ok(())]);
 }
 
 #[test]
 fn what_is_set_on_a_broker_holds_at_once_for_its_topics() {
-    on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-        let partition = partition(reactor, "t").await;
-        let own = self::partition(reactor, "own").await;
-        configure(reactor, ConfigResourceKind::Topic, "own", "max.message.bytes", Some("7777")).await;
+    on_replicas(tempfile::tempdir().unwrap().path(), async |fixture, reactor| {
+        let partition = partition(fixture, reactor, "t").await;
+        let own = self::partition(fixture, reactor, "own").await;
+        configure(fixture, reactor, ConfigResourceKind::Topic, "own", "max.message.bytes", Some("7777")).await;
         let default = partition.settings().max_message_bytes;
         for broker in ["", "1"] {
-            configure(reactor, ConfigResourceKind::Broker, broker, "message.max.bytes", Some("1234")).await;
+            configure(fixture, reactor, ConfigResourceKind::Broker, broker, "message.max.bytes", Some("1234")).await;
             assert_eq!(partition.settings().max_message_bytes, 1234, "set on broker {broker:?}");
             assert_eq!(own.settings().max_message_bytes, 7777, "the topic's own value is nearer");
-            configure(reactor, ConfigResourceKind::Broker, broker, "log.retention.ms", Some("5555")).await;
+            configure(fixture, reactor, ConfigResourceKind::Broker, broker, "log.retention.ms", Some("5555")).await;
             assert_eq!(partition.log.config().retention_ms, 5555, "the log itself is told");
             for name in ["message.max.bytes", "log.retention.ms"] {
-                configure(reactor, ConfigResourceKind::Broker, broker, name, None).await;
+                configure(fixture, reactor, ConfigResourceKind::Broker, broker, name, None).await;
             }
             assert_eq!(partition.settings().max_message_bytes, default);
         }
         for (kind, name) in [(ConfigResourceKind::Broker, ""), (ConfigResourceKind::Topic, "t")] {
-            configure(reactor, kind, name, "min.insync.replicas", Some("2")).await;
-            assert_eq!(reactor.node.metadata.image().topic("t").unwrap().partitions.get(&0).unwrap().min_in_sync_replicas, 2);
+            configure(fixture, reactor, kind, name, "min.insync.replicas", Some("2")).await;
+            assert_eq!(fixture.metadata.image().topic("t").unwrap().partitions.get(&0).unwrap().min_in_sync_replicas, 2);
             assert!(partition.check_in_sync().is_ok(), "one replica cannot be two");
             assert_eq!(partition.leader_epoch(), 0, "the leader that there was");
-            configure(reactor, kind, name, "min.insync.replicas", None).await;
-            assert_eq!(reactor.node.metadata.image().topic("t").unwrap().partitions.get(&0).unwrap().min_in_sync_replicas, 1);
+            configure(fixture, reactor, kind, name, "min.insync.replicas", None).await;
+            assert_eq!(fixture.metadata.image().topic("t").unwrap().partitions.get(&0).unwrap().min_in_sync_replicas, 1);
         }
     });
 }
@@ -80,9 +80,9 @@ fn an_epoch_without_a_record_still_begins_and_ends() {
     let data_dir = tempfile::tempdir().unwrap();
     let mut epochs = Vec::new();
     for start in 0..3 {
-        on_node(&data_dir, async |reactor| {
-            let written = partition(reactor, "written").await;
-            let empty = partition(reactor, "empty").await;
+        on_replicas(data_dir.path(), async |fixture, reactor| {
+            let written = partition(fixture, reactor, "written").await;
+            let empty = partition(fixture, reactor, "empty").await;
             epochs.push(written.leader_epoch());
             if start == 0 {
                 let mut batch = BatchBuilder::new();

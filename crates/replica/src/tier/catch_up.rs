@@ -12,11 +12,11 @@ use chronik_tier::segment::read_producers;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::read::Purpose;
 use super::thread::{Worker, within};
 use super::work_queue::WorkQueue;
-use super::{Tiered, Unavailable};
 use crate::replica::partition::Partition;
+use crate::replica::tier_cache::read::Purpose;
+use crate::replica::tier_cache::{Tiered, Unavailable};
 
 /// A follower repeats a failed read for so long before it asks its leader.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -26,14 +26,14 @@ const ROOM_TIMEOUT: Duration = Duration::from_secs(30);
 const STEP_BYTES: usize = 4 << 20;
 
 pub(super) async fn run(worker: Rc<Worker>) {
-    let partitions = &worker.node.partitions;
+    let partitions = &worker.manager.partitions;
     let awaiting =
         |log| partitions.partition(log).and_then(|partition| partition.awaits_store_in().zip(Some(partition)));
     let mut queue = WorkQueue::new(worker.tier.concurrency);
     loop {
         tokio::select! {
             // Not by the image, which is published after the roles.
-            () = worker.tier.catch_up_wanted.notified() => {
+            () = worker.tier.cache.catch_up_wanted.notified() => {
                 partitions.ids().into_iter().filter(|log| awaiting(*log).is_some()).for_each(|log| queue.add(log));
             }
             Some((log, is_outage)) = queue.next(|log| Box::pin(copy_and_end(&worker, log))) => {
@@ -51,12 +51,12 @@ pub(super) async fn run(worker: Rc<Worker>) {
 
 /// Returns whether the copy has failed, and the store has answered no read of this node meanwhile.
 async fn copy_and_end(worker: &Worker, log: LogId) -> bool {
-    let Some(partition) = worker.node.partitions.partition(log) else { return false };
+    let Some(partition) = worker.manager.partitions.partition(log) else { return false };
     let Some(leader_epoch) = partition.awaits_store_in() else { return false };
-    let successes = worker.tier.loads.successes.value();
+    let successes = worker.tier.cache.successes.value();
     let has_failed = copy(worker, &partition, leader_epoch).await.is_err();
     end(&partition, leader_epoch, has_failed);
-    has_failed && worker.tier.loads.successes.value() == successes
+    has_failed && worker.tier.cache.successes.value() == successes
 }
 
 fn end(partition: &Arc<Partition>, leader_epoch: LeaderEpoch, has_failed: bool) {
@@ -89,18 +89,18 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         let Some(tiered) = partition.tiered().filter(|tiered| offset < tiered.log.end_offset()) else { break };
         let pieces = next_batches(worker, &tiered, offset).await?.pieces;
         let bytes = pieces.iter().map(|piece| piece.length()).sum();
-        timeout(ROOM_TIMEOUT, worker.node.commit.wait_for_room(bytes)).await.map_err(|_| Unavailable)?;
+        timeout(ROOM_TIMEOUT, worker.manager.commit.wait_for_room(bytes)).await.map_err(|_| Unavailable)?;
         let Some((position, end_offset)) = partition.append_from_store(leader_epoch, &pieces)? else { break };
-        worker.reactor.show_at(position, partition, end_offset);
+        worker.appender.show_at(position, partition, end_offset);
         worker.tier.copied_bytes.add(bytes as u64);
         drop(pieces);
         // One step is written while the next is read.
         if let Some(earlier) = unconfirmed.replace(position) {
-            worker.reactor.until(earlier).await.map_err(|_| Unavailable)?;
+            worker.appender.until(earlier).await.map_err(|_| Unavailable)?;
         }
     }
     match unconfirmed {
-        Some(position) => worker.reactor.until(position).await.map_err(|_| Unavailable),
+        Some(position) => worker.appender.until(position).await.map_err(|_| Unavailable),
         None => Ok(()),
     }
 }
@@ -109,13 +109,13 @@ async fn next_batches(worker: &Worker, tiered: &Tiered, offset: Offset) -> Resul
     let request = ReadRequest { offset, max_bytes: STEP_BYTES, end_offset: Offset::MAX, at_least_one: true, now_ms: 0 };
     let mut failing_since = None;
     loop {
-        let (deadline, successes) = (Instant::now() + step_timeout(worker), worker.tier.loads.successes.value());
+        let (deadline, successes) = (Instant::now() + step_timeout(worker), worker.tier.cache.successes.value());
         if let Ok((outcome, _)) = tiered.until_cached(deadline, || tiered.read(request, Purpose::Deliver)).await {
             return Ok(outcome);
         }
         let goes_on = match Instant::now() >= deadline {
             // The store works, and other readers have had the cache.
-            true => worker.tier.loads.successes.value() > successes,
+            true => worker.tier.cache.successes.value() > successes,
             false => failing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE,
         };
         if !goes_on {

@@ -16,8 +16,7 @@ use tokio::sync::Semaphore;
 
 use super::status::{ROOT, Work};
 use super::thread::Worker;
-use super::{random, replicas};
-use crate::node::Node;
+use super::{TierManager, random};
 
 /// After this many retention checks all directories are listed again, for objects that arrived or were listed late.
 const CHECKS_PER_SWEEP: u32 = 12;
@@ -29,7 +28,7 @@ struct Collector<'a> {
 }
 
 pub(super) async fn run(worker: Rc<Worker>) {
-    let interval = worker.node.settings.retention_check_interval.saturating_mul(CHECKS_PER_SWEEP);
+    let interval = worker.manager.settings.retention_check_interval.saturating_mul(CHECKS_PER_SWEEP);
     let (mut swept, mut last_full_sweep, mut failures) = (BTreeMap::new(), Instant::now(), 0);
     let collector = Collector { worker: &worker, deletions: Semaphore::new(worker.tier.concurrency) };
     loop {
@@ -39,7 +38,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
         }
         let before = std::mem::take(&mut swept);
         let (unchanged, due): (Vec<_>, Vec<_>) =
-            duties(&worker.node).into_iter().partition(|(log, version)| before.get(log) == Some(version));
+            duties(&worker.manager).into_iter().partition(|(log, version)| before.get(log) == Some(version));
         swept.extend(unchanged);
         let sweeps =
             stream::iter(due).map(|(log, version)| collector.sweep(log).map(move |result| (log, version, result)));
@@ -56,22 +55,22 @@ pub(super) async fn run(worker: Rc<Worker>) {
 }
 
 /// Returns the directories that this node sweeps, each with numbers that change when it may have new garbage.
-fn duties(node: &Node) -> Vec<(LogId, (i64, i64))> {
-    let image = node.metadata.image();
+fn duties(manager: &TierManager) -> Vec<(LogId, (i64, i64))> {
+    let image = manager.metadata.image();
     let Some(root) = image.tier().root() else { return Vec::new() };
-    let led = replicas(node).into_iter().filter_map(|partition| {
+    let led = manager.replicas().into_iter().filter_map(|partition| {
         let agreed = image.partition(partition.id.topic, partition.id.partition)?;
         let start_offset = image.tier().log(partition.id).map_or(-1, |tiered| tiered.start_offset());
         partition.leads_in().map(|_| (partition.id, (agreed.leader_epoch.into(), start_offset)))
     });
-    let leads_metadata = node.cluster.as_ref().map_or(!node.config.follows(), |cluster| cluster.leads());
+    let leads_metadata = manager.cluster.as_ref().map_or(!manager.config.follows(), |cluster| cluster.leads());
     let topics = (ROOT, (root.last_generation as i64, image.tier().topic_count() as i64));
     leads_metadata.then_some(topics).into_iter().chain(led).collect()
 }
 
 impl Collector<'_> {
     async fn sweep(&self, log: LogId) -> Result<(), TierError> {
-        let (store, image) = (&self.worker.store, self.worker.node.metadata.image());
+        let (store, image) = (&self.worker.store, self.worker.manager.metadata.image());
         let parent = if log == ROOT { names::root(image.tier()) } else { names::partition(image.tier(), log) };
         let Some(parent) = parent else { return Ok(()) };
         claim(store, image.tier(), random()).await?;

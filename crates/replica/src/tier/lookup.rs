@@ -5,25 +5,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_log::{TimestampOffset, first_in_batch};
+use chronik_runtime::blocking::BlockingPool;
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::tier::TieredSegment;
 use chronik_state::tier::cache::{Need, Served};
 use chronik_tier::segment::ChunkEntry;
-use chronik_wire::ErrorCode;
 use tokio::time::Instant;
 
-use super::load::{Item, Loaded};
-use super::{Tiered, Unavailable};
-use crate::kafka::dispatch::errors;
-use crate::node::Node;
+use super::TierManager;
 use crate::replica::partition::Partition;
+use crate::replica::partition::read::NotGiven;
+use crate::replica::tier_cache::{Item, Loaded, Tiered, Unavailable};
 
 /// A larger `remote.list.offsets.request.timeout.ms` could overflow the clock.
 const STORE_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 
-/// The record to find.
+/// The record that a search by timestamp finds.
 #[derive(Clone, Copy)]
-pub(crate) enum Search {
+pub(crate) enum TimestampSearch {
     /// The first one with at least this timestamp.
     Since(TimestampMs),
     /// The first one with the greatest timestamp (KIP-734).
@@ -31,37 +30,39 @@ pub(crate) enum Search {
 }
 
 struct Lookup<'a> {
-    node: &'a Node,
+    blocking: &'a BlockingPool,
     tiered: &'a Tiered,
     offsets: Range<Offset>,
     deadline: Instant,
 }
 
-/// Searches the records before `end_offset` of any partition, for a request that arrived at `began`.
-pub(crate) async fn find_by_time(
-    node: &Node,
-    partition: &Partition,
-    search: Search,
-    end_offset: Offset,
-    began: Instant,
-) -> Result<Option<TimestampOffset>, ErrorCode> {
-    let log = Arc::clone(&partition.log);
-    let on_disk = node.examiner.run(move || match search {
-        Search::Since(timestamp_ms) => log.offset_for_timestamp(timestamp_ms, end_offset),
-        Search::Newest => log.max_timestamp(end_offset),
-    });
-    let on_disk = on_disk.await.map_err(|error| errors::read(&error))?;
-    // Only now, so that records which have left the disk meanwhile are searched in the store.
-    let local_start = partition.log.log_start_offset();
-    let Some(tiered) = partition.tiered() else { return Ok(on_disk) };
-    let offsets = tiered.log.start_offset()..local_start.min(end_offset);
-    let timeout = Duration::from_millis(node.dynamic.load().tiered_lookup_timeout_ms).min(STORE_TIMEOUT_MAX);
-    let lookup = Lookup { node, tiered: &tiered, offsets, deadline: began + timeout };
-    let in_store = match search {
-        Search::Since(timestamp_ms) => lookup.since(timestamp_ms).await,
-        Search::Newest => lookup.newest(on_disk.map_or(0, |record| record.timestamp_ms)).await,
-    };
-    Ok(in_store.map_err(|Unavailable| ErrorCode::KafkaStorageError)?.or(on_disk))
+impl TierManager {
+    /// Searches the records before `end_offset` of any partition, for a request that arrived at `began`.
+    pub(crate) async fn find_by_time(
+        &self,
+        partition: &Partition,
+        search: TimestampSearch,
+        end_offset: Offset,
+        began: Instant,
+    ) -> Result<Option<TimestampOffset>, NotGiven> {
+        let log = Arc::clone(&partition.log);
+        let on_disk = self.blocking.run(move || match search {
+            TimestampSearch::Since(timestamp_ms) => log.offset_for_timestamp(timestamp_ms, end_offset),
+            TimestampSearch::Newest => log.max_timestamp(end_offset),
+        });
+        let on_disk = on_disk.await.map_err(NotGiven::Log)?;
+        // Only now, so that records which have left the disk meanwhile are searched in the store.
+        let local_start = partition.log.log_start_offset();
+        let Some(tiered) = partition.tiered() else { return Ok(on_disk) };
+        let offsets = tiered.log.start_offset()..local_start.min(end_offset);
+        let timeout = Duration::from_millis(self.dynamic.load().tiered_lookup_timeout_ms).min(STORE_TIMEOUT_MAX);
+        let lookup = Lookup { blocking: &self.blocking, tiered: &tiered, offsets, deadline: began + timeout };
+        let in_store = match search {
+            TimestampSearch::Since(timestamp_ms) => lookup.since(timestamp_ms).await,
+            TimestampSearch::Newest => lookup.newest(on_disk.map_or(0, |record| record.timestamp_ms)).await,
+        };
+        Ok(in_store.map_err(|Unavailable| NotGiven::StoreUnavailable)?.or(on_disk))
+    }
 }
 
 impl Lookup<'_> {
@@ -70,7 +71,7 @@ impl Lookup<'_> {
         for segment in self.segments().filter(|segment| segment.max_timestamp >= timestamp_ms) {
             for entry in self.chunks(segment).await?.iter().filter(|entry| entry.max_timestamp >= timestamp_ms) {
                 let loaded = self.load(Item::chunk(segment, entry)).await?;
-                let found = self.node.examiner.run(move || {
+                let found = self.blocking.run(move || {
                     let mut candidates =
                         loaded.chunk.batches_from(from).filter(|batch| batch.max_timestamp() >= timestamp_ms);
                     candidates.find_map(|batch| first_in_batch(&batch, timestamp_ms, from))

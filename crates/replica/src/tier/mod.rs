@@ -7,7 +7,6 @@ mod catch_up;
 mod collect;
 mod load;
 mod lookup;
-pub(crate) mod read;
 mod retain;
 pub(crate) mod snapshot;
 pub(crate) mod status;
@@ -17,87 +16,141 @@ mod work_queue;
 
 use std::sync::{Arc, OnceLock};
 
-use chronik_runtime::config::TierConfig;
+use chronik_runtime::blocking::BlockingPool;
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
 use chronik_runtime::ids::random_id;
+use chronik_runtime::live::Live;
+use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Counter;
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::LogId;
-use chronik_state::metadata::Image;
-use chronik_state::tier::{Change, Outcome, TieredLog, is_enabled};
-use chronik_tier::segment::names;
-use tokio::sync::Notify;
+use chronik_state::tier::is_enabled;
 
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::controller::client::ClusterClient;
+use crate::controller::cluster::Cluster;
+use crate::controller::metadata::Metadata;
 use crate::replica::partition::Partition;
+use crate::replica::partition::registry::PartitionRegistry;
+use crate::replica::tier_cache::TierCache;
 
-pub(crate) use lookup::{Search, find_by_time};
-pub(crate) use thread::spawn;
+pub(crate) use lookup::TimestampSearch;
 
-/// The state of tiering that the threads of a node share.
-pub(crate) struct Tier {
+/// Moves records between this node's replicas and the object store, as Kafka's `RemoteLogManager` does (KIP-405).
+///
+/// A node without a store has one too: it may hold replicas of tiered topics, and reports that it cannot serve them.
+pub(crate) struct TierManager {
+    config: Arc<Config>,
+    settings: Arc<Settings>,
+    live: Arc<Live>,
+    dynamic: Arc<Dynamic>,
+    commit: Arc<GroupCommit>,
+    shutdown: Arc<Shutdown>,
+    maintenance: Arc<MaintenanceWaker>,
+    blocking: Arc<BlockingPool>,
+    metadata: Arc<Metadata>,
+    cluster: Option<Arc<Cluster>>,
+    cluster_client: Arc<ClusterClient>,
+    partitions: Arc<PartitionRegistry>,
+    cluster_id: String,
+    /// `None` on a node without a store.
+    tier: Option<Arc<Tier>>,
+}
+
+/// The parts that a [`TierManager`] uses.
+pub(crate) struct TierHandles {
+    pub(crate) config: Arc<Config>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) live: Arc<Live>,
+    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) maintenance: Arc<MaintenanceWaker>,
+    pub(crate) blocking: Arc<BlockingPool>,
+    pub(crate) metadata: Arc<Metadata>,
+    /// `None` outside a cluster with automatic elections.
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) cluster_client: Arc<ClusterClient>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) cluster_id: String,
+}
+
+/// The state of a node with a store.
+struct Tier {
     /// The most partitions on which a task or a request works at a time.
-    pub(crate) concurrency: usize,
-    pub(crate) loads: load::Loads,
-    /// Notified when a follower waits for records from the store.
-    pub(crate) catch_up_wanted: Notify,
-    pub(crate) copied_bytes: Counter,
-    pub(crate) board: status::Board,
+    concurrency: usize,
+    cache: Arc<TierCache>,
+    copied_bytes: Counter,
+    board: status::Board,
     /// For requests of the control thread.
     client: OnceLock<thread::Client>,
 }
 
-/// The tiered records of a partition in one image.
-pub(crate) struct Tiered {
-    id: LogId,
-    pub(crate) log: Arc<TieredLog>,
-    directory: Arc<str>,
-    /// `None` on a node without a store.
-    pub(crate) tier: Option<Arc<Tier>>,
-}
-
-/// The store has not delivered. The cause is logged and shown in the status; clients retry.
-#[derive(Debug)]
-pub(crate) struct Unavailable;
-
-impl Tier {
-    /// Returns `None` for a node without a store.
-    pub(crate) fn of(config: &TierConfig) -> Option<Tier> {
-        let concurrency = config.store.as_ref()?.concurrency;
-        Some(Tier {
-            concurrency,
-            loads: load::Loads::new(config.cache_bytes, concurrency),
-            catch_up_wanted: Notify::new(),
-            copied_bytes: Counter::default(),
-            board: status::Board::default(),
-            client: OnceLock::new(),
-        })
+impl TierManager {
+    /// Creates the manager. It does not call the store before [`TierManager::spawn`].
+    pub(crate) fn new(handles: TierHandles) -> Self {
+        let TierHandles {
+            config,
+            settings,
+            live,
+            dynamic,
+            commit,
+            shutdown,
+            maintenance,
+            blocking,
+            metadata,
+            cluster,
+            cluster_client,
+            partitions,
+            cluster_id,
+        } = handles;
+        let tier = config.tier.store.as_ref().map(|store| {
+            Arc::new(Tier {
+                concurrency: store.concurrency,
+                cache: Arc::new(TierCache::new(config.tier.cache_bytes, store.concurrency)),
+                copied_bytes: Counter::default(),
+                board: status::Board::default(),
+                client: OnceLock::new(),
+            })
+        });
+        TierManager {
+            config,
+            settings,
+            live,
+            dynamic,
+            commit,
+            shutdown,
+            maintenance,
+            blocking,
+            metadata,
+            cluster,
+            cluster_client,
+            partitions,
+            cluster_id,
+            tier,
+        }
     }
-}
 
-impl Tiered {
-    pub(crate) fn of(node: &Node, image: &Image, id: LogId) -> Option<Arc<Tiered>> {
-        let log = Arc::clone(image.tier().log(id)?);
-        Some(Arc::new(Tiered {
-            id,
-            log,
-            directory: names::partition(image.tier(), id)?.into(),
-            tier: node.tier.clone(),
-        }))
+    /// Returns the cache through which partitions read tiered records; `None` on a node without a store.
+    pub(crate) fn cache(&self) -> Option<Arc<TierCache>> {
+        self.tier.as_ref().map(|tier| Arc::clone(&tier.cache))
     }
-}
 
-/// Asks the metadata leader for a change, and waits until this node has applied it.
-pub(crate) async fn commit(reactor: &Reactor, change: &Change) -> Outcome {
-    reactor.node.cluster_client.alter_tier(reactor, change).await
-}
+    /// Returns how many partitions a request may look up in the store at a time.
+    pub(crate) fn concurrency(&self) -> usize {
+        self.tier.as_ref().map_or(1, |tier| tier.concurrency)
+    }
 
-/// Returns this node's replicas of tiered topics.
-pub(crate) fn replicas(node: &Node) -> Vec<Arc<Partition>> {
-    let image = node.metadata.image();
-    let topics = image.topics().filter(|topic| is_enabled(&topic.configs));
-    let ids =
-        topics.flat_map(|topic| topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index }));
-    ids.filter_map(|id| node.partitions.partition(id)).collect()
+    /// Returns this node's replicas of tiered topics.
+    pub(crate) fn replicas(&self) -> Vec<Arc<Partition>> {
+        let image = self.metadata.image();
+        let topics = image.topics().filter(|topic| is_enabled(&topic.configs));
+        let ids = topics
+            .flat_map(|topic| topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index }));
+        ids.filter_map(|id| self.partitions.partition(id)).collect()
+    }
 }
 
 fn random() -> u64 {

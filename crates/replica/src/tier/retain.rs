@@ -14,20 +14,19 @@ use chronik_state::tier::{Action, Change, Span, TierSettings};
 
 use super::status::Work;
 use super::thread::Worker;
-use super::{commit, replicas};
 use crate::replica::partition::Partition;
 
 pub(super) async fn run(worker: Rc<Worker>) {
     let (mut last_check, mut seen) = (Instant::now(), BTreeMap::new());
     loop {
         worker.pause(0).await;
-        let is_check = last_check.elapsed() >= worker.node.settings.retention_check_interval;
+        let is_check = last_check.elapsed() >= worker.manager.settings.retention_check_interval;
         if is_check {
             last_check = Instant::now();
         }
         let before = std::mem::take(&mut seen);
         let (mut uploading, mut last_lsn, mut turns) = (BTreeSet::new(), None, Turns::default());
-        for partition in replicas(&worker.node) {
+        for partition in worker.manager.replicas() {
             let Some(settings) = partition.settings().tier else { continue };
             let (tiered, leads_in) = (partition.tiered_log(), partition.leads_in());
             uploading.extend(leads_in.filter(|_| settings.uploads).map(|_| partition.id));
@@ -72,7 +71,13 @@ async fn delete_expired(worker: &Worker, partition: &Partition, settings: TierSe
         partition.with_local(|local| partition.tiered_log().expired_until(settings.total, local, files, now_ms()));
     if let Some(offset) = expired {
         // After a failure the next check asks again.
-        commit(&worker.reactor, &Change { log: partition.id, leader_epoch, action: Action::DeleteBefore(offset) })
+        worker
+            .manager
+            .cluster_client
+            .alter_tier(
+                &worker.appender,
+                &Change { log: partition.id, leader_epoch, action: Action::DeleteBefore(offset) },
+            )
             .await;
     }
 }
@@ -95,8 +100,8 @@ fn by_age_on_disk(partition: &Partition, files: Vec<Span>) -> Vec<Span> {
 
 async fn remove_files(worker: &Worker, lsn: Option<Lsn>) {
     if let Some(lsn) = lsn
-        && worker.reactor.until(Position { lsn, durable: true, needs_segments: true }).await.is_ok()
+        && worker.appender.until(Position { lsn, durable: true, needs_segments: true }).await.is_ok()
     {
-        worker.node.upkeep.wake();
+        worker.manager.maintenance.wake();
     }
 }

@@ -7,15 +7,15 @@ use chronik_tier::Store;
 use chronik_tier::segment::{TierError, read_checked};
 use tracing::{info, warn};
 
+use super::TierManager;
 use super::thread::within;
 use crate::controller::messages::StoredSnapshot;
-use crate::node::Node;
 
 /// After this time the snapshot is sent directly. A further second is allowed for each 8 MiB.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 
-fn key(stored: &StoredSnapshot, node: &Node) -> String {
-    format!("{}/{:020}-{:08x}.snapshot", directory(node), stored.index, stored.checksum)
+fn key(stored: &StoredSnapshot, manager: &TierManager) -> String {
+    format!("{}/{:020}-{:08x}.snapshot", directory(manager), stored.index, stored.checksum)
 }
 
 fn timeout(stored: &StoredSnapshot) -> Duration {
@@ -23,17 +23,17 @@ fn timeout(stored: &StoredSnapshot) -> Duration {
 }
 
 /// Returns `None` if the snapshot has to be sent directly.
-pub(crate) async fn store(node: &Node, index: u64, data: Bytes) -> Option<StoredSnapshot> {
-    let client = node.tier.as_ref()?.client.get().filter(|_| node.metadata.image().is_level_5())?;
+pub(crate) async fn store(manager: &TierManager, index: u64, data: Bytes) -> Option<StoredSnapshot> {
+    let client = manager.tier.as_ref()?.client.get().filter(|_| manager.metadata.image().is_level_5())?;
     let stored = StoredSnapshot { index, checksum: crc32c::crc32c(&data), bytes: data.len().try_into().ok()? };
     let written =
-        client.run(|store| within(timeout(&stored), replace(store, directory(node), key(&stored, node), data)));
+        client.run(|store| within(timeout(&stored), replace(store, directory(manager), key(&stored, manager), data)));
     written.await.map(|()| stored).map_err(|error| warn!("the metadata snapshot cannot be uploaded: {error}")).ok()
 }
 
 /// Returns `None` if the sender has to send the snapshot directly.
-pub(crate) async fn load(node: &Node, stored: StoredSnapshot) -> Option<Bytes> {
-    let (client, key) = (node.tier.as_ref()?.client.get()?, key(&stored, node));
+pub(crate) async fn load(manager: &TierManager, stored: StoredSnapshot) -> Option<Bytes> {
+    let (client, key) = (manager.tier.as_ref()?.client.get()?, key(&stored, manager));
     let read =
         client.run(|store| within(timeout(&stored), async move { read_checked(&store, &key, stored.checksum).await }));
     let data =
@@ -51,6 +51,6 @@ async fn replace(store: Store, directory: String, key: String, data: Bytes) -> R
     Ok(store.delete_all(&keys).await?)
 }
 
-fn directory(node: &Node) -> String {
-    format!("metadata/{}", node.cluster_id)
+fn directory(manager: &TierManager) -> String {
+    format!("metadata/{}", manager.cluster_id)
 }

@@ -10,7 +10,7 @@ use chronik_state::tier::Span;
 use chronik_tier::segment::TierError;
 use parking_lot::Mutex;
 
-use crate::node::Node;
+use super::TierManager;
 use crate::replica::partition::Partition;
 
 /// A failure that has not recurred is shown for this long.
@@ -20,7 +20,7 @@ const LOG_INTERVAL_MS: i64 = 10_000;
 pub(super) const ROOT: LogId = LogId::METADATA;
 const NO_STORE: &str = "the node has no object store: set [tier] url";
 
-/// The work that can fail.
+/// The kinds of work on the store that can fail.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Work {
     Upload,
@@ -28,14 +28,26 @@ pub(crate) enum Work {
     Delete,
 }
 
+/// The state of tiering on a node with a store.
+pub(crate) struct TierCounters {
+    /// An upload or a deletion has not found the object `owner`, and has not succeeded since.
+    pub(crate) is_owner_missing: bool,
+    /// The size of the cached indexes and chunks.
+    pub(crate) cache_bytes: usize,
+    /// The size of the records that followers have copied from the store since the start.
+    pub(crate) copied_bytes: u64,
+    /// The failures of each kind since the start.
+    pub(crate) failures: [(Work, u64); Work::ALL.len()],
+}
+
 /// See the module.
 #[derive(Default)]
-pub(crate) struct Board {
+pub(super) struct Board {
     /// The ranges that wait for their upload, each with the time at which it became due.
     due: Mutex<BTreeMap<LogId, VecDeque<(Span, i64)>>>,
     failures: Mutex<BTreeMap<(LogId, Work), Failure>>,
     logged_ms: Mutex<[Option<i64>; Work::ALL.len()]>,
-    pub(crate) failure_counts: [Counter; Work::ALL.len()],
+    failure_counts: [Counter; Work::ALL.len()],
 }
 
 struct Failure {
@@ -72,7 +84,7 @@ impl Board {
     }
 
     /// Returns whether an upload or a deletion has not found the object `owner`, and has not succeeded since.
-    pub(crate) fn is_owner_missing(&self) -> bool {
+    fn is_owner_missing(&self) -> bool {
         self.failures.lock().values().any(|failure| failure.is_owner_missing)
     }
 
@@ -106,29 +118,42 @@ impl Board {
     }
 }
 
-/// Returns the status of a replica, if its topic is tiered.
-pub(crate) fn of(node: &Node, partition: &Partition) -> Option<TierStatus> {
-    partition.settings().tier?;
-    let mut status = TierStatus::default();
-    let Some(tier) = &node.tier else { return Some(TierStatus { error: Some(on_node(node, NO_STORE)), ..status }) };
-    for (span, since_ms) in tier.board.due.lock().get(&partition.id).into_iter().flatten() {
-        status.lag_bytes += span.bytes;
-        status.lag_ms = status.lag_ms.max(steady_ms().abs_diff(*since_ms));
+impl TierManager {
+    /// Returns the counters for the metrics; `None` on a node without a store.
+    pub(crate) fn counters(&self) -> Option<TierCounters> {
+        let tier = self.tier.as_ref()?;
+        Some(TierCounters {
+            is_owner_missing: tier.board.is_owner_missing(),
+            cache_bytes: tier.cache.cache_bytes(),
+            copied_bytes: tier.copied_bytes.value(),
+            failures: Work::ALL.map(|work| (work, tier.board.failure_counts[work as usize].value())),
+        })
     }
-    let failures = tier.board.failures.lock();
-    status.error = Work::ALL
-        .iter()
-        .find_map(|work| failures.get(&(partition.id, *work)))
-        .map(|failure| on_node(node, &failure.text));
-    Some(status)
-}
 
-/// Returns the failure to delete the objects of deleted topics, which belongs to no partition.
-pub(crate) fn of_deleted_topics(node: &Node) -> Option<String> {
-    let failures = node.tier.as_ref()?.board.failures.lock();
-    failures.get(&(ROOT, Work::Delete)).map(|failure| on_node(node, &failure.text))
-}
+    /// Returns the status of a replica, if its topic is tiered.
+    pub(crate) fn status(&self, partition: &Partition) -> Option<TierStatus> {
+        partition.settings().tier?;
+        let mut status = TierStatus::default();
+        let Some(tier) = &self.tier else { return Some(TierStatus { error: Some(self.on_node(NO_STORE)), ..status }) };
+        for (span, since_ms) in tier.board.due.lock().get(&partition.id).into_iter().flatten() {
+            status.lag_bytes += span.bytes;
+            status.lag_ms = status.lag_ms.max(steady_ms().abs_diff(*since_ms));
+        }
+        let failures = tier.board.failures.lock();
+        status.error = Work::ALL
+            .iter()
+            .find_map(|work| failures.get(&(partition.id, *work)))
+            .map(|failure| self.on_node(&failure.text));
+        Some(status)
+    }
 
-fn on_node(node: &Node, text: &str) -> String {
-    format!("node {}: {text}", node.config.node_id)
+    /// Returns the failure to delete the objects of deleted topics, which belongs to no partition.
+    pub(crate) fn topic_deletion_failure(&self) -> Option<String> {
+        let failures = self.tier.as_ref()?.board.failures.lock();
+        failures.get(&(ROOT, Work::Delete)).map(|failure| self.on_node(&failure.text))
+    }
+
+    fn on_node(&self, text: &str) -> String {
+        format!("node {}: {text}", self.config.node_id)
+    }
 }

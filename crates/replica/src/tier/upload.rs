@@ -16,15 +16,14 @@ use futures_util::FutureExt;
 use super::status::Work;
 use super::thread::Worker;
 use super::work_queue::WorkQueue;
-use super::{commit, random};
-use crate::node::Node;
+use super::{TierManager, random};
 use crate::replica::partition::Partition;
 
 const RATE: &BrokerConfig = known_broker_config("remote.log.manager.copy.max.bytes.per.second");
 
 pub(super) async fn run(worker: Rc<Worker>) {
-    let node = Arc::clone(&worker.node);
-    let budget = UploadBudget::new(node.config.tier.cache_bytes / 2, Box::new(move || bytes_per_second(&node)));
+    let manager = Arc::clone(&worker.manager);
+    let budget = UploadBudget::new(manager.config.tier.cache_bytes / 2, Box::new(move || bytes_per_second(&manager)));
     let (budget, mut queue) = (Arc::new(budget), WorkQueue::new(worker.tier.concurrency));
     // The failures in a row of each partition.
     let mut failures = BTreeMap::new();
@@ -56,7 +55,7 @@ enum Ended {
 
 /// Pauses after a failure without giving up its place in the queue, which limits the requests during an outage.
 async fn attempt(worker: &Worker, budget: &Arc<UploadBudget>, log: LogId, failures: u32) -> Ended {
-    let Some(partition) = worker.node.partitions.partition(log) else { return Ended::Idle };
+    let Some(partition) = worker.manager.partitions.partition(log) else { return Ended::Idle };
     match upload_next(worker, budget, &partition).await {
         Ok(Outcome::Committed) => {
             worker.tier.board.note(log, Work::Upload, None);
@@ -79,7 +78,7 @@ async fn upload_next(
 ) -> Result<Outcome, TierError> {
     // Before the log is looked at: the commit is refused if the leadership has ended since.
     let Some(leader_epoch) = partition.leads_in() else { return Ok(Outcome::NotSent) };
-    let (log, image) = (partition.id, worker.node.metadata.image());
+    let (log, image) = (partition.id, worker.manager.metadata.image());
     let (offset, stable_offset) = (partition.first_untiered_offset(), partition.last_stable_offset());
     if offset >= worker.tier.board.due_until(log).min(stable_offset) {
         return Ok(Outcome::NotSent);
@@ -87,7 +86,11 @@ async fn upload_next(
     let Some(span) = next_upload(&partition.log.spans()?, offset, stable_offset) else { return Ok(Outcome::NotSent) };
     let Some((generation, directory)) = image.tier().generation(log.topic).zip(names::partition(image.tier(), log))
     else {
-        return Ok(commit(&worker.reactor, &Change { log, leader_epoch, action: Action::Open }).await);
+        return Ok(worker
+            .manager
+            .cluster_client
+            .alter_tier(&worker.appender, &Change { log, leader_epoch, action: Action::Open })
+            .await);
     };
     let store_id = claim(&worker.store, image.tier(), random()).await?;
     let retry = retry(worker, partition, leader_epoch, offset);
@@ -132,7 +135,7 @@ fn retry(worker: &Worker, partition: &Arc<Partition>, epoch: LeaderEpoch, offset
 /// Repeats an unanswered commit, which is cheaper than another upload.
 async fn commit_upload(worker: &Worker, partition: &Partition, change: &Change) -> Outcome {
     loop {
-        let outcome = commit(&worker.reactor, change).await;
+        let outcome = worker.manager.cluster_client.alter_tier(&worker.appender, change).await;
         if outcome != Outcome::Unanswered || partition.leads_in() != Some(change.leader_epoch) {
             return outcome;
         }
@@ -140,7 +143,7 @@ async fn commit_upload(worker: &Worker, partition: &Partition, change: &Change) 
     }
 }
 
-fn bytes_per_second(node: &Node) -> u64 {
-    let (live, image) = (node.live.load(), node.metadata.image());
-    live.layers(&image, &node.config.node_id.to_string()).value(RATE).parse().unwrap_or(u64::MAX)
+fn bytes_per_second(manager: &TierManager) -> u64 {
+    let (live, image) = (manager.live.load(), manager.metadata.image());
+    live.layers(&image, &manager.config.node_id.to_string()).value(RATE).parse().unwrap_or(u64::MAX)
 }

@@ -3,21 +3,29 @@
 //! One thread that sleeps while nothing is to be done. A commit wakes it when the storage is under
 //! pressure, or when the thread sleeps without a deadline and should know that there is work again.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+pub(crate) mod compact;
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chronik_log::UpkeepError;
+use chronik_log::{Storage, UpkeepError};
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
 use chronik_runtime::maintenance::{MaintenanceWaker, is_unsynced};
+use chronik_runtime::metrics::Metrics;
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_state::health::Shortage;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-use crate::node::Node;
-use crate::replica::cleaner::Rounds;
-use crate::replica::compact::{self, Compaction};
+use crate::controller::metadata::Metadata;
+use crate::replica::cleaner::{LogCleaner, Rounds};
+use crate::replica::partition::registry::PartitionRegistry;
+use compact::Compaction;
 
 /// After this long without a checkpoint, what is new since the last is checkpointed, however little it is.
 const CHECKPOINT_AGE: Duration = Duration::from_secs(10);
@@ -31,55 +39,86 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The result of a compaction of the write-ahead log.
 type Compacted = Result<Compaction, UpkeepError>;
 
-/// Requests to empty the write-ahead log at once, which the upkeep thread serves.
-pub(crate) struct WalCompactions {
-    waiting: Mutex<Vec<oneshot::Sender<Compacted>>>,
-    waker: Arc<MaintenanceWaker>,
+/// Keeps the storage in order in the background, as Kafka's `LogManager` does: checkpoints, retention, the expiry of
+/// producers, metadata snapshots, and the start of the cleaner's rounds.
+pub(crate) struct LogMaintenance {
+    config: Arc<Config>,
+    settings: Arc<Settings>,
+    dynamic: Arc<Dynamic>,
+    storage: Arc<Storage>,
+    commit: Arc<GroupCommit>,
+    shutdown: Arc<Shutdown>,
+    metrics: Arc<Metrics>,
+    maintenance: Arc<MaintenanceWaker>,
+    metadata: Arc<Metadata>,
+    partitions: Arc<PartitionRegistry>,
+    cleaner: Arc<LogCleaner>,
+    /// Requests to empty the write-ahead log at once.
+    wal_compactions: Mutex<Vec<oneshot::Sender<Compacted>>>,
 }
 
-impl WalCompactions {
-    pub(crate) fn new(waker: Arc<MaintenanceWaker>) -> Self {
-        WalCompactions { waiting: Mutex::default(), waker }
+/// The parts that [`LogMaintenance`] uses.
+pub(crate) struct MaintenanceHandles {
+    pub(crate) config: Arc<Config>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) maintenance: Arc<MaintenanceWaker>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) cleaner: Arc<LogCleaner>,
+}
+
+impl LogMaintenance {
+    /// Creates the part. Nothing is done before [`LogMaintenance::spawn`].
+    pub(crate) fn new(handles: MaintenanceHandles) -> Self {
+        let MaintenanceHandles { config, settings, dynamic, storage, commit, shutdown, metrics, maintenance, metadata, partitions, cleaner } = handles;
+        LogMaintenance { config, settings, dynamic, storage, commit, shutdown, metrics, maintenance, metadata, partitions, cleaner, wal_compactions: Mutex::default() }
     }
 
-    /// Asks for a compaction. The receiver gets the result, unless the node stops before.
-    pub(crate) fn request(&self) -> oneshot::Receiver<Compacted> {
+    /// Starts the thread `upkeep`. It ends when the node stops. Its panic stops the node: the write-ahead log would fill up, and
+    /// producers would wait for ever.
+    pub(crate) fn spawn(self: &Arc<Self>) -> std::io::Result<std::thread::JoinHandle<()>> {
+        let upkeep = Arc::clone(self);
+        chronik_runtime::thread::spawn("upkeep".to_owned(), "the maintenance thread", &self.shutdown, Box::new(move || run(&upkeep)))
+    }
+
+    /// Asks the thread to empty the write-ahead log. The receiver gets the result, unless the node stops before.
+    pub(crate) fn compact_wal(&self) -> oneshot::Receiver<Compacted> {
         let (tell, told) = oneshot::channel();
-        self.waiting.lock().push(tell);
-        self.waker.wake();
+        self.wal_compactions.lock().push(tell);
+        self.maintenance.wake();
         told
     }
+
+    /// Applies retention to the partitions that this node leads. Their followers adopt the new log start offset.
+    pub(crate) fn apply_retention(&self, now_ms: i64) -> Result<(), UpkeepError> {
+        let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.leads_in().is_some());
+        self.storage.retention(now_ms, leads)
+    }
 }
 
-/// Starts the upkeep thread. It ends when the node stops.
-pub(crate) fn spawn(node: &Arc<Node>) -> std::io::Result<std::thread::JoinHandle<()>> {
-    let node = Arc::clone(node);
-    std::thread::Builder::new().name("upkeep".to_owned()).spawn(move || {
-        // Without upkeep the log fills up and producers wait for ever: better to go down and say why.
-        if catch_unwind(AssertUnwindSafe(|| run(&node))).is_err() {
-            node.shutdown.fail(&"the maintenance thread panicked; this is a bug, and the lines above show where");
-        }
-    })
-}
-
-fn run(node: &Arc<Node>) {
+fn run(upkeep: &LogMaintenance) {
     let mut cleaner = Rounds::default();
-    let mut schedule = Schedule::new(node);
-    while !node.shutdown.is_stopping() {
-        let pressure = node.storage.pressure();
-        let unsynced = is_unsynced(&node.storage);
+    let mut schedule = Schedule::new(upkeep);
+    while !upkeep.shutdown.is_stopping() {
+        let pressure = upkeep.storage.pressure();
+        let unsynced = is_unsynced(&upkeep.storage);
         let deadline = schedule.next(pressure.dirty, unsynced);
-        let deadline = cleaner.poll(node).map_or(deadline, |round_at| round_at.min(deadline));
+        let deadline = cleaner.poll(&upkeep.cleaner).map_or(deadline, |round_at| round_at.min(deadline));
         let is_pressed = pressure.urgent || pressure.wants_memory || pressure.due && schedule.step.is_none();
         if !is_pressed || schedule.retry.is_some() {
-            node.upkeep.announce_sleep(pressure.dirty, unsynced);
+            upkeep.maintenance.announce_sleep(pressure.dirty, unsynced);
             // Looked at once more after the flags are up: an append in between rang nobody.
-            let dirtied = !pressure.dirty && node.storage.pressure().dirty;
-            if !dirtied && (unsynced || !is_unsynced(&node.storage)) {
-                node.upkeep.wait(deadline);
+            let dirtied = !pressure.dirty && upkeep.storage.pressure().dirty;
+            if !dirtied && (unsynced || !is_unsynced(&upkeep.storage)) {
+                upkeep.maintenance.wait(deadline);
             }
         }
-        schedule.work(node);
+        schedule.work(upkeep);
     }
 }
 
@@ -99,11 +138,11 @@ struct Schedule {
 }
 
 impl Schedule {
-    fn new(node: &Node) -> Self {
+    fn new(upkeep: &LogMaintenance) -> Self {
         let now = Instant::now();
         Schedule {
-            retention: now + node.settings.retention_check_interval,
-            producers: now + node.settings.producer_id_expiration_check_interval,
+            retention: now + upkeep.settings.retention_check_interval,
+            producers: now + upkeep.settings.producer_id_expiration_check_interval,
             checkpoint: now + CHECKPOINT_AGE,
             sync: now,
             step: None,
@@ -129,55 +168,55 @@ impl Schedule {
         [self.step, self.retry].into_iter().flatten().fold(next, Instant::min)
     }
 
-    fn work(&mut self, node: &Node) {
+    fn work(&mut self, upkeep: &LogMaintenance) {
         let now = Instant::now();
-        if now >= self.sync && is_unsynced(&node.storage) {
-            self.sync = now + Duration::from_millis(node.config.sync_interval_ms);
-            if let Err(fatal) = node.storage.sync_written() {
-                return node.shutdown.fail(&fatal);
+        if now >= self.sync && is_unsynced(&upkeep.storage) {
+            self.sync = now + Duration::from_millis(upkeep.config.sync_interval_ms);
+            if let Err(fatal) = upkeep.storage.sync_written() {
+                return upkeep.shutdown.fail(&fatal);
             }
         }
-        self.keep_house(node, now);
-        let waiting = std::mem::take(&mut *node.wal_compactions.waiting.lock());
+        self.keep_house(upkeep, now);
+        let waiting = std::mem::take(&mut *upkeep.wal_compactions.lock());
         if !waiting.is_empty() {
-            self.compact(node, now, waiting);
+            self.compact(upkeep, now, waiting);
         }
         if now >= self.retention {
-            self.retention = now + node.settings.retention_check_interval;
+            self.retention = now + upkeep.settings.retention_check_interval;
             // Compaction waits for a rebuild too, also where no consumer starts one.
-            let partitions = node.partitions.ids().into_iter().filter_map(|id| node.partitions.partition(id));
+            let partitions = upkeep.partitions.ids().into_iter().filter_map(|id| upkeep.partitions.partition(id));
             partitions.for_each(|partition| _ = partition.rebuilds_transactions());
-            let deleted = node.retain_records(now_ms());
+            let deleted = upkeep.apply_retention(now_ms());
             if let Err(error) = deleted {
                 warn!("retention: {error}");
             }
         }
         if now >= self.producers {
-            self.producers = now + node.settings.producer_id_expiration_check_interval;
-            node.storage.expire_producers(now_ms(), node.dynamic.load().producer_id_expiration_ms);
+            self.producers = now + upkeep.settings.producer_id_expiration_check_interval;
+            upkeep.storage.expire_producers(now_ms(), upkeep.dynamic.load().producer_id_expiration_ms);
         }
-        node.metadata.snapshot_if_due(&node.metrics.snapshots);
-        node.commit.announce_room();
+        upkeep.metadata.snapshot_if_due(&upkeep.metrics.snapshots);
+        upkeep.commit.announce_room();
     }
 
     /// Moves what is new to segments and takes checkpoints: at once where somebody waits, and else in steps that the disk
     /// hardly notices.
-    fn keep_house(&mut self, node: &Node, now: Instant) {
-        self.tell_leaving(node.storage.leaving_logs());
-        node.storage.prepare_memory();
+    fn keep_house(&mut self, upkeep: &LogMaintenance, now: Instant) {
+        self.tell_leaving(upkeep.storage.leaving_logs());
+        upkeep.storage.prepare_memory();
         if self.retry.is_some_and(|retry| now < retry) {
             return;
         }
-        let pressure = node.storage.pressure();
-        let room_wanted = node.upkeep.take_room_wanted();
+        let pressure = upkeep.storage.pressure();
+        let room_wanted = upkeep.maintenance.take_room_wanted();
         let is_old = now >= self.checkpoint;
         if pressure.urgent || room_wanted || self.retry.is_some() {
             // What little there is may be in the way of a very large request.
-            self.store(node, now, is_old || room_wanted && !pressure.urgent);
+            self.store(upkeep, now, is_old || room_wanted && !pressure.urgent);
         } else if pressure.due || is_old || self.step.is_some() {
-            self.step(node, now, is_old);
+            self.step(upkeep, now, is_old);
         }
-        node.upkeep.set_stepping(self.step.is_some());
+        upkeep.maintenance.set_stepping(self.step.is_some());
     }
 
     fn tell_leaving(&mut self, partitions: usize) {
@@ -190,25 +229,25 @@ impl Schedule {
         }
     }
 
-    fn step(&mut self, node: &Node, now: Instant, is_old: bool) {
+    fn step(&mut self, upkeep: &LogMaintenance, now: Instant, is_old: bool) {
         if self.step.is_some_and(|step| now < step) {
             return;
         }
-        let checkpoint = is_old || node.storage.wants_checkpoint();
-        match node.storage.ease(now_ms(), checkpoint) {
+        let checkpoint = is_old || upkeep.storage.wants_checkpoint();
+        match upkeep.storage.ease(now_ms(), checkpoint) {
             Ok(true) => self.step = Some(Instant::now() + STEP_PAUSE),
-            Ok(false) if checkpoint => self.store(node, now, is_old),
+            Ok(false) if checkpoint => self.store(upkeep, now, is_old),
             Ok(false) => self.step = None,
-            Err(error) => self.failed(node, now, &error),
+            Err(error) => self.failed(upkeep, now, &error),
         }
     }
 
-    fn compact(&mut self, node: &Node, now: Instant, waiting: Vec<oneshot::Sender<Compacted>>) {
-        let done = compact::compact(node);
+    fn compact(&mut self, upkeep: &LogMaintenance, now: Instant, waiting: Vec<oneshot::Sender<Compacted>>) {
+        let done = compact::compact(&upkeep.storage, &upkeep.config);
         match &done {
             Ok(_) => self.checkpoint = now + CHECKPOINT_AGE,
             Err(UpkeepError::Full | UpkeepError::NoDescriptor) => {}
-            Err(UpkeepError::Fatal(fatal)) => node.shutdown.fail(fatal),
+            Err(UpkeepError::Fatal(fatal)) => upkeep.shutdown.fail(fatal),
         }
         for tell in waiting {
             // Who has hung up does not want to know.
@@ -216,9 +255,9 @@ impl Schedule {
         }
     }
 
-    fn store(&mut self, node: &Node, now: Instant, force: bool) {
+    fn store(&mut self, upkeep: &LogMaintenance, now: Instant, force: bool) {
         self.step = None;
-        match node.storage.upkeep(now_ms(), force) {
+        match upkeep.storage.upkeep(now_ms(), force) {
             Ok(()) => {
                 match self.retry.take() {
                     Some(_) if std::mem::take(&mut self.lacks_descriptors) => info!("records are written to segments again"),
@@ -229,17 +268,17 @@ impl Schedule {
                     self.checkpoint = now + CHECKPOINT_AGE;
                 }
             }
-            Err(error) => self.failed(node, now, &error),
+            Err(error) => self.failed(upkeep, now, &error),
         }
     }
 
-    fn failed(&mut self, node: &Node, now: Instant, error: &UpkeepError) {
+    fn failed(&mut self, upkeep: &LogMaintenance, now: Instant, error: &UpkeepError) {
         self.step = None;
         match error {
             UpkeepError::Full => {
                 // Once for as long as it lasts, not at every look.
                 if self.retry.replace(now + RETRY_PAUSE).is_none() {
-                    warn!("{}: produce requests are rejected until there is more free space", reason(node));
+                    warn!("{}: produce requests are rejected until there is more free space", reason(upkeep));
                 }
             }
             UpkeepError::NoDescriptor => {
@@ -251,14 +290,14 @@ impl Schedule {
                     );
                 }
             }
-            UpkeepError::Fatal(fatal) => node.shutdown.fail(fatal),
+            UpkeepError::Fatal(fatal) => upkeep.shutdown.fail(fatal),
         }
     }
 }
 
 /// Why records are not taken: a disk of which much is free may have less than is to be kept.
-fn reason(node: &Node) -> String {
-    match chronik_runtime::commit::disk_shortage(&node.storage, node.config.disk_reserve_bytes) {
+fn reason(upkeep: &LogMaintenance) -> String {
+    match chronik_runtime::commit::disk_shortage(&upkeep.storage, upkeep.config.disk_reserve_bytes) {
         Some(Shortage { free_bytes, reserve_bytes }) if free_bytes < reserve_bytes => format!(
             "the disk of the data directory has {} MiB of free space, less than `disk_reserve` ({} MiB)",
             free_bytes >> 20,

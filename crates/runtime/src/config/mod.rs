@@ -220,6 +220,14 @@ pub struct HostPort {
     pub port: u16,
 }
 
+impl std::fmt::Display for HostPort {
+    /// Writes `host:port`, with an IPv6 address in brackets.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let HostPort { host, port } = self;
+        if host.contains(':') { write!(f, "[{host}]:{port}") } else { write!(f, "{host}:{port}") }
+    }
+}
+
 /// The name under which DNS knows the nodes of a cluster, and who is asked for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dns {

@@ -131,7 +131,7 @@ struct Elsewhere {
 
 impl Elsewhere {
     fn of(node: &Node, version: i16, rack: &StrBytes) -> Option<Self> {
-        if version < sessions::FOLLOWERS_VERSION || rack.is_empty() || !node.replication.followers_are_read {
+        if version < sessions::FOLLOWERS_VERSION || rack.is_empty() || !node.replication.allows_fetch_from_followers() {
             return None;
         }
         let image = node.metadata.image();

@@ -19,7 +19,6 @@ use tokio::sync::mpsc;
 use super::Reactor;
 use crate::node::Node;
 use crate::replica::partition::Partition;
-use crate::replica::upkeep;
 use crate::start;
 
 /// Far longer than a commit takes, however busy the machine is.
@@ -156,7 +155,7 @@ fn hand_over_large_batches(with_references: bool) {
     const ROUNDS: usize = 40;
     let data_dir = tempfile::tempdir().unwrap();
     let node = bring_up(&data_dir, REACTORS);
-    let (upkeep, writers) = (upkeep::spawn(&node).unwrap(), node.commit.spawn_writers().unwrap());
+    let (upkeep, writers) = (node.log_maintenance.spawn().unwrap(), node.commit.spawn_writers().unwrap());
     let partitions: Vec<_> = on_reactor(&node, 0, async |reactor| {
         let mut partitions = Vec::new();
         for (name, sync) in [("a", "commit"), ("b", "commit"), ("c", "interval")] {
@@ -248,7 +247,7 @@ fn a_retry_is_answered_though_large_groups_keep_coming() {
 fn what_was_only_written_is_synced_within_the_interval() {
     let data_dir = tempfile::tempdir().unwrap();
     let node = bring_up(&data_dir, 1);
-    let upkeep = upkeep::spawn(&node).unwrap();
+    let upkeep = node.log_maintenance.spawn().unwrap();
     on_reactor(&node, 0, async |reactor| {
         let partition = create(reactor, "t", "interval").await;
         for sequence in 0..20 {
@@ -286,7 +285,7 @@ fn what_recovery_kept_may_be_deleted_by_age() {
 fn a_very_large_request_gets_its_room_at_once() {
     let data_dir = tempfile::tempdir().unwrap();
     let node = bring_up(&data_dir, 1);
-    let upkeep = upkeep::spawn(&node).unwrap();
+    let upkeep = node.log_maintenance.spawn().unwrap();
     on_reactor(&node, 0, async |reactor| {
         let partition = create(reactor, "t", "commit").await;
         let position = append(&partition, 0);

@@ -7,28 +7,42 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use chronik_runtime::config::HostPort;
-use chronik_security::nodes::NodeStream;
+use chronik_security::nodes::{NodeStream, Transport};
 use chronik_state::ids::BrokerId;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Call, HANDSHAKE_MAX, Hub, Parted, RESPONSE_BYTES_MAX, decode, exchange, guide, open};
+use super::{Call, HANDSHAKE_MAX, Hub, Parted, RESPONSE_BYTES_MAX, Replication, decode, exchange, guide, open};
 use crate::controller::messages::Origin;
-use crate::node::Node;
 
-/// Sends a request of this node over a new connection. The response has its length, the request does not.
-pub(crate) async fn ask_at(node: &Node, to: BrokerId, address: &HostPort, frame: Bytes) -> io::Result<Bytes> {
-    let asking = async {
-        let mut stream = open(node, to, address, false).await?;
-        guide::say(&mut stream, &Call { id: 0, frame, origin: Some(Origin::of_node()) }).await?;
-        loop {
-            if let Some(call) = decode(&guide::hear(&mut stream, RESPONSE_BYTES_MAX, HANDSHAKE_MAX).await?)? {
-                return Ok::<_, Parted>(call.frame);
+impl Replication {
+    /// Returns the connection of the configured leader that this node follows. A leader before version 0.7 opens none.
+    pub(crate) fn leader_link(&self) -> Option<Arc<LeaderLink>> {
+        let (leader, _) = self.configured_leader()?;
+        self.leader_links.lock().iter().rfind(|link| link.leader == leader).cloned()
+    }
+
+    /// Sends a request of this node over a new connection. The response has its length, the request does not.
+    pub(crate) async fn request_at(
+        &self,
+        transport: &Arc<Transport>,
+        from: BrokerId,
+        to: BrokerId,
+        address: &HostPort,
+        frame: Bytes,
+    ) -> io::Result<Bytes> {
+        let asking = async {
+            let mut stream = open(self, transport, from, to, address, false).await?;
+            guide::say(&mut stream, &Call { id: 0, frame, origin: Some(Origin::of_node()) }).await?;
+            loop {
+                if let Some(call) = decode(&guide::hear(&mut stream, RESPONSE_BYTES_MAX, HANDSHAKE_MAX).await?)? {
+                    return Ok::<_, Parted>(call.frame);
+                }
             }
-        }
-    };
-    asking.await.map_err(io::Error::other)
+        };
+        asking.await.map_err(io::Error::other)
+    }
 }
 
 /// The connection on which a configured leader serves the requests of this follower.
@@ -40,13 +54,7 @@ pub(crate) struct LeaderLink {
 }
 
 impl LeaderLink {
-    /// Returns the connection of the leader that this node follows. A leader before version 0.7 opens none.
-    pub(crate) fn of(node: &Node) -> Option<Arc<LeaderLink>> {
-        let shared = &node.replication.shared;
-        let (leader, _) = shared.guided_by()?;
-        shared.leader_links.lock().iter().rfind(|link| link.leader == leader).cloned()
-    }
-
+    /// Returns the id of the leader.
     pub(crate) fn leader(&self) -> BrokerId {
         self.leader
     }
@@ -81,12 +89,12 @@ impl Drop for Cancel<'_> {
 
 /// Offers the connection of a leader to all threads, until it ends.
 pub(super) async fn keep_link(hub: &Hub, stream: NodeStream, leader: BrokerId) -> Result<Infallible, Parted> {
-    if !hub.node.config.follows() {
+    if !hub.config.follows() {
         return Err(Parted::OutOfPlace);
     }
     let (outgoing, calls) = mpsc::unbounded_channel();
     let link = Arc::new(LeaderLink { leader, outgoing, waiting: Mutex::default(), next_id: AtomicU64::new(0) });
-    let links = &hub.node.replication.shared.leader_links;
+    let links = &hub.replication.leader_links;
     links.lock().push(Arc::clone(&link));
     let on_response = |call: Call| {
         if let Some(respond) = link.waiting.lock().remove(&call.id) {

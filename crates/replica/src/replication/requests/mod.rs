@@ -15,24 +15,26 @@ mod serve;
 
 use std::convert::Infallible;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_runtime::config::HostPort;
-use chronik_security::nodes::NodeStream;
+use chronik_security::nodes::{NodeStream, Transport};
 use chronik_state::ids::BrokerId;
 use prost::Message as _;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 use tracing::debug;
 
+use super::Replication;
 use super::connect::HANDSHAKE_MAX;
 use super::frame::Message;
 use super::guide::{self, Parted};
 use super::thread::{Hub, Times};
 use crate::controller::messages::Origin;
-use crate::node::Node;
-pub(crate) use ask::{LeaderLink, ask_at};
+pub(crate) use ask::LeaderLink;
 pub(super) use serve::Offer;
+pub(crate) use serve::{CreateRequestHandler, PendingResponse, RequestHandler};
 
 /// A fetch returns its first batch whole, however large it is.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
@@ -71,11 +73,18 @@ pub(super) async fn accept(hub: &Rc<Hub>, stream: NodeStream, opening: &Opening)
     debug!(node = opening.from, "a connection for requests ended: {ended}");
 }
 
-async fn open(node: &Node, to: BrokerId, address: &HostPort, serves: bool) -> Result<NodeStream, Parted> {
-    let connecting = timeout(HANDSHAKE_MAX, node.transport.connect(&address.host, address.port));
+async fn open(
+    replication: &Replication,
+    transport: &Arc<Transport>,
+    from: BrokerId,
+    to: BrokerId,
+    address: &HostPort,
+    serves: bool,
+) -> Result<NodeStream, Parted> {
+    let connecting = timeout(HANDSHAKE_MAX, transport.connect(&address.host, address.port));
     let mut stream = connecting.await.map_err(|_| Parted::Slow(HANDSHAKE_MAX))??;
-    let cluster_id = node.replication.shared.peers.lock().cluster_id.clone();
-    let opening = Opening { cluster_id, from: node.config.node_id, to, serves };
+    let cluster_id = replication.peers.lock().cluster_id.clone();
+    let opening = Opening { cluster_id, from, to, serves };
     guide::say_bytes(&mut stream, &Message::Requests(&opening.encode_to_vec())).await?;
     Ok(stream)
 }

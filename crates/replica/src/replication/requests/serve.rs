@@ -9,21 +9,37 @@ use chronik_runtime::config::HostPort;
 use chronik_runtime::task::spawn_local;
 use chronik_security::nodes::NodeStream;
 use chronik_state::ids::BrokerId;
-use chronik_wire::ApiKey;
+use futures_util::future::LocalBoxFuture;
 use rustc_hash::FxHashMap;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tracing::debug;
 
-use super::{Call, Hub, Parted, exchange, open};
-use crate::kafka::dispatch::{self, Caller, Connection, Gone, Reply, of_groups};
-use crate::kafka::net::output::Run;
+use super::{Call, Hub, Origin, Parted, exchange, open};
+use crate::replica::partition::appender::Appender;
 use crate::replica::replication::connect::Pause;
 
 /// Unanswered calls of a follower. Each of its clients has at most one.
 const CALLS_MAX: usize = 1 << 16;
 /// Room for the origin beside a request.
 const ORIGIN_BYTES_MAX: usize = 64 << 10;
+
+/// Serves the Kafka requests that other nodes send to the port for records. It lives on the replication thread.
+pub(crate) trait RequestHandler {
+    /// Prepares the response to `frame`, a request without its length. Nothing happens before the response is polled.
+    fn handle(&self, origin: &Origin, frame: Bytes) -> PendingResponse;
+}
+
+/// Creates the [`RequestHandler`] on the replication thread, with the reactor of that thread.
+pub(crate) type CreateRequestHandler = Box<dyn FnOnce(&Rc<Appender>) -> Box<dyn RequestHandler> + Send>;
+
+/// The response to a request of another node.
+pub(crate) struct PendingResponse {
+    /// Yields the response with its length; `None` if the request is malformed, or not served on this port.
+    pub(crate) response: LocalBoxFuture<'static, Option<Bytes>>,
+    /// Tells the handler that the client has gone. `response` still runs to its end.
+    pub(crate) cancel: Box<dyn Fn()>,
+}
 
 /// The task in which a configured leader serves one follower. It ends when this is dropped.
 pub(in crate::replica::replication) struct Offer(JoinHandle<()>);
@@ -34,7 +50,14 @@ impl Offer {
         Offer(spawn_local(async move {
             let mut pause = Pause::new();
             loop {
-                let Err(ended) = async { serve(&hub, open(&hub.node, follower, &address, true).await?).await }.await;
+                let Err(ended) = async {
+                    serve(
+                        &hub,
+                        open(&hub.replication, &hub.transport, hub.config.node_id, follower, &address, true).await?,
+                    )
+                    .await
+                }
+                .await;
                 debug!(node = follower, "the connection for the requests of a follower ended: {ended}");
                 tokio::time::sleep(pause.next()).await;
             }
@@ -50,17 +73,17 @@ impl Drop for Offer {
 
 /// The calls whose responses are not written yet. Their tasks are never aborted, because one may be changing metadata.
 #[derive(Default)]
-struct Running(Rc<RefCell<FxHashMap<u64, Rc<Gone>>>>);
+struct Running(Rc<RefCell<FxHashMap<u64, Box<dyn Fn()>>>>);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        self.0.borrow().values().for_each(|gone| gone.set());
+        self.0.borrow().values().for_each(|cancel| cancel());
     }
 }
 
 /// Keeps a call in [`Running`].
 struct Entry {
-    running: Rc<RefCell<FxHashMap<u64, Rc<Gone>>>>,
+    running: Rc<RefCell<FxHashMap<u64, Box<dyn Fn()>>>>,
     id: u64,
 }
 
@@ -73,55 +96,25 @@ impl Drop for Entry {
 /// Serves the calls of one connection, each in its own task: a JoinGroup waits for those of other members.
 pub(super) async fn serve(hub: &Rc<Hub>, stream: NodeStream) -> Result<Infallible, Parted> {
     let ((responses, outgoing), running) = (mpsc::unbounded_channel(), Running::default());
-    let is_leader = !hub.node.config.followers().is_empty();
-    let (calls_max, request_bytes_max) =
-        if is_leader { (CALLS_MAX, hub.node.settings.request_bytes_max) } else { (1, 0) };
-    let on_call = |Call { id, frame, origin }| {
+    let is_leader = !hub.config.followers().is_empty();
+    let (calls_max, request_bytes_max) = if is_leader { (CALLS_MAX, hub.settings.request_bytes_max) } else { (1, 0) };
+    let on_call = |Call { id, frame, origin }: Call| {
         let mut calls = running.0.borrow_mut();
         if frame.is_empty() {
-            calls.get(&id).into_iter().for_each(|gone| gone.set());
+            calls.get(&id).into_iter().for_each(|cancel| cancel());
             return Ok(());
         }
-        let connection = crate::kafka::dispatch::origin::connection_of(&origin.unwrap_or_default());
-        if calls.len() >= calls_max || calls.insert(id, connection.gone()).is_some() {
+        let PendingResponse { response, cancel } = hub.requests.handle(&origin.unwrap_or_default(), frame);
+        if calls.len() >= calls_max || calls.insert(id, cancel).is_some() {
             return Err(Parted::OutOfPlace);
         }
-        let (hub, responses, entry) = (Rc::clone(hub), responses.clone(), Entry { running: Rc::clone(&running.0), id });
+        let (responses, entry) = (responses.clone(), Entry { running: Rc::clone(&running.0), id });
         drop(calls);
         spawn_local(async move {
-            let frame = respond(&hub, connection, frame, is_leader).await.unwrap_or_default();
+            let frame = response.await.unwrap_or_default();
             let _ = responses.send((Call { id, frame, origin: None }, entry));
         });
         Ok(())
     };
     exchange(stream, hub.times, request_bytes_max + ORIGIN_BYTES_MAX, outgoing, on_call).await
-}
-
-async fn respond(hub: &Hub, mut connection: Connection, frame: Bytes, is_leader: bool) -> Option<Bytes> {
-    let api = chronik_wire::Request::split(&frame).ok()?.0.api_key;
-    let is_served = match connection.caller {
-        Caller::Node => api == ApiKey::Fetch,
-        Caller::Client(_) => is_leader && of_groups::is_for_coordinator(api),
-    };
-    if !is_served {
-        return None;
-    }
-    match dispatch::serve_here(&hub.reactor, &mut connection, frame).await.ok()? {
-        Reply::Bytes(frame) => Some(frame),
-        Reply::Runs(runs) => joined(&runs),
-    }
-}
-
-fn joined(runs: &[Run]) -> Option<Bytes> {
-    let mut frame = Vec::new();
-    for run in runs {
-        if let Run::File(range) = run {
-            let start = frame.len();
-            frame.resize(start + range.length, 0);
-            range.read_into(&mut frame[start..]).ok()?;
-        } else {
-            frame.extend_from_slice(run.memory()?);
-        }
-    }
-    Some(frame.into())
 }

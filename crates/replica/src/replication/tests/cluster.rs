@@ -31,7 +31,6 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use super::proxy::Proxy;
 use crate::node::Node;
 use crate::replica::partition::Partition;
-use crate::replica::{repair, replication, upkeep};
 use crate::start;
 
 /// Far longer than anything takes, however busy the machine is.
@@ -378,14 +377,14 @@ impl Running {
         };
         let (node, mut listeners, ready) = start::bring_up_told(config, &cluster).unwrap();
         let (mut threads, dealt) = start::spawn_reactors(&node).unwrap();
-        threads.push(upkeep::spawn(&node).unwrap());
-        threads.extend(replication::spawn(&node).unwrap());
-        threads.push(repair::spawn(&node).unwrap());
+        threads.push(node.log_maintenance.spawn().unwrap());
+        threads.extend(start::spawn_replication(&node).unwrap());
+        threads.push(start::spawn_repair(&node).unwrap());
         let (serving, listener) = (Arc::clone(&node), listeners.remove(0));
         threads.push(std::thread::spawn(move || {
             chronik_runtime::thread::event_loop().unwrap().block_on(Arc::clone(&serving.socket_server).accept(listener, dealt))
         }));
-        let proposals = node.replication.proposals().unwrap();
+        let proposals = node.replication.take_proposals().unwrap();
         Running { node, threads, proposals, kafka: ready.listening[0] }
     }
 }

@@ -16,7 +16,6 @@ use chronik_log::disk::OpenMode;
 use chronik_runtime::clock::now_ms;
 use chronik_wire::ErrorCode;
 
-use super::Peers;
 use crate::controller::control::look_for_what_was_missed;
 use cluster::{ALL, Cluster, LAG_MAX, ONE, Produce};
 
@@ -112,8 +111,7 @@ fn a_node_that_does_not_know_where_another_is_looks_again() {
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
     assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
     let node = Arc::clone(cluster.node(1));
-    *node.replication.shared.peers.lock() = Peers::default();
-    node.replication.shared.wake.notify_one();
+    node.replication.forget_peers();
     let impatient = Produce { timeout_ms: 200, ..ALL };
     // It may have been sent before the connection was closed.
     cluster.wait("nobody is fed any more", |cluster| {

@@ -1,58 +1,20 @@
-//! Putting the write-ahead log away now, of a node that runs and of one that does not (`chronik-server compact`).
+//! The commands that work on a data directory: `chronik-server compact` and `chronik-server repair`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use chronik_log::disk::RealDisk;
-use chronik_log::{Identity, Recovered, Storage, StorageError, StorageOptions, UpkeepError, wal_file_bytes};
+use chronik_log::{Identity, Recovered, Storage, StorageError, StorageOptions, wal_file_bytes};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::settings::Settings;
 use thiserror::Error;
 
 use crate::local;
-use crate::node::Node;
+use crate::replica::repair::offline::{Damage, find_damage};
+use crate::replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use crate::start::{self, StartError};
-
-/// What came of it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Compaction {
-    /// Whose log it is.
-    pub node_id: i32,
-    /// What the write-ahead log took before.
-    pub before: WalUse,
-    /// And after.
-    pub after: WalUse,
-    /// `None` for a stopped node, and for a cluster whose `chronik.version` is below 4.
-    pub topics: Option<TopicsCompacted>,
-    /// How long it took.
-    pub duration: Duration,
-}
-
-/// The replicas of compacted topics on a node, after their compaction.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TopicsCompacted {
-    /// Their number.
-    pub partitions: u64,
-    /// How many of them could not be compacted.
-    pub failed_partitions: u64,
-    /// The bytes that were removed.
-    pub removed_bytes: u64,
-    /// Their size now.
-    pub bytes: u64,
-    /// The part of it that is too new, or belongs to an open transaction.
-    pub dirty_bytes: u64,
-}
-
-/// What a write-ahead log takes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct WalUse {
-    /// Bytes of its files, those that wait for their turn among them.
-    pub file_bytes: u64,
-    /// Bytes that a start would have to replay.
-    pub replay_bytes: u64,
-}
 
 /// Why nothing came of it.
 #[derive(Debug, Error)]
@@ -105,8 +67,20 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     Ok(Compaction { node_id: identity.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
+/// Reads all records of a stopped node. With `discards`, empty batches take the place of the damaged ones.
+///
+/// # Errors
+/// [`CompactError`]; all intact records are there in any case.
+pub fn repair_stopped(config: &Config, discards: bool) -> Result<Vec<Damage>, CompactError> {
+    let (storage, _) = open_stopped(config)?;
+    let found =
+        find_damage(&storage, &config.data_dir, discards).map_err(|error| CompactError::Failed(error.to_string()))?;
+    storage.close(now_ms()).map_err(|error| CompactError::Failed(error.to_string()))?;
+    Ok(found)
+}
+
 /// Opens the storage of a node that does not run.
-pub(crate) fn open_stopped(config: &Config) -> Result<(Arc<Storage>, Recovered), CompactError> {
+fn open_stopped(config: &Config) -> Result<(Arc<Storage>, Recovered), CompactError> {
     Settings::parse(&config.kafka).map_err(StartError::Settings)?;
     let found = Identity::read_any(&RealDisk, &config.data_dir).map_err(StartError::Identity)?;
     found.ok_or_else(|| CompactError::NotFound(config.data_dir.clone()))?;
@@ -115,19 +89,4 @@ pub(crate) fn open_stopped(config: &Config) -> Result<(Arc<Storage>, Recovered),
         Err(StorageError::Locked { .. }) => Err(CompactError::InUse(config.data_dir.clone())),
         opened => Ok(opened.map_err(StartError::Storage)?),
     }
-}
-
-/// The same of this node, by its upkeep thread.
-pub(crate) fn compact(node: &Node) -> Result<Compaction, UpkeepError> {
-    let began = Instant::now();
-    let before = wal_use(&node.storage, &node.config.data_dir);
-    node.storage.compact(now_ms())?;
-    let after = wal_use(&node.storage, &node.config.data_dir);
-    Ok(Compaction { node_id: node.config.node_id, before, after, topics: None, duration: began.elapsed() })
-}
-
-fn wal_use(storage: &Storage, data_dir: &Path) -> WalUse {
-    // Numbers to be told: a disk that does not tell them says so where it matters.
-    let file_bytes = wal_file_bytes(storage.disk(), data_dir).unwrap_or(0);
-    WalUse { file_bytes, replay_bytes: storage.replay_bytes() }
 }

@@ -9,7 +9,7 @@ use chronik_state::ids::Offset;
 use chronik_state::partition::producers::AbortedTransaction;
 use chronik_state::tier::cache::{Need, Served};
 
-use super::load::{Item, Loaded};
+use super::cache::{Item, Loaded};
 use super::{Tiered, Unavailable};
 
 /// Limits the part of the cache that one response holds for a partition.

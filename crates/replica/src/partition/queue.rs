@@ -1,0 +1,51 @@
+//! The work that partitions with several replicas hand to the replication thread and to the metadata leader.
+
+use std::sync::Arc;
+
+use chronik_runtime::metrics::Histogram;
+use chronik_state::ids::LogId;
+use chronik_state::partition::leader::Proposal;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+
+use super::Partition;
+
+/// The changes of in-sync sets that the leaders on this node propose.
+pub(crate) type Proposals = UnboundedReceiver<(LogId, Proposal)>;
+
+/// The partitions that have something to send to other replicas, and their proposals. Any thread adds to it.
+pub(crate) struct ReplicationQueue {
+    /// `replica_lag_max_ms`
+    pub(crate) lag_max_ms: i64,
+    /// The time from an election until an in-sync follower replicates from the new leader.
+    pub(crate) discovery: Histogram,
+    /// Wakes the replication thread.
+    pub(crate) wake: Notify,
+    ready: Mutex<Vec<Arc<Partition>>>,
+    proposals: UnboundedSender<(LogId, Proposal)>,
+}
+
+impl ReplicationQueue {
+    /// Creates the queue, and the receiver of its proposals.
+    pub(crate) fn new(lag_max_ms: i64) -> (Arc<Self>, Proposals) {
+        let (proposals, receiver) = mpsc::unbounded_channel();
+        let (discovery, wake) = (Histogram::default(), Notify::new());
+        (Arc::new(ReplicationQueue { lag_max_ms, discovery, wake, ready: Mutex::default(), proposals }), receiver)
+    }
+
+    /// Removes and returns the partitions that have something to send.
+    pub(crate) fn take_ready(&self) -> Vec<Arc<Partition>> {
+        std::mem::take(&mut *self.ready.lock())
+    }
+
+    pub(super) fn note_ready(&self, partition: Arc<Partition>) {
+        self.ready.lock().push(partition);
+        self.wake.notify_one();
+    }
+
+    pub(super) fn propose(&self, id: LogId, proposal: Proposal) {
+        // The receiver is gone when the node stops.
+        let _ = self.proposals.send((id, proposal));
+    }
+}

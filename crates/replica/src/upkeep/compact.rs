@@ -1,0 +1,50 @@
+//! Empties the write-ahead log on request (`chronik-server compact`).
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use chronik_log::{Storage, UpkeepError, wal_file_bytes};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+
+use crate::replica::cleaner::TopicsCompacted;
+
+/// The result of `chronik-server compact` on one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Compaction {
+    /// Whose log it is.
+    pub node_id: i32,
+    /// What the write-ahead log took before.
+    pub before: WalUse,
+    /// And after.
+    pub after: WalUse,
+    /// `None` for a stopped node, and for a cluster whose `chronik.version` is below 4.
+    pub topics: Option<TopicsCompacted>,
+    /// How long it took.
+    pub duration: Duration,
+}
+
+/// The size of a write-ahead log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WalUse {
+    /// Bytes of its files, those that wait for their turn among them.
+    pub file_bytes: u64,
+    /// Bytes that a start would have to replay.
+    pub replay_bytes: u64,
+}
+
+/// Moves all records of a running node from its write-ahead log to segments.
+pub(super) fn compact(storage: &Storage, config: &Config) -> Result<Compaction, UpkeepError> {
+    let began = Instant::now();
+    let before = wal_use(storage, &config.data_dir);
+    storage.compact(now_ms())?;
+    let after = wal_use(storage, &config.data_dir);
+    Ok(Compaction { node_id: config.node_id, before, after, topics: None, duration: began.elapsed() })
+}
+
+/// Returns the size of the write-ahead log in `data_dir`.
+pub(crate) fn wal_use(storage: &Storage, data_dir: &Path) -> WalUse {
+    // Numbers to be told: a disk that does not tell them says so where it matters.
+    let file_bytes = wal_file_bytes(storage.disk(), data_dir).unwrap_or(0);
+    WalUse { file_bytes, replay_bytes: storage.replay_bytes() }
+}
