@@ -307,3 +307,24 @@ pub(crate) enum BadRequest {
     #[error("the response could not be encoded: {0}")]
     Encode(#[from] EncodeError),
 }
+
+#[cfg(test)]
+mod tests {
+    use chronik_log::records::{Fault, FaultKind, Faults};
+
+    use super::*;
+
+    #[test]
+    fn a_refused_batch_gets_the_code_that_kafka_gives() {
+        let records = |kind| Refused::Records { faults: Faults { count: 1, named: vec![Fault { index: 0, kind }] }, timestamps: 0..=1 };
+        for (refused, code) in [
+            (Refused::LargerThanSegment { bytes: 11, limit: 10 }, ErrorCode::RecordListTooLarge),
+            (Refused::TooLarge { bytes: 11, limit: 10 }, ErrorCode::MessageTooLarge),
+            (Refused::UnpacksTooLarge { limit: 10 }, ErrorCode::MessageTooLarge),
+            (records(FaultKind::Timestamp(2)), ErrorCode::InvalidTimestamp),
+            (records(FaultKind::WithoutKey), ErrorCode::InvalidRecord),
+        ] {
+            assert_eq!(Failure::from(refused).code, code);
+        }
+    }
+}

@@ -30,6 +30,8 @@ mod observe;
 mod start;
 #[cfg(test)]
 mod testing;
+#[cfg(test)]
+mod tests;
 mod wiring;
 
 pub use chronik_runtime::{config, settings};

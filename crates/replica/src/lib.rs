@@ -18,6 +18,8 @@ pub(crate) mod replication;
 pub(crate) mod roles;
 #[cfg(any(test, feature = "harness"))]
 pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
 pub(crate) mod tier;
 pub(crate) mod tier_cache;
 pub(crate) mod upkeep;

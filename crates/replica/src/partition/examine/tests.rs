@@ -2,10 +2,8 @@
 
 use chronik_log::records::BatchBuilder;
 use chronik_state::metadata::configs::{BrokerLayers, ConfigMap};
-use chronik_wire::ErrorCode;
 
 use super::*;
-use crate::kafka::dispatch::errors::Failure;
 
 const NOW_MS: i64 = 1_700_000_000_000;
 
@@ -111,11 +109,11 @@ fn bounds_are_the_topics() {
     assert!(matches!(take(&bytes, &small), Err(Refused::TooLarge { limit: 10, .. })));
     let short_segments = settings(&[("internal.segment.bytes", "10")]);
     let refused = take(&bytes, &short_segments).unwrap_err();
-    assert_eq!(Failure::from(refused).code, ErrorCode::RecordListTooLarge);
+    assert!(matches!(refused, Refused::LargerThanSegment { limit: 10, .. }), "{refused:?}");
     let unpacked = settings(&[("max.decompressed.message.bytes", "10")]);
     assert!(take(&bytes, &unpacked).is_ok(), "it was never compressed");
     let refused = take(&compressed(&bytes, "lz4"), &unpacked).unwrap_err();
-    assert_eq!(Failure::from(refused).code, ErrorCode::MessageTooLarge);
+    assert!(matches!(refused, Refused::UnpacksTooLarge { limit: 10 }), "{refused:?}");
 }
 
 #[test]
@@ -130,7 +128,7 @@ fn every_records_time_counts_and_is_named() {
         let refused = take(&bytes, &strict).unwrap_err();
         let Refused::Records { faults, .. } = &refused else { panic!("{refused:?}") };
         assert_eq!(faults.named.iter().map(|fault| fault.index).collect::<Vec<_>>(), [1, 3]);
-        assert_eq!(Failure::from(refused).code, ErrorCode::InvalidTimestamp);
+        assert!(is_about_time(faults));
     }
 }
 
@@ -176,7 +174,7 @@ fn the_topic_says_how_records_are_compressed() {
         }
     }
     let small = settings(&[("compression.type", "uncompressed"), ("max.message.bytes", "200")]);
-    assert_eq!(Failure::from(take(&packed, &small).unwrap_err()).code, ErrorCode::MessageTooLarge);
+    assert!(matches!(take(&packed, &small), Err(Refused::TooLarge { .. } | Refused::UnpacksTooLarge { .. })));
 }
 
 #[test]

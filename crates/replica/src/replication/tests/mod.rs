@@ -1,35 +1,20 @@
-//! Two and three nodes that replicate over real sockets, with a controller that is a function call.
+//! Two and three nodes, built from the parts of this layer alone, that replicate over real sockets, with a controller that is a function call.
 
-mod cluster;
-mod damage;
-mod leading;
 mod moving;
+mod node;
 mod peer;
-mod proxy;
-mod reading;
 
-use std::io::IoSlice;
-use std::sync::Arc;
-use std::time::Duration;
-
-use chronik_log::disk::OpenMode;
-use chronik_runtime::clock::now_ms;
-use chronik_wire::ErrorCode;
-
-use crate::controller::control::look_for_what_was_missed;
-use cluster::{ALL, Cluster, LAG_MAX, ONE, Produce};
-
-fn code(error: ErrorCode) -> i16 {
-    error.code()
-}
+use crate::replica::partition::append::Refused;
+use crate::replica::partition::lead::NotCommitted;
+use crate::replica::testing::cluster::{ALL, LAG_MAX, ONE, Produce};
+use node::{Cluster, NotWritten};
 
 #[test]
 fn what_the_leader_takes_is_on_its_follower_byte_for_byte() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
     for offset in 0..5 {
-        let answer = cluster.produce(1, log, ALL);
-        assert_eq!((answer.error_code, answer.base_offset), (0, offset));
+        assert_eq!(cluster.produce(1, log, ALL).unwrap(), offset);
         // An answer means that both have it, the follower on its disk.
         assert_eq!(cluster.ends(2, log).0, offset + 1);
         assert!(cluster.partition(1, log).high_watermark() > offset);
@@ -37,7 +22,7 @@ fn what_the_leader_takes_is_on_its_follower_byte_for_byte() {
     cluster.wait("the follower hears of the high watermark", |cluster| cluster.ends(2, log) == (5, 5));
     assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
     let led_by_the_other = cluster.create("u", &[2, 1], &[]);
-    assert_eq!(cluster.produce(2, led_by_the_other, ALL).error_code, 0);
+    cluster.produce(2, led_by_the_other, ALL).unwrap();
     cluster.wait("it goes both ways", |cluster| cluster.ends(1, led_by_the_other) == (1, 1));
 }
 
@@ -45,12 +30,12 @@ fn what_the_leader_takes_is_on_its_follower_byte_for_byte() {
 fn a_write_that_the_follower_does_not_have_is_neither_acknowledged_nor_shown() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
     cluster.proxy(2).hold_there(true);
     let answer = cluster.produce(1, log, Produce { timeout_ms: 200, ..ALL });
-    assert_eq!(answer.error_code, code(ErrorCode::RequestTimedOut));
+    assert!(matches!(answer, Err(NotWritten::NotCommitted(NotCommitted::TimedOut))), "{answer:?}");
     // acks=1 does not wait for it.
-    assert_eq!(cluster.produce(1, log, ONE).error_code, 0);
+    cluster.produce(1, log, ONE).unwrap();
     assert_eq!(cluster.ends(1, log), (3, 1));
     cluster.proxy(2).hold_there(false);
     cluster.wait("both have everything", |cluster| cluster.ends(1, log) == (3, 3) && cluster.ends(2, log) == (3, 3));
@@ -60,12 +45,12 @@ fn a_write_that_the_follower_does_not_have_is_neither_acknowledged_nor_shown() {
 fn a_follower_that_was_away_catches_up_and_is_in_sync_again() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
     cluster.kill(2);
     assert_eq!(cluster.in_sync(log), [1]);
     for _ in 0..20 {
         // More than one frame takes.
-        assert_eq!(cluster.produce(1, log, Produce { bytes: 100_000, ..ALL }).error_code, 0);
+        cluster.produce(1, log, Produce { bytes: 100_000, ..ALL }).unwrap();
     }
     cluster.start(2);
     cluster.wait("it is in sync", |cluster| cluster.in_sync(log) == [1, 2]);
@@ -73,84 +58,30 @@ fn a_follower_that_was_away_catches_up_and_is_in_sync_again() {
     assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
 }
 
-/// With two replicas and a minimum of two, who is behind for good ends all writing.
-#[test]
-fn a_follower_of_damaged_records_has_them_once_they_are_put_right() {
-    let mut cluster = Cluster::of(2);
-    let log = cluster.create("t", &[1, 2], &[]);
-    cluster.kill(2);
-    for _ in 0..5 {
-        assert_eq!(cluster.produce(1, log, ONE).error_code, 0);
-    }
-    cluster.node(1).storage.upkeep(now_ms(), true).unwrap();
-    // Nothing of it is in memory any more.
-    cluster.kill(1);
-    cluster.start(1);
-    let topics = cluster.node(1).config.data_dir.join("topics");
-    let segment = topics.join(log.topic.to_string()).join("0").join(format!("{:020}.log", 0));
-    let file = cluster.node(1).storage.shared_disk().open(&segment, OpenMode::Existing).unwrap();
-    let turn_a_bit = || {
-        let mut byte = [0];
-        assert_eq!(file.read_at(&mut byte, 70).unwrap(), 1);
-        file.write_at(&[IoSlice::new(&[byte[0] ^ 1])], 70).unwrap();
-    };
-    turn_a_bit();
-    cluster.start(2);
-    std::thread::sleep(2 * LAG_MAX);
-    cluster.answer_proposals();
-    assert_eq!(cluster.in_sync(log), [1]);
-    turn_a_bit();
-    cluster.wait("it is in sync", |cluster| cluster.in_sync(log) == [1, 2]);
-    assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
-}
-
-/// As if the event that told it had been lost.
-#[test]
-fn a_node_that_does_not_know_where_another_is_looks_again() {
-    let mut cluster = Cluster::of(2);
-    let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
-    let node = Arc::clone(cluster.node(1));
-    node.replication.forget_peers();
-    let impatient = Produce { timeout_ms: 200, ..ALL };
-    // It may have been sent before the connection was closed.
-    cluster.wait("nobody is fed any more", |cluster| {
-        cluster.produce(1, log, impatient).error_code == code(ErrorCode::RequestTimedOut)
-    });
-    chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let looking = look_for_what_was_missed(&node.metadata, Duration::from_millis(10), || {}, |image| node.replication.on_brokers(1, image));
-        assert!(tokio::time::timeout(Duration::from_millis(100), looking).await.is_err(), "it looks for as long as the node runs");
-    });
-    cluster.wait("the follower has everything", |cluster| {
-        let (end, high_watermark) = cluster.ends(1, log);
-        end == high_watermark && cluster.ends(2, log).0 == end
-    });
-}
-
 #[test]
 fn what_a_deposed_leader_did_not_replicate_is_cut_off() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
     cluster.proxy(2).hold_there(true);
     for _ in 0..3 {
-        assert_eq!(cluster.produce(1, log, ONE).error_code, 0);
+        cluster.produce(1, log, ONE).unwrap();
     }
     assert_eq!(cluster.ends(1, log), (4, 1));
     // It runs on, and another leads; then it follows that one.
     cluster.fence(1);
     cluster.proxy(2).hold_there(false);
-    assert_eq!(cluster.produce(2, log, Produce { bytes: 77, ..ALL }).error_code, 0);
+    cluster.produce(2, log, Produce { bytes: 77, ..ALL }).unwrap();
     cluster.unfence(1);
     cluster
         .wait("the deposed leader follows", |cluster| cluster.ends(1, log) == (2, 2) && cluster.in_sync(log) == [1, 2]);
     assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
     // And again, across a restart.
     cluster.proxy(1).hold_there(true);
-    assert_eq!(cluster.produce(2, log, ONE).error_code, 0);
+    cluster.produce(2, log, ONE).unwrap();
     cluster.kill(2);
     cluster.proxy(1).hold_there(false);
-    assert_eq!(cluster.produce(1, log, Produce { bytes: 55, ..ALL }).error_code, 0);
+    cluster.produce(1, log, Produce { bytes: 55, ..ALL }).unwrap();
     cluster.start(2);
     cluster.wait("it follows after its restart", |cluster| cluster.ends(2, log) == (3, 3));
     assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
@@ -161,7 +92,7 @@ fn a_connection_that_broke_is_remade() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
     for round in 1..=5 {
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
         assert_eq!(cluster.ends(2, log).0, round);
         cluster.proxy(2).cut();
     }
@@ -173,7 +104,7 @@ fn a_connection_that_broke_is_remade() {
 fn a_connection_over_which_nothing_comes_is_closed_and_remade() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
     let before = cluster.proxy(2).connections();
     // Idle, both sides speak up often enough.
     std::thread::sleep(std::time::Duration::from_millis(2500));
@@ -188,12 +119,12 @@ fn a_connection_over_which_nothing_comes_is_closed_and_remade() {
 fn a_slow_follower_is_sent_no_more_than_it_has_room_for() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
     // It takes everything, but what it says does not arrive.
     cluster.proxy(2).hold_back(true);
     let before = cluster.proxy(2).bytes_there();
     for _ in 0..12 {
-        assert_eq!(cluster.produce(1, log, Produce { bytes: 1_000_000, ..ONE }).error_code, 0);
+        cluster.produce(1, log, Produce { bytes: 1_000_000, ..ONE }).unwrap();
     }
     cluster.wait("as much is sent as may be", |cluster| cluster.proxy(2).bytes_there() - before >= 4 << 20);
     std::thread::sleep(std::time::Duration::from_millis(300));
@@ -208,12 +139,12 @@ fn a_slow_follower_is_sent_no_more_than_it_has_room_for() {
 fn a_damaged_frame_ends_its_connection_and_is_not_stored() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
     // In the header of the stream's frame, in a batch's, and among the records.
     for (round, after_bytes) in [(1, 5), (2, 80), (3, 900)] {
         let before = cluster.proxy(2).connections();
         cluster.proxy(2).damage(after_bytes);
-        assert_eq!(cluster.produce(1, log, Produce { bytes: 2000, ..ALL }).error_code, 0);
+        cluster.produce(1, log, Produce { bytes: 2000, ..ALL }).unwrap();
         assert!(cluster.proxy(2).connections() > before, "after byte {after_bytes}");
         assert_eq!(cluster.ends(2, log).0, round + 1);
     }
@@ -225,10 +156,10 @@ fn a_damaged_frame_ends_its_connection_and_is_not_stored() {
 fn a_follower_that_lacks_what_is_gone_begins_anew_where_the_leader_does() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
     cluster.kill(2);
     for _ in 0..5 {
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
     }
     cluster.partition(1, log).log.advance_log_start(4).unwrap();
     cluster.start(2);
@@ -246,15 +177,15 @@ fn a_log_is_cut_where_it_begins() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[2, 1], &[]);
     for _ in 0..3 {
-        assert_eq!(cluster.produce(2, log, ALL).error_code, 0);
+        cluster.produce(2, log, ALL).unwrap();
     }
     cluster.wait("the follower knows", |cluster| cluster.ends(1, log) == (3, 3));
     cluster.proxy(1).hold_there(true);
     cluster.partition(2, log).log.advance_log_start(3).unwrap();
-    assert_eq!(cluster.produce(2, log, ONE).error_code, 0);
+    cluster.produce(2, log, ONE).unwrap();
     cluster.fence(2);
     cluster.proxy(1).hold_there(false);
-    assert_eq!(cluster.produce(1, log, Produce { bytes: 99, ..ALL }).error_code, 0);
+    cluster.produce(1, log, Produce { bytes: 99, ..ALL }).unwrap();
     cluster.unfence(2);
     cluster.wait("both are one", |cluster| cluster.ends(2, log) == (4, 4) && cluster.in_sync(log) == [1, 2]);
     assert_eq!((cluster.partition(1, log).log.log_start_offset(), cluster.partition(2, log).log.log_start_offset()), (0, 3));
@@ -272,19 +203,19 @@ fn a_follower_whose_epoch_its_leader_has_forgotten_begins_anew() {
         cluster.wait("they know of each other", |cluster| cluster.in_sync(log) == [1, 2]);
         cluster.proxy(1).hold_there(true);
         for records in followers {
-            assert_eq!(cluster.produce(2, log, Produce { records, ..ONE }).error_code, 0);
+            cluster.produce(2, log, Produce { records, ..ONE }).unwrap();
         }
         cluster.proxy(2).hold_back(true);
         cluster.fence(2);
         cluster.proxy(1).hold_there(false);
         for records in leaders {
-            assert_eq!(cluster.produce(1, log, Produce { records, bytes: 99, ..ALL }).error_code, 0);
+            cluster.produce(1, log, Produce { records, bytes: 99, ..ALL }).unwrap();
         }
         cluster.partition(1, log).log.advance_log_start(8).unwrap();
         cluster.proxy(2).hold_back(false);
         cluster.unfence(2);
         cluster.wait("both are one", |cluster| cluster.ends(2, log) == cluster.ends(1, log) && cluster.in_sync(log) == [1, 2]);
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
         cluster.wait("both go on", |cluster| cluster.ends(2, log) == cluster.ends(1, log));
         assert_eq!(cluster.partition(2, log).log.log_start_offset(), 8);
         assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
@@ -297,13 +228,13 @@ fn a_topic_may_begin_to_wait_for_the_disk_after_it_was_idle() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2"), ("chronik.sync", "interval")]);
     for _ in 0..5 {
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
     }
     cluster.wait("the follower knows", |cluster| cluster.ends(2, log) == (5, 5));
     cluster.configure("t", "chronik.sync", "commit");
     let began = std::time::Instant::now();
-    cluster.wait("a follower that does not confirm would have been left out", |_| began.elapsed() > 3 * cluster::LAG_MAX);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.wait("a follower that does not confirm would have been left out", |_| began.elapsed() > 3 * LAG_MAX);
+    cluster.produce(1, log, ALL).unwrap();
     assert_eq!(cluster.in_sync(log), [1, 2]);
 }
 
@@ -313,12 +244,12 @@ fn a_topic_that_does_not_wait_for_the_disk_is_replicated_too() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2"), ("chronik.sync", "interval")]);
     for _ in 0..5 {
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
     }
     cluster.wait("the follower knows", |cluster| cluster.ends(2, log) == (5, 5));
     cluster.proxy(2).hold_there(true);
     let answer = cluster.produce(1, log, Produce { timeout_ms: 200, ..ALL });
-    assert_eq!(answer.error_code, code(ErrorCode::RequestTimedOut));
+    assert!(matches!(answer, Err(NotWritten::NotCommitted(NotCommitted::TimedOut))), "{answer:?}");
     cluster.proxy(2).hold_there(false);
     cluster.wait("both have everything", |cluster| cluster.ends(1, log) == (6, 6) && cluster.ends(2, log) == (6, 6));
     assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
@@ -333,7 +264,7 @@ fn three_replicas_of_many_partitions() {
         .collect();
     for (index, log) in logs.iter().enumerate() {
         for _ in 0..3 {
-            assert_eq!(cluster.produce(orders[index % 3][0], *log, ALL).error_code, 0);
+            cluster.produce(orders[index % 3][0], *log, ALL).unwrap();
         }
     }
     cluster.wait("all have all", |cluster| logs.iter().all(|log| (1..=3).all(|id| cluster.ends(id, *log) == (3, 3))));
@@ -343,9 +274,9 @@ fn three_replicas_of_many_partitions() {
         let leader = cluster.image().partition(log.topic, 0).unwrap().leader;
         // On a busy machine the other replica may be out of sync for a moment: the leader refuses the record then, as it should.
         cluster.wait("a record is taken", |cluster| {
-            let error = cluster.produce(leader, *log, ALL).error_code;
-            assert!([0, ErrorCode::NotEnoughReplicas.code()].contains(&error), "error {error}");
-            error == 0
+            let answer = cluster.produce(leader, *log, ALL);
+            assert!(matches!(answer, Ok(_) | Err(NotWritten::Refused(Refused::NotEnoughReplicas(_)))), "{answer:?}");
+            answer.is_ok()
         });
     }
     cluster.start(1);

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use chronik_state::ids::{BrokerId, LogId};
 
-use super::cluster::{ALL, Cluster, ONE, PRODUCE_VERSION, Produce, answer_of, ask};
+use super::node::Cluster;
+use crate::replica::testing::cluster::{ALL, ONE, Produce};
 
 fn is_on(cluster: &Cluster, log: LogId, replicas: &[BrokerId]) -> bool {
     let partition = cluster.image().partition(log.topic, 0).unwrap();
@@ -17,16 +18,16 @@ fn a_single_copy_moves_on() {
     let mut cluster = Cluster::of(2);
     let log = cluster.create("t", &[1], &[]);
     for _ in 0..3 {
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
     }
     cluster.reassign("t", &[1, 2]);
     cluster.wait("there are two copies", |cluster| is_on(cluster, log, &[1, 2]) && cluster.ends(2, log) == (3, 3));
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
 
     cluster.reassign("t", &[2]);
     assert!(is_on(&cluster, log, &[2]), "who is to have it has it");
     assert!(cluster.node(1).partitions.partition(log).is_none() && cluster.node(1).storage.log(log).is_none());
-    assert_eq!(cluster.produce(2, log, ALL).error_code, 0);
+    cluster.produce(2, log, ALL).unwrap();
 
     cluster.reassign("t", &[1, 2]);
     cluster.wait("there are two copies again", |cluster| is_on(cluster, log, &[1, 2]) && cluster.ends(1, log) == (5, 5));
@@ -41,17 +42,18 @@ fn nobody_sends_again_because_a_follower_goes() {
         let log = cluster.create("t", begins_on, &[("min.insync.replicas", "1")]);
         cluster.reassign("t", &[1, 2, 3]);
         cluster.wait("there are three copies", |cluster| is_on(cluster, log, &[1, 2, 3]));
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
         cluster.proxy(2).hold_back(true);
-        let address = cluster.kafka(1);
-        let parked = std::thread::spawn(move || ask(address, &ALL.request(log), PRODUCE_VERSION));
+        let producer = cluster.node(1).producer.clone();
+        let parked = std::thread::spawn(move || producer.produce(log, ALL));
         cluster.wait("the others have it", |cluster| cluster.ends(1, log).0 == 2 && cluster.ends(3, log).0 == 2);
         assert!(!parked.is_finished(), "node 2 is waited for");
         let before = cluster.partition(1, log).leader_epoch();
         cluster.reassign("t", &[1, 3]);
         assert_eq!(cluster.partition(1, log).leads_in(), Some(before + 1));
         cluster.wait("the write is answered", |_| parked.is_finished());
-        assert_eq!(answer_of(parked.join().unwrap()).error_code, 0, "the partition was on {begins_on:?} first");
+        let answer = parked.join().unwrap();
+        assert!(answer.is_ok(), "{answer:?}: the partition was on {begins_on:?} first");
         cluster.proxy(2).hold_back(false);
     }
 }
@@ -64,10 +66,10 @@ fn what_went_to_replicas_that_are_gone_takes_no_room() {
     for round in 0..17 {
         let name = format!("t{round}");
         let log = cluster.create(&name, &[1, 2], &[]);
-        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.produce(1, log, ALL).unwrap();
         cluster.proxy(2).hold_there(true);
         for _ in 0..5 {
-            assert_eq!(cluster.produce(1, log, large).error_code, 0);
+            cluster.produce(1, log, large).unwrap();
         }
         // As much as the connection takes is on its way by then.
         std::thread::sleep(Duration::from_millis(100));
@@ -75,5 +77,5 @@ fn what_went_to_replicas_that_are_gone_takes_no_room() {
         cluster.proxy(2).hold_there(false);
     }
     let log = cluster.create("last", &[1, 2], &[("min.insync.replicas", "2")]);
-    assert_eq!(cluster.produce(1, log, Produce { timeout_ms: 5000, ..ALL }).error_code, 0);
+    cluster.produce(1, log, Produce { timeout_ms: 5000, ..ALL }).unwrap();
 }

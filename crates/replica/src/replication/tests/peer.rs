@@ -1,21 +1,21 @@
 //! Other ends than a node of this cluster: strangers, and a leader that does not keep the protocol.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
-use chronik_client::Connection;
 use chronik_log::batch::batches;
 use chronik_log::records::BatchBuilder;
 use chronik_state::ids::LogId;
 use chronik_state::partition::stream::{Ack, Frame, Replicate, SessionId, Verdict};
 
-use super::cluster::{ALL, CLUSTER_ID, Cluster, ONE, PATIENCE, PRODUCE_VERSION};
+use super::node::{Cluster, Producer};
 use crate::replica::partition::bounds;
 use crate::replica::replication::frame::{self, HEADER_BYTES, Hello, Message, Speaker};
+use crate::replica::testing::cluster::{ALL, CLUSTER_ID, ONE};
 
 /// A connection to a node, by hand.
 struct Peer {
@@ -97,7 +97,7 @@ fn strangers_are_not_let_in() {
     assert!(peer.hear().is_none());
     // Nobody was harmed.
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
-    assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+    cluster.produce(1, log, ALL).unwrap();
 }
 
 /// A node that follows, and a leader that this test plays.
@@ -111,7 +111,7 @@ struct Led {
 fn led() -> Led {
     let mut cluster = Cluster::of(2);
     let before = cluster.create("before", &[1, 2], &[("min.insync.replicas", "2")]);
-    assert_eq!(cluster.produce(1, before, ALL).error_code, 0, "the leader's own connection is there");
+    cluster.produce(1, before, ALL).expect("the leader's own connection is there");
     // Its process is gone, unnoticed.
     cluster.stop(1);
     let log = cluster.create("t", &[1, 2], &[]);
@@ -207,12 +207,12 @@ fn a_follower_that_is_told_to_wait_asks_again_by_itself() {
 fn a_busy_node_asks_again_too() {
     let mut led = led();
     let busy = led.cluster.create("busy", &[2, 1], &[]);
-    let address = led.cluster.kafka(2);
+    let producer = led.cluster.node(2).producer.clone();
     let writes = Arc::new(Writes::default());
     let shared = Arc::clone(&writes);
-    let writer = std::thread::spawn(move || write_on(address, busy, &shared));
+    let writer = std::thread::spawn(move || write_on(&producer, busy, &shared));
     led.leader.say(&Message::Over(led.log, led.session));
-    while writes.count.load(Ordering::SeqCst) < 200 {
+    while writes.count.load(Ordering::SeqCst) < 200 && !writer.is_finished() {
         let (_, asked) = led.leader.hears_replicate();
         led.leader.say(&Message::Answer(led.log, asked.answer(Verdict::UnknownEpoch)));
     }
@@ -227,14 +227,11 @@ struct Writes {
 }
 
 /// Writes one record after the other.
-fn write_on(address: SocketAddr, log: LogId, writes: &Writes) {
-    chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let mut connection = Connection::connect(address, PATIENCE).await.unwrap();
-        while !writes.ends.load(Ordering::SeqCst) {
-            connection.send(&ONE.request(log), PRODUCE_VERSION).await.unwrap();
-            writes.count.fetch_add(1, Ordering::SeqCst);
-        }
-    });
+fn write_on(producer: &Producer, log: LogId, writes: &Writes) {
+    while !writes.ends.load(Ordering::SeqCst) {
+        producer.produce(log, ONE).unwrap();
+        writes.count.fetch_add(1, Ordering::SeqCst);
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_wire::ErrorCode;
 
-use super::cluster::{ALL, Cluster};
+use super::cluster::{ALL, Clients, Cluster, LAG_MAX, ONE};
 use super::code;
 use super::reading::{fetch, only};
 
@@ -106,4 +106,35 @@ fn what_no_replica_has_is_told_to_readers_and_the_rest_is_served() {
         cluster.node(1).storage.damaged_segments().iter().any(|segment| segment.is_lost)
     });
     assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+}
+
+/// With two replicas and a minimum of two, who is behind for good ends all writing.
+#[test]
+fn a_follower_of_damaged_records_has_them_once_they_are_put_right() {
+    let mut cluster = Cluster::of(2);
+    let log = cluster.create("t", &[1, 2], &[]);
+    cluster.kill(2);
+    for _ in 0..5 {
+        assert_eq!(cluster.produce(1, log, ONE).error_code, 0);
+    }
+    cluster.node(1).storage.upkeep(now_ms(), true).unwrap();
+    // Nothing of it is in memory any more.
+    cluster.kill(1);
+    cluster.start(1);
+    let topics = cluster.node(1).config.data_dir.join("topics");
+    let segment = topics.join(log.topic.to_string()).join("0").join(format!("{:020}.log", 0));
+    let file = cluster.node(1).storage.shared_disk().open(&segment, OpenMode::Existing).unwrap();
+    let turn_a_bit = || {
+        let mut byte = [0];
+        assert_eq!(file.read_at(&mut byte, 70).unwrap(), 1);
+        file.write_at(&[IoSlice::new(&[byte[0] ^ 1])], 70).unwrap();
+    };
+    turn_a_bit();
+    cluster.start(2);
+    std::thread::sleep(2 * LAG_MAX);
+    cluster.answer_proposals();
+    assert_eq!(cluster.in_sync(log), [1]);
+    turn_a_bit();
+    cluster.wait("it is in sync", |cluster| cluster.in_sync(log) == [1, 2]);
+    assert!(cluster.bytes(1, log) == cluster.bytes(2, log));
 }

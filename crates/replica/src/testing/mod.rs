@@ -1,5 +1,8 @@
 //! Builds the parts of this layer for a single node, on the layers below, for its own tests and those above it.
 
+pub(crate) mod cluster;
+pub(crate) mod proxy;
+
 use std::ops::Deref;
 use std::path::Path;
 use std::rc::Rc;

@@ -8,7 +8,7 @@ use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOff
 use chronik_wire::messages::{DescribeProducersRequest, FetchRequest, FetchResponse, ListOffsetsRequest};
 use chronik_wire::{ErrorCode, Uuid, message};
 
-use super::cluster::{ALL, Cluster, ONE, Produce};
+use super::cluster::{ALL, Clients, Cluster, ONE, Produce};
 use super::code;
 
 pub(super) fn fetch(cluster: &Cluster, id: i32, log: LogId, offset: i64, rack: &str) -> FetchResponse {

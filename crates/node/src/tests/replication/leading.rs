@@ -7,7 +7,9 @@ use chronik_state::metadata::record::Record;
 use chronik_wire::ErrorCode;
 use chronik_wire::messages::ProduceResponse;
 
-use super::cluster::{ALL, Cluster, ONE, PATIENCE, PRODUCE_VERSION, Produce, answer_of, ask, send_only};
+use super::cluster::{
+    ALL, Clients, Cluster, ONE, PATIENCE, PRODUCE_VERSION, Produce, answer_of, ask, request, send_only,
+};
 use super::code;
 
 #[test]
@@ -37,7 +39,7 @@ fn who_does_not_ask_for_followers_waits_for_none() {
     assert_eq!(cluster.produce(1, log, impatient).error_code, code(ErrorCode::RequestTimedOut), "the follower is in sync, and not there");
     assert_eq!(cluster.produce(1, log, ONE).error_code, 0);
     assert_eq!(cluster.ends(1, log), (3, 1), "taken, and not committed");
-    send_only(cluster.kafka(1), &Produce { acks: 0, ..ALL }.request(log), PRODUCE_VERSION);
+    send_only(cluster.kafka(1), &request(Produce { acks: 0, ..ALL }, log), PRODUCE_VERSION);
     cluster.wait("what nobody is told of is taken, too", |cluster| cluster.ends(1, log) == (4, 1));
 }
 
@@ -61,7 +63,7 @@ fn parked(happens: impl FnOnce(&mut Cluster, LogId)) -> (Cluster, ProduceRespons
     assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
     cluster.proxy(2).hold_back(true);
     let address = cluster.kafka(1);
-    let parked = std::thread::spawn(move || ask(address, &ALL.request(log), PRODUCE_VERSION));
+    let parked = std::thread::spawn(move || ask(address, &request(ALL, log), PRODUCE_VERSION));
     cluster.wait("both have it", |cluster| cluster.ends(2, log).0 == 2);
     assert!(!parked.is_finished());
     happens(&mut cluster, log);

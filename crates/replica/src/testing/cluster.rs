@@ -8,12 +8,12 @@ use std::task::{Context, Waker};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use chronik_client::Connection;
-use chronik_log::ReadRequest;
 use chronik_log::records::BatchBuilder;
+use chronik_log::{ReadRequest, Storage};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::{ClusterConfig, Config};
 use chronik_runtime::ids::random_id;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::metadata::alter_partition::AlterPartitions;
 use chronik_state::metadata::record::{ConfigRecord, ConfigResource, ConfigResourceKind, Endpoint, Record};
@@ -21,60 +21,62 @@ use chronik_state::metadata::{
     BrokerRegistration, ClusterStart, Controller, ControllerSettings, CreatableTopic, CreateTopics, Image,
     PartitionAssignment, Reassignment, Restart,
 };
-use chronik_state::partition::leader::{AgreedPartition, Outcome, Proposal};
-use chronik_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use chronik_wire::messages::produce_response::PartitionProduceResponse;
-use chronik_wire::messages::{KafkaRequest, ProduceRequest, RequestResponsePair};
-use chronik_wire::{Uuid, message};
-use tokio::sync::mpsc::UnboundedReceiver;
+use chronik_state::partition::leader::{AgreedPartition, Outcome};
 
 use super::proxy::Proxy;
-use crate::node::Node;
+use crate::controller::endpoints::WAL_ENDPOINT;
+use crate::controller::metadata::Metadata;
 use crate::replica::partition::Partition;
-use crate::start;
+use crate::replica::partition::queue::Proposals;
+use crate::replica::partition::registry::PartitionRegistry;
+use crate::replica::replication::Replication;
 
 /// Far longer than anything takes, however busy the machine is.
-pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// After which a follower leaves the in-sync set.
-pub(super) const LAG_MAX: Duration = Duration::from_millis(500);
+pub(crate) const LAG_MAX: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(2);
-pub(super) const CLUSTER_ID: &str = "a-cluster-for-tests-01";
+pub(crate) const CLUSTER_ID: &str = "a-cluster-for-tests-01";
 
-pub(super) struct Cluster {
+/// A cluster of nodes of type `N`, which replicate over real sockets, each behind a [`Proxy`].
+pub(crate) struct Cluster<N> {
+    start: Start<N>,
     controller: Controller,
     next_offset: i64,
-    seats: BTreeMap<BrokerId, Seat>,
+    seats: BTreeMap<BrokerId, Seat<N>>,
     fetch_from_followers: bool,
 }
 
 /// A node's place, whether it runs or not.
-struct Seat {
+struct Seat<N> {
     data_dir: tempfile::TempDir,
     rack: Option<String>,
     proxy: Proxy,
-    running: Option<Running>,
+    running: Option<Running<N>>,
 }
 
-struct Running {
-    node: Arc<Node>,
-    threads: Vec<JoinHandle<()>>,
-    proposals: UnboundedReceiver<(LogId, Proposal)>,
-    kafka: SocketAddr,
+/// Starts a node whose metadata the test dictates, with the configuration of a single node and that of its replication.
+pub(crate) type Start<N> = fn(Config, &ClusterConfig) -> Running<N>;
+
+/// A node that runs, and the parts of it that the cluster drives. Dropping it stops the node.
+pub(crate) struct Running<N> {
+    pub(crate) node: N,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) replication: Arc<Replication>,
+    pub(crate) proposals: Proposals,
+    pub(crate) threads: Vec<JoinHandle<()>>,
+    /// The address for clients, if the node serves any.
+    pub(crate) kafka: Option<SocketAddr>,
 }
 
-impl Cluster {
-    /// Nodes 1 to `count`, all of them running.
-    pub(super) fn of(count: BrokerId) -> Self {
-        Self::begin(count, true)
-    }
-
-    /// The same, where leaders send consumers nowhere.
-    pub(super) fn read_at_leaders(count: BrokerId) -> Self {
-        Self::begin(count, false)
-    }
-
-    fn begin(count: BrokerId, fetch_from_followers: bool) -> Self {
+impl<N> Cluster<N> {
+    /// Starts the nodes 1 to `count`. `fetch_from_followers`: leaders send consumers to the followers in their racks.
+    pub(crate) fn new(count: BrokerId, fetch_from_followers: bool, start: Start<N>) -> Self {
         let mut cluster = Cluster {
+            start,
             fetch_from_followers,
             controller: Controller::new(ControllerSettings::default(), Image::default()),
             next_offset: 0,
@@ -92,41 +94,43 @@ impl Cluster {
         cluster
     }
 
-    pub(super) fn image(&self) -> &Image {
+    pub(crate) fn image(&self) -> &Image {
         self.controller.image()
     }
 
-    pub(super) fn node(&self, id: BrokerId) -> &Arc<Node> {
-        &self.seats[&id].running.as_ref().expect("it runs").node
+    pub(crate) fn node(&self, id: BrokerId) -> &N {
+        &self.running(id).node
     }
 
-    pub(super) fn proxy(&self, id: BrokerId) -> &Proxy {
+    pub(crate) fn running(&self, id: BrokerId) -> &Running<N> {
+        self.seats[&id].running.as_ref().expect("it runs")
+    }
+
+    pub(crate) fn proxy(&self, id: BrokerId) -> &Proxy {
         &self.seats[&id].proxy
     }
 
-    pub(super) fn broker_epoch(&self, id: BrokerId) -> i64 {
+    pub(crate) fn broker_epoch(&self, id: BrokerId) -> i64 {
         self.image().broker(id).unwrap().epoch
     }
 
     /// Starts a process and registers it.
-    pub(super) fn start(&mut self, id: BrokerId) {
-        let running = Running::new(id, self.seats[&id].data_dir.path(), self.fetch_from_followers);
+    pub(crate) fn start(&mut self, id: BrokerId) {
+        let running = Running::new(self.start, id, self.seats[&id].data_dir.path(), self.fetch_from_followers);
         let seat = self.seats.get_mut(&id).unwrap();
-        seat.proxy.leads_to(running.node.replication.listening());
+        seat.proxy.leads_to(running.replication.listening());
         let endpoint = |name: &str, address: SocketAddr| Endpoint {
             name: name.to_owned(),
             host: address.ip().to_string(),
             port: address.port(),
             security_protocol: 0,
         };
+        let kafka = running.kafka.map(|address| endpoint("PLAINTEXT", address));
         let registration = BrokerRegistration {
             id,
             incarnation_id: random_id(),
             directory_id: [id as u8; 16],
-            endpoints: vec![
-                endpoint("PLAINTEXT", running.kafka),
-                endpoint(crate::controller::endpoints::WAL_ENDPOINT, seat.proxy.address()),
-            ],
+            endpoints: kafka.into_iter().chain([endpoint(WAL_ENDPOINT, seat.proxy.address())]).collect(),
             rack: seat.rack.clone(),
             restart: Restart::Crash,
             confirms_unsynced: false,
@@ -136,13 +140,13 @@ impl Cluster {
         // Epochs begin high: a node that registered itself, before it was told of this cluster, is of an earlier one.
         let registered = self.controller.register_broker(&registration, 1000 + self.next_offset);
         self.decide(registered.records);
-        let (node, image) = (Arc::clone(&running.node), self.image().clone());
-        publish(&node, image.clone(), &image.to_records());
+        let image = self.image().clone();
+        publish(&running.metadata, image.clone(), &image.to_records());
         self.seats.get_mut(&id).unwrap().running = Some(running);
     }
 
     /// Ends a process without putting anything in order, and lets everybody know.
-    pub(super) fn kill(&mut self, id: BrokerId) {
+    pub(crate) fn kill(&mut self, id: BrokerId) {
         self.stop(id);
         let fenced = self.controller.fence_broker(id, self.broker_epoch(id));
         assert_eq!(fenced.reply, Ok(()));
@@ -150,25 +154,25 @@ impl Cluster {
     }
 
     /// Ends a process; nobody notices yet.
-    pub(super) fn stop(&mut self, id: BrokerId) {
+    pub(crate) fn stop(&mut self, id: BrokerId) {
         let seat = self.seats.get_mut(&id).unwrap();
         seat.proxy.leads_to(None);
         drop(seat.running.take());
     }
 
     /// Others lead in place of `id`, which runs on.
-    pub(super) fn fence(&mut self, id: BrokerId) {
+    pub(crate) fn fence(&mut self, id: BrokerId) {
         let fenced = self.controller.fence_broker(id, self.broker_epoch(id));
         self.decide(fenced.records);
     }
 
-    pub(super) fn unfence(&mut self, id: BrokerId) {
+    pub(crate) fn unfence(&mut self, id: BrokerId) {
         let unfenced = self.controller.unfence_broker(id, self.broker_epoch(id));
         self.decide(unfenced.records);
     }
 
     /// A topic with one partition, on these nodes; the first one leads.
-    pub(super) fn create(&mut self, name: &str, replicas: &[BrokerId], configs: &[(&str, &str)]) -> LogId {
+    pub(crate) fn create(&mut self, name: &str, replicas: &[BrokerId], configs: &[(&str, &str)]) -> LogId {
         let topic = TopicId(random_id());
         let creatable = CreatableTopic {
             name: name.to_owned(),
@@ -185,7 +189,7 @@ impl Cluster {
     }
 
     /// Sends partition 0 of a topic to these nodes; it is there once they are in sync.
-    pub(super) fn reassign(&mut self, name: &str, replicas: &[BrokerId]) {
+    pub(crate) fn reassign(&mut self, name: &str, replicas: &[BrokerId]) {
         let replicas = Some(replicas.to_vec());
         let wanted = Reassignment { topic: name.into(), partition: 0, replicas, may_change_count: true };
         let decision = self.controller.reassign_partitions(&[wanted]);
@@ -194,22 +198,22 @@ impl Cluster {
     }
 
     /// Changes a topic's config.
-    pub(super) fn configure(&mut self, topic: &str, name: &str, value: &str) {
+    pub(crate) fn configure(&mut self, topic: &str, name: &str, value: &str) {
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
         self.decide(vec![Record::Config(ConfigRecord { resource, name: name.to_owned(), value: Some(value.to_owned()) })]);
     }
 
     /// Applies records, and tells every node that runs.
-    pub(super) fn decide(&mut self, records: Vec<Record>) {
+    pub(crate) fn decide(&mut self, records: Vec<Record>) {
         self.next_offset += records.len() as i64;
         records.iter().for_each(|record| self.controller.apply(record));
         for running in self.seats.values().filter_map(|seat| seat.running.as_ref()) {
-            publish(&running.node, self.controller.image().clone(), &records);
+            publish(&running.metadata, self.controller.image().clone(), &records);
         }
     }
 
     /// Decides upon what leaders have asked for.
-    pub(super) fn answer_proposals(&mut self) {
+    pub(crate) fn answer_proposals(&mut self) {
         let mut asked = Vec::new();
         for (id, seat) in &mut self.seats {
             let Some(running) = &mut seat.running else { continue };
@@ -232,7 +236,7 @@ impl Cluster {
                 Err(_) => None,
             };
             // It may be a replica no more.
-            let held = self.seats[&id].running.as_ref().and_then(|running| running.node.partitions.partition(log));
+            let held = self.seats[&id].running.as_ref().and_then(|running| running.partitions.partition(log));
             held.into_iter().for_each(|partition| partition.on_outcome(partition_epoch, outcome.clone()));
         }
     }
@@ -241,7 +245,7 @@ impl Cluster {
     fn hear_of_damage(&mut self) {
         for id in self.seats.keys().copied().collect::<Vec<_>>() {
             let Some(running) = &self.seats[&id].running else { continue };
-            let damaged: Vec<LogId> = running.node.storage.damaged_segments().iter().filter(|segment| !segment.is_lost).map(|segment| segment.log).collect();
+            let damaged: Vec<LogId> = running.storage.damaged_segments().iter().filter(|segment| !segment.is_lost).map(|segment| segment.log).collect();
             let withdrawn = self.controller.withdraw_damaged(id, self.broker_epoch(id), &damaged);
             if !withdrawn.records.is_empty() {
                 self.decide(withdrawn.records);
@@ -250,7 +254,7 @@ impl Cluster {
     }
 
     /// Waits for something to become true, deciding what is asked meanwhile.
-    pub(super) fn wait(&mut self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
+    pub(crate) fn wait(&mut self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !is_so(self) {
             assert!(Instant::now() < deadline, "waited in vain for this: {what}");
@@ -260,18 +264,18 @@ impl Cluster {
         }
     }
 
-    pub(super) fn partition(&self, id: BrokerId, log: LogId) -> Arc<Partition> {
-        self.node(id).partitions.partition(log).unwrap()
+    pub(crate) fn partition(&self, id: BrokerId, log: LogId) -> Arc<Partition> {
+        self.running(id).partitions.partition(log).unwrap()
     }
 
     /// Log end and high watermark.
-    pub(super) fn ends(&self, id: BrokerId, log: LogId) -> (i64, i64) {
+    pub(crate) fn ends(&self, id: BrokerId, log: LogId) -> (i64, i64) {
         let partition = self.partition(id, log);
         (partition.log.log_end_offset(), partition.high_watermark())
     }
 
     /// Everything that lies in a log.
-    pub(super) fn bytes(&self, id: BrokerId, log: LogId) -> Vec<u8> {
+    pub(crate) fn bytes(&self, id: BrokerId, log: LogId) -> Vec<u8> {
         let log = &self.partition(id, log).log;
         let request = ReadRequest {
             offset: log.log_start_offset(),
@@ -283,82 +287,44 @@ impl Cluster {
         log.read(request).unwrap().to_vec().unwrap()
     }
 
-    pub(super) fn in_sync(&self, log: LogId) -> Vec<BrokerId> {
+    pub(crate) fn in_sync(&self, log: LogId) -> Vec<BrokerId> {
         let mut in_sync = self.image().partition(log.topic, log.partition).unwrap().in_sync.to_vec();
         in_sync.sort_unstable();
         in_sync
     }
-
-    /// Asks one node, as a client does.
-    pub(super) fn ask<R: RequestResponsePair>(&self, id: BrokerId, request: &R, version: i16) -> R::Response {
-        ask(self.kafka(id), request, version)
-    }
-
-    pub(super) fn kafka(&self, id: BrokerId) -> SocketAddr {
-        self.seats[&id].running.as_ref().expect("it runs").kafka
-    }
-
-    /// Writes one record; the answer.
-    pub(super) fn produce(&self, id: BrokerId, log: LogId, produce: Produce) -> PartitionProduceResponse {
-        answer_of(self.ask(id, &produce.request(log), PRODUCE_VERSION))
-    }
 }
-
-pub(super) const PRODUCE_VERSION: i16 = 13;
 
 /// Records to be written.
 #[derive(Clone, Copy)]
-pub(super) struct Produce {
-    pub(super) acks: i16,
-    pub(super) timeout_ms: i32,
-    pub(super) bytes: usize,
+pub(crate) struct Produce {
+    pub(crate) acks: i16,
+    pub(crate) timeout_ms: i32,
+    pub(crate) bytes: usize,
     /// In one batch.
-    pub(super) records: usize,
+    pub(crate) records: usize,
     /// The first batch of this idempotent producer.
-    pub(super) producer_id: Option<i64>,
+    pub(crate) producer_id: Option<i64>,
 }
 
 /// With acks=all.
-pub(super) const ALL: Produce = Produce { acks: -1, timeout_ms: PATIENCE.as_millis() as i32, bytes: 10, records: 1, producer_id: None };
+pub(crate) const ALL: Produce = Produce { acks: -1, timeout_ms: PATIENCE.as_millis() as i32, bytes: 10, records: 1, producer_id: None };
 /// With acks=1.
-pub(super) const ONE: Produce = Produce { acks: 1, ..ALL };
+pub(crate) const ONE: Produce = Produce { acks: 1, ..ALL };
 
 impl Produce {
-    pub(super) fn request(self, log: LogId) -> ProduceRequest {
+    /// Returns the batch.
+    pub(crate) fn batch(self) -> Vec<u8> {
         let mut batch = match self.producer_id {
             Some(id) => BatchBuilder::new().producer(id, 0, 0),
             None => BatchBuilder::new(),
         };
         (0..self.records).for_each(|_| batch.record(now_ms(), None, Some(&vec![b'x'; self.bytes]), &[]));
-        let records = Some(batch.build().bytes().to_vec().into());
-        let partition = message!(PartitionProduceData { index: log.partition, records });
-        let topic =
-            message!(TopicProduceData { topic_id: Uuid::from_bytes(log.topic.0), partition_data: vec![partition] });
-        message!(ProduceRequest { acks: self.acks, timeout_ms: self.timeout_ms, topic_data: vec![topic] })
+        batch.build().bytes().to_vec()
     }
 }
 
-pub(super) fn answer_of(response: chronik_wire::messages::ProduceResponse) -> PartitionProduceResponse {
-    response.responses[0].partition_responses[0].clone()
-}
-
-pub(super) fn ask<R: RequestResponsePair>(address: SocketAddr, request: &R, version: i16) -> R::Response {
-    chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let mut connection = Connection::connect(address, PATIENCE * 2).await.unwrap();
-        connection.send(request, version).await.unwrap()
-    })
-}
-
-/// Sends what has no answer.
-pub(super) fn send_only<R: KafkaRequest>(address: SocketAddr, request: &R, version: i16) {
-    chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let mut connection = Connection::connect(address, PATIENCE * 2).await.unwrap();
-        connection.send_only(request, version).await.unwrap();
-    });
-}
-
-impl Running {
-    fn new(id: BrokerId, data_dir: &std::path::Path, fetch_from_followers: bool) -> Self {
+impl<N> Running<N> {
+    fn new(start: Start<N>, id: BrokerId, data_dir: &std::path::Path, fetch_from_followers: bool) -> Self {
         let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
         let cluster = ClusterConfig {
             fetch_from_followers,
@@ -375,33 +341,23 @@ impl Running {
             disk_reserve_bytes: 0,
             ..Config::default()
         };
-        let (node, mut listeners, ready) = start::bring_up_told(config, &cluster).unwrap();
-        let (mut threads, dealt) = start::spawn_reactors(&node).unwrap();
-        threads.push(node.log_maintenance.spawn().unwrap());
-        threads.extend(start::spawn_replication(&node).unwrap());
-        threads.push(start::spawn_repair(&node).unwrap());
-        let (serving, listener) = (Arc::clone(&node), listeners.remove(0));
-        threads.push(std::thread::spawn(move || {
-            chronik_runtime::thread::event_loop().unwrap().block_on(Arc::clone(&serving.socket_server).accept(listener, dealt))
-        }));
-        let proposals = node.replication.take_proposals().unwrap();
-        Running { node, threads, proposals, kafka: ready.listening[0] }
+        start(config, &cluster)
     }
 }
 
-impl Drop for Running {
+impl<N> Drop for Running<N> {
     fn drop(&mut self) {
-        self.node.shutdown.stop();
+        self.shutdown.stop();
         let joined: Vec<_> = self.threads.drain(..).map(JoinHandle::join).collect();
         if !std::thread::panicking() {
             assert!(joined.iter().all(Result::is_ok), "a thread panicked");
-            assert_eq!(self.node.shutdown.failure(), None);
+            assert_eq!(self.shutdown.failure(), None);
         }
     }
 }
 
 /// No other task runs on this thread.
-fn publish(node: &Node, image: Image, records: &[Record]) {
-    let mut publishing = pin!(node.metadata.publish(image, records));
+fn publish(metadata: &Metadata, image: Image, records: &[Record]) {
+    let mut publishing = pin!(metadata.publish(image, records));
     while publishing.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {}
 }

@@ -1,0 +1,3 @@
+//! Tests that need all layers of a node.
+
+mod replication;
