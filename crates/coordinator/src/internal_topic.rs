@@ -1,16 +1,17 @@
 //! The topics in which coordinators store their state. Each is created when a client first looks for its coordinator.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use chronik_runtime::ids::random_id;
+use chronik_runtime::reactor::Reactor;
 use chronik_runtime::settings::Settings;
 use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, topic_name};
-use chronik_wire::ErrorCode;
 
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::net::reactor::Reactor;
+use crate::controller::client::{ClusterClient, CreateTopicError};
+use crate::controller::metadata::Metadata;
 
+/// A compacted topic that stores the state of one kind of coordinator.
 pub(crate) struct InternalTopic {
     pub(crate) name: &'static str,
     /// Names the stored state in messages.
@@ -21,6 +22,7 @@ pub(crate) struct InternalTopic {
     segment_bytes: fn(&Settings) -> u64,
 }
 
+/// `__consumer_offsets`.
 pub(crate) const OFFSETS: InternalTopic = InternalTopic {
     name: topic_name::CONSUMER_OFFSETS,
     content: "consumer groups",
@@ -29,6 +31,7 @@ pub(crate) const OFFSETS: InternalTopic = InternalTopic {
     segment_bytes: |settings| settings.offsets_topic_segment_bytes,
 };
 
+/// `__transaction_state`.
 pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
     name: topic_name::TRANSACTION_STATE,
     content: "transactions",
@@ -37,6 +40,7 @@ pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
     segment_bytes: |settings| settings.transaction_topic_segment_bytes,
 };
 
+/// `__share_group_state`.
 pub(crate) const SHARE_STATE: InternalTopic = InternalTopic {
     name: topic_name::SHARE_GROUP_STATE,
     content: "share groups",
@@ -48,21 +52,6 @@ pub(crate) const SHARE_STATE: InternalTopic = InternalTopic {
 impl InternalTopic {
     /// In the order of the key types of FindCoordinator.
     pub(crate) const ALL: &[InternalTopic] = &[OFFSETS, TRANSACTIONS, SHARE_STATE];
-
-    /// Creates the topic unless it exists.
-    pub(crate) async fn ensure(&self, reactor: &Rc<Reactor>) -> Result<(), Failure> {
-        let image = reactor.node.metadata.image();
-        if !(self.is_allowed)(&image) {
-            return Err(ErrorCode::UnsupportedVersion.into());
-        }
-        if image.topic(self.name).is_some() {
-            return Ok(());
-        }
-        let command = CreateTopics { topics: vec![self.creatable(&reactor.node.settings)], validate_only: false };
-        let mut errors =
-            reactor.node.cluster_client.create_topics(reactor, &command).await?.into_iter().filter_map(Result::err);
-        errors.find(|error| !error.already_exists()).map_or(Ok(()), |error| Err(error.into()))
-    }
 
     /// Returns the partition that stores `key`, if the topic exists.
     pub(crate) fn log_of(&self, image: &Image, key: &str) -> Option<LogId> {
@@ -96,6 +85,43 @@ impl InternalTopic {
             assignments: Vec::new(),
             configs,
         }
+    }
+}
+
+/// Why an internal topic does not exist.
+#[derive(Debug)]
+pub(crate) enum InternalTopicError {
+    /// The level of the cluster does not allow the topic.
+    Unsupported,
+    /// The metadata leader has not created it.
+    Create(CreateTopicError),
+}
+
+/// Creates internal topics on demand, through the metadata leader.
+pub(crate) struct InternalTopicManager {
+    settings: Arc<Settings>,
+    metadata: Arc<Metadata>,
+    client: Arc<ClusterClient>,
+}
+
+impl InternalTopicManager {
+    pub(crate) fn new(settings: Arc<Settings>, metadata: Arc<Metadata>, client: Arc<ClusterClient>) -> Self {
+        InternalTopicManager { settings, metadata, client }
+    }
+
+    /// Creates `topic` unless it exists.
+    pub(crate) async fn ensure(&self, reactor: &Reactor, topic: &InternalTopic) -> Result<(), InternalTopicError> {
+        let image = self.metadata.image();
+        if !(topic.is_allowed)(&image) {
+            return Err(InternalTopicError::Unsupported);
+        }
+        if image.topic(topic.name).is_some() {
+            return Ok(());
+        }
+        let command = CreateTopics { topics: vec![topic.creatable(&self.settings)], validate_only: false };
+        let results = self.client.create_topics(reactor, &command).await.map_err(InternalTopicError::Create)?;
+        let error = results.into_iter().filter_map(Result::err).find(|error| !error.already_exists());
+        error.map_or(Ok(()), |error| Err(InternalTopicError::Create(error)))
     }
 }
 

@@ -14,6 +14,8 @@ use chronik_wire::{DecodeError, EncodeError, ErrorCode, FrameError};
 
 use crate::controller::client::CreateTopicError;
 use crate::controller::metadata::{NoProducerId, SubmitError};
+use crate::coordinator::error::CoordinatorError;
+use crate::coordinator::internal_topic::InternalTopicError;
 use crate::replica::partition::append::Refused;
 use crate::replica::partition::examine;
 use crate::replica::partition::lead::NotCommitted;
@@ -70,6 +72,32 @@ impl From<Refused> for Failure {
             Refused::Log(error) => append(error),
         };
         Failure { code, message: Some(refused.to_string()) }
+    }
+}
+
+impl From<CoordinatorError> for Failure {
+    fn from(error: CoordinatorError) -> Self {
+        match error {
+            CoordinatorError::Code(code) => code.into(),
+            CoordinatorError::Group(error) => group(error).into(),
+            CoordinatorError::Append(error) => error.into(),
+            CoordinatorError::ProducerId(error) => error.into(),
+            CoordinatorError::Acknowledge(error) => error.into(),
+            CoordinatorError::Read(error) => not_given(&error).into(),
+            CoordinatorError::ReadOnlyFollower => {
+                let why = "This node is a read-only follower. Connect share consumers to its leader.";
+                Failure { code: ErrorCode::PolicyViolation, message: Some(why.into()) }
+            }
+        }
+    }
+}
+
+impl From<InternalTopicError> for Failure {
+    fn from(error: InternalTopicError) -> Self {
+        match error {
+            InternalTopicError::Unsupported => ErrorCode::UnsupportedVersion.into(),
+            InternalTopicError::Create(error) => error.into(),
+        }
     }
 }
 

@@ -11,19 +11,18 @@ use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_security::nodes::Transport;
-use chronik_state::metadata::configs::{
-    BrokerLayers, ConfigMap, ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings,
-};
 
 use crate::controller::client::ClusterClient;
 use crate::controller::cluster::Cluster;
 use crate::controller::cluster::disk::DiskState;
 use crate::controller::metadata::Metadata;
 use crate::controller::versions::Versions;
-use crate::coordinator::groups::Coordinator;
-use crate::coordinator::runtime::Runtime;
-use crate::coordinator::share::Shares;
-use crate::coordinator::transaction::TransactionMachine;
+use crate::coordinator::group_config::GroupConfigManager;
+use crate::coordinator::groups::GroupCoordinator;
+use crate::coordinator::internal_topic::InternalTopicManager;
+use crate::coordinator::lifecycle::CoordinatorLifecycle;
+use crate::coordinator::share::{ShareCoordinator, SharePartitionManager};
+use crate::coordinator::transaction::TransactionCoordinator;
 use crate::kafka::audit::Audit;
 use crate::kafka::authentication::Authenticator;
 use crate::kafka::authorizer::Authorizer;
@@ -63,8 +62,13 @@ pub(crate) struct Node {
     pub(crate) transport: Arc<Transport>,
     /// Which programs the other nodes run.
     pub(crate) versions: Arc<Versions>,
-    pub(crate) coordinator: Coordinator,
-    pub(crate) transactions: Runtime<TransactionMachine>,
+    pub(crate) internal_topics: Arc<InternalTopicManager>,
+    pub(crate) group_configs: Arc<GroupConfigManager>,
+    pub(crate) group_coordinator: Arc<GroupCoordinator>,
+    pub(crate) transaction_coordinator: Arc<TransactionCoordinator>,
+    pub(crate) share_coordinator: Arc<ShareCoordinator>,
+    pub(crate) share_partitions: Arc<SharePartitionManager>,
+    pub(crate) coordinators: Arc<CoordinatorLifecycle>,
     pub(crate) fetch_sessions: Arc<FetchSessions>,
     pub(crate) audit: Arc<Audit>,
     pub(crate) log_limiter: Arc<LogLimiter>,
@@ -75,7 +79,6 @@ pub(crate) struct Node {
     pub(crate) quotas: Arc<QuotaManager>,
     pub(crate) sockets: Arc<Sockets>,
     pub(crate) socket_server: Arc<SocketServer>,
-    pub(crate) shares: Shares,
     pub(crate) dynamic: Arc<chronik_runtime::dynamic::Dynamic>,
     pub(crate) commit: Arc<GroupCommit>,
     pub(crate) shutdown: Arc<Shutdown>,
@@ -86,24 +89,4 @@ pub(crate) struct Node {
     pub(crate) metrics: Arc<Metrics>,
     /// Whether its disk answers.
     pub(crate) disk: Arc<DiskState>,
-}
-
-impl Node {
-    pub(crate) fn consumer_group_settings(&self, group_id: &str) -> ConsumerGroupSettings {
-        self.with_group_configs(group_id, ConsumerGroupSettings::resolve)
-    }
-
-    pub(crate) fn share_group_settings(&self, group_id: &str) -> ShareGroupSettings {
-        self.with_group_configs(group_id, ShareGroupSettings::resolve)
-    }
-
-    pub(crate) fn streams_group_settings(&self, group_id: &str) -> StreamsGroupSettings {
-        self.with_group_configs(group_id, StreamsGroupSettings::resolve)
-    }
-
-    /// Calls `read` with the current configs of a group and the layers below them.
-    pub(crate) fn with_group_configs<T>(&self, group_id: &str, read: fn(&ConfigMap, BrokerLayers<'_>) -> T) -> T {
-        let image = self.metadata.image();
-        read(image.group_configs(group_id), self.live.load().layers(&image, &self.config.node_id.to_string()))
-    }
 }

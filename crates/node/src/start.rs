@@ -28,11 +28,17 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-use crate::controller::client::ClusterClient;
 use crate::controller::bootstrap::{self, Bootstrapped};
+use crate::controller::client::ClusterClient;
 use crate::controller::cluster::Cluster;
 use crate::controller::metadata::{self, Metadata, MetadataHandles, directory_id};
-use crate::coordinator::groups::Coordinator;
+use crate::coordinator::group_config::GroupConfigManager;
+use crate::coordinator::groups::GroupCoordinator;
+use crate::coordinator::internal_topic::InternalTopicManager;
+use crate::coordinator::lifecycle::CoordinatorLifecycle;
+use crate::coordinator::runtime::RuntimeHandles;
+use crate::coordinator::share::{ShareCoordinator, SharePartitionHandles, SharePartitionManager};
+use crate::coordinator::transaction::TransactionCoordinator;
 use crate::kafka::authentication::{Authenticator, CredentialFiles};
 use crate::kafka::authorizer::Authorizer;
 use crate::kafka::fetch_sessions::FetchSessions;
@@ -45,10 +51,10 @@ use crate::kafka::quota::QuotaManager;
 use crate::local;
 use crate::node::Node;
 use crate::observe::{Observer, Phase};
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::replication::{self, ListenError, Replication, ReplicationHandles};
-use crate::replica::repair::{self, RepairHandles};
 use crate::replica::cleaner::{CleanerHandles, LogCleaner};
+use crate::replica::partition::registry::PartitionRegistry;
+use crate::replica::repair::{self, RepairHandles};
+use crate::replica::replication::{self, ListenError, Replication, ReplicationHandles};
 use crate::replica::roles::ReplicaManager;
 use crate::replica::tier::{TierHandles, TierManager};
 use crate::replica::upkeep::{LogMaintenance, MaintenanceHandles};
@@ -197,7 +203,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     drop(dealt);
     observer.enter(Phase::Serving);
     node.protections.review();
-    crate::coordinator::groups::begin(&node);
+    node.coordinators.start_loading();
     // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
     runtime.block_on(async {
         for _ in 0..2 {
@@ -511,6 +517,23 @@ impl Prepared {
             cluster_id: cluster_id.clone(),
         }));
         let replicas = Arc::new(ReplicaManager::new(Arc::clone(&config), Arc::clone(&live), Arc::clone(&storage), Arc::clone(&partitions), Arc::clone(&replication), tier.cache()));
+        let internal_topics = Arc::new(InternalTopicManager::new(Arc::clone(&settings), Arc::clone(&metadata), Arc::clone(&cluster_client)));
+        let group_configs = Arc::new(GroupConfigManager::new(Arc::clone(&config), Arc::clone(&live), Arc::clone(&metadata)));
+        let runtime = RuntimeHandles { config: Arc::clone(&config), metadata: Arc::clone(&metadata), partitions: Arc::clone(&partitions), shutdown: Arc::clone(&shutdown) };
+        let transaction_coordinator = Arc::new(TransactionCoordinator::new(runtime.clone(), Arc::clone(&settings), Arc::clone(&cluster_client)));
+        let group_coordinator = Arc::new(GroupCoordinator::new(runtime.clone(), Arc::clone(&settings), Arc::clone(&storage), Arc::clone(&dynamic), Arc::clone(&group_configs), Arc::clone(&transaction_coordinator)));
+        let share_coordinator = Arc::new(ShareCoordinator::new(runtime, Arc::clone(&internal_topics), Arc::clone(&cluster_client)));
+        let share_partitions = Arc::new(SharePartitionManager::new(SharePartitionHandles {
+            settings: Arc::clone(&settings),
+            shutdown: Arc::clone(&shutdown),
+            metadata: Arc::clone(&metadata),
+            client: Arc::clone(&cluster_client),
+            partitions: Arc::clone(&partitions),
+            tier: Arc::clone(&tier),
+            configs: Arc::clone(&group_configs),
+            coordinator: Arc::clone(&share_coordinator),
+        }));
+        let coordinators = Arc::new(CoordinatorLifecycle::new(Arc::clone(&group_coordinator), Arc::clone(&transaction_coordinator), Arc::clone(&share_coordinator), Arc::clone(&shutdown)));
         let (audit, log_limiter, sockets) = (Arc::default(), Arc::default(), Arc::default());
         let authenticator = Arc::new(Authenticator::new(&config, credentials, directory_id, &metadata, &client_listeners, &audit, &log_limiter));
         let authorizer = Arc::new(Authorizer::new(&config, &live, &metadata, &audit));
@@ -538,10 +561,14 @@ impl Prepared {
             replicas,
             replication,
             versions: Arc::default(),
-            coordinator: Coordinator::default(),
-            transactions: Default::default(),
+            internal_topics,
+            group_configs,
+            group_coordinator,
+            transaction_coordinator,
+            share_coordinator,
+            share_partitions,
+            coordinators,
             fetch_sessions: Arc::new(FetchSessions::new(settings.fetch_session_slots)),
-            shares: Default::default(),
             log_maintenance,
             examiner,
             shutdown,

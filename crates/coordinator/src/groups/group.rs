@@ -1,10 +1,9 @@
 //! Stores the decisions of the group machine in `__consumer_offsets`, and replays them.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::records::{self, BatchBuilder};
-use chronik_log::{AppendError, batch};
+use chronik_log::{AppendError, Storage, batch};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::settings::Settings;
 use chronik_state::group::share::ShareRecord;
@@ -14,23 +13,29 @@ use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Image;
 
 use super::codec::{self, Found};
+use crate::controller::metadata::Metadata;
+use crate::coordinator::group_config::GroupConfigManager;
 use crate::coordinator::internal_topic::{InternalTopic, OFFSETS};
-use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime, Shard};
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::coordinator::runtime::{LoadError, Machine, Output, Shard};
+use crate::coordinator::thread::ThreadContext;
 use crate::replica::partition::append::Refused;
+
+/// The handles of the group machines.
+pub(crate) struct GroupContext {
+    pub(super) settings: Arc<Settings>,
+    pub(super) storage: Arc<Storage>,
+    pub(super) metadata: Arc<Metadata>,
+    pub(super) configs: Arc<GroupConfigManager>,
+}
 
 impl Machine for Groups {
     const TOPIC: InternalTopic = OFFSETS;
     type Effects = Effects;
     type Reply = Reply;
+    type Context = GroupContext;
 
-    fn runtime(node: &Node) -> &Runtime<Self> {
-        &node.coordinator
-    }
-
-    fn create(node: &Node) -> Self {
-        Groups::new(config(&node.settings))
+    fn create(context: &GroupContext) -> Self {
+        Groups::new(config(&context.settings))
     }
 
     fn replay_batch(&mut self, batch: &batch::BatchView<'_>, image: &Image) -> Result<(), LoadError> {
@@ -44,14 +49,14 @@ impl Machine for Groups {
         self.on_loaded(now)
     }
 
-    fn activated(reactor: &Rc<Reactor>, shard: &Arc<Shard<Self>>) {
-        super::consumer::resume(reactor, shard);
-        reactor.node.coordinator.forget_unknown(reactor, shard);
-        let (node, now) = (&reactor.node, reactor.node.coordinator.now_ms());
-        let session_timeout_ms = |group_id: &str| node.share_group_settings(group_id).session_timeout_ms;
-        let _ = shard.change(reactor, now, |groups, _| groups.resume_share_groups(&session_timeout_ms, now));
-        let session_timeout_ms = |group_id: &str| node.streams_group_settings(group_id).session_timeout_ms;
-        let _ = shard.change(reactor, now, |groups, _| groups.resume_streams_groups(&session_timeout_ms, now));
+    fn activated(thread: &ThreadContext, shard: &Arc<Shard<Self>>) {
+        super::consumer::resume(thread, shard);
+        super::coordinator::forget_unknown(thread, shard);
+        let (configs, now) = (&shard.context().configs, shard.now_ms());
+        let session_timeout_ms = |group_id: &str| configs.share_group_settings(group_id).session_timeout_ms;
+        let _ = shard.change(thread, now, |groups, _| groups.resume_share_groups(&session_timeout_ms, now));
+        let session_timeout_ms = |group_id: &str| configs.streams_group_settings(group_id).session_timeout_ms;
+        let _ = shard.change(thread, now, |groups, _| groups.resume_streams_groups(&session_timeout_ms, now));
     }
 
     fn deadline(&self) -> Option<TimestampMs> {
@@ -91,16 +96,16 @@ fn config(settings: &Settings) -> GroupConfig {
 
 /// One batch for one decision, so that a decision is in the log whole or not at all.
 fn append(output: &mut Output<'_, Groups>, append: &Append) -> Result<Offset, GroupError> {
-    let (node, partition) = (&output.reactor.node, &output.shard.partition);
+    let (context, partition) = (output.shard.context(), &output.shard.partition);
     let bytes: usize = append.records.iter().map(GroupRecord::bytes).sum();
     let bytes_max = partition.settings().max_message_bytes.max(GroupConfig::default().batch_bytes_max);
     if bytes > bytes_max {
         tracing::warn!(bytes, bytes_max, "the group has too many members or too much metadata to be stored");
         return Err(GroupError::UnknownServerError);
     }
-    let is_scarce = node.storage.is_scarce();
+    let is_scarce = context.storage.is_scarce();
     let privileged = !append.records.iter().any(|record| is_commit(record) || (is_scarce && !record.is_tombstone()));
-    let batch = build(&append.records, &node.metadata.image(), now_ms()).build();
+    let batch = build(&append.records, &context.metadata.image(), now_ms()).build();
     let base_offset = output.append(batch.as_valid(), privileged).map_err(|error| {
         tracing::warn!(partition = %partition.id, "group records could not be written: {error}");
         refused(&error)

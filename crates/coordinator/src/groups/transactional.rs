@@ -1,7 +1,5 @@
 //! The part of the group coordinator in transactions: pending offsets and their markers.
 
-use std::rc::Rc;
-
 use chronik_runtime::clock::now_ms;
 use chronik_state::group::{CommitRequest, GroupError, PartitionResults};
 use chronik_state::ids::LogId;
@@ -10,45 +8,48 @@ use chronik_state::partition::producers::Marker;
 use chronik_state::transaction::Producer;
 use chronik_wire::ErrorCode;
 
-use crate::coordinator::groups::{Coordinator, group};
+use crate::coordinator::error::CoordinatorError;
+use crate::coordinator::groups::{GroupCoordinator, group};
 use crate::coordinator::internal_topic::OFFSETS;
-use crate::coordinator::transaction::verify::add_or_verify;
-use crate::kafka::dispatch::errors::{self, Failure};
-use crate::kafka::net::reactor::Reactor;
+use crate::coordinator::thread::ThreadContext;
 use crate::replica::partition::append::Refused;
 
 const NO_SEQUENCE: i32 = -1;
 
-impl Coordinator {
+impl GroupCoordinator {
     /// Appends offsets to the transaction of `producer`. With `adds_partition` (transaction version 2) the client has not
     /// sent AddOffsetsToTxn.
     pub(crate) async fn commit_in_transaction(
         &self,
-        reactor: &Rc<Reactor>,
+        thread: &ThreadContext,
         transactional_id: &str,
         producer: Producer,
         adds_partition: bool,
         request: &CommitRequest,
-    ) -> Result<PartitionResults, ErrorCode> {
+    ) -> Result<PartitionResults, CoordinatorError> {
         let Producer { id, epoch } = producer;
-        let shard = self.shard_of(reactor, &request.group_id).await?;
+        let shard = self.shard_of(thread, &request.group_id).await?;
         let guard = shard.partition.begin_verification(id, epoch, NO_SEQUENCE, adds_partition).map_err(refused)?;
-        if guard.is_some() && (adds_partition || reactor.node.dynamic.load().verifies_transactions) {
+        if guard.is_some() && (adds_partition || self.dynamic.load().verifies_transactions) {
             let partition = [(OFFSETS.name.to_owned(), shard.partition.id.partition)];
-            match add_or_verify(reactor, transactional_id, id, epoch, &partition, !adds_partition).await[0] {
+            match self
+                .transactions
+                .add_or_verify(thread, transactional_id, id, epoch, &partition, !adds_partition)
+                .await[0]
+            {
                 ErrorCode::None => {}
                 // The client retries at this node.
                 ErrorCode::ConcurrentTransactions | ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
-                    return Err(ErrorCode::CoordinatorLoadInProgress);
+                    return Err(ErrorCode::CoordinatorLoadInProgress.into());
                 }
-                code => return Err(code),
+                code => return Err(code.into()),
             }
         }
         let arrival_offset = shard.log_end_offset();
-        let (results, end_offset) = shard.change(reactor, self.now_ms(), |groups, output| {
-            let (records, results) = groups.decide_commit(request, output.now).map_err(errors::group)?;
+        let (results, end_offset) = shard.change(thread, self.now_ms(), |groups, output| {
+            let (records, results) = groups.decide_commit(request, output.now).map_err(CoordinatorError::Group)?;
             if !records.is_empty() {
-                let batch = group::build(&records, &reactor.node.metadata.image(), now_ms());
+                let batch = group::build(&records, &self.metadata.image(), now_ms());
                 let batch = batch.producer(id, epoch, NO_SEQUENCE).transactional().build();
                 let taken =
                     shard.partition.append_own_transactional(batch.as_valid(), now_ms(), shard.leader_epoch, guard);
@@ -57,36 +58,33 @@ impl Coordinator {
             }
             Ok(results)
         })?;
-        shard.barrier(reactor, arrival_offset, end_offset, Proof::StillFollowed).pass(reactor).await?;
+        shard.barrier(arrival_offset, end_offset, Proof::StillFollowed).pass().await?;
         results
     }
 
     /// Appends a marker to a partition of the offsets topic, and returns when it is committed.
-    pub(crate) async fn write_marker(&self, reactor: &Rc<Reactor>, id: LogId, marker: Marker) -> Result<(), ErrorCode> {
-        let shard = self.shard(reactor, id).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        let written = async {
-            self.load(reactor, &shard).await?;
-            let (result, end_offset) = shard.change(reactor, self.now_ms(), |groups, output| {
-                output.appended(
-                    shard.partition.append_marker(marker, now_ms(), Some(shard.leader_epoch)).map_err(refused)?,
-                );
-                groups.on_marker(marker.producer_id, marker.commit, output.now);
-                Ok(())
-            })?;
-            self.committed(reactor, &shard, end_offset).await.and(result)
-        };
-        written.await.map_err(|code| match code {
-            ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
-                ErrorCode::NotLeaderOrFollower
-            }
-            code => code,
-        })
+    pub(crate) async fn write_marker(
+        &self,
+        thread: &ThreadContext,
+        id: LogId,
+        marker: Marker,
+    ) -> Result<(), CoordinatorError> {
+        let shard = self.shard(id).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        self.load(thread, &shard).await?;
+        let (result, end_offset) = shard.change(thread, self.now_ms(), |groups, output| {
+            output
+                .appended(shard.partition.append_marker(marker, now_ms(), Some(shard.leader_epoch)).map_err(refused)?);
+            groups.on_marker(marker.producer_id, marker.commit, output.now);
+            Ok(())
+        })?;
+        shard.committed_in_time(end_offset).await?;
+        result
     }
 }
 
-fn refused(error: Refused) -> ErrorCode {
+fn refused(error: Refused) -> CoordinatorError {
     match group::refused(&error) {
-        GroupError::UnknownServerError => Failure::from(error).code,
-        retriable => errors::group(retriable),
+        GroupError::UnknownServerError => CoordinatorError::Append(error),
+        retriable => CoordinatorError::Group(retriable),
     }
 }

@@ -1,6 +1,5 @@
 //! The interface between the runtime and a state machine that is stored in one partition of an internal topic.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::ReadError;
@@ -10,10 +9,9 @@ use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::metadata::Image;
 use thiserror::Error;
 
-use super::{Output, Runtime, Shard};
+use super::{Output, Shard};
 use crate::coordinator::internal_topic::InternalTopic;
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::coordinator::thread::ThreadContext;
 
 /// A state machine of `chronik_state`, with the encoding of its records.
 pub(crate) trait Machine: Send + Sized + 'static {
@@ -21,11 +19,11 @@ pub(crate) trait Machine: Send + Sized + 'static {
     /// The result of an event: records to append and replies to send.
     type Effects;
     type Reply: Send;
-
-    fn runtime(node: &Node) -> &Runtime<Self>;
+    /// The handles that all machines of one coordinator use.
+    type Context: Send + Sync;
 
     /// Returns the machine of an empty log.
-    fn create(node: &Node) -> Self;
+    fn create(context: &Self::Context) -> Self;
 
     /// Applies a stored batch, which may be a control batch or empty.
     fn replay_batch(&mut self, batch: &BatchView<'_>, image: &Image) -> Result<(), LoadError>;
@@ -34,7 +32,7 @@ pub(crate) trait Machine: Send + Sized + 'static {
     fn loaded(&mut self, now: TimestampMs) -> Self::Effects;
 
     /// The shard accepts requests from now on.
-    fn activated(_: &Rc<Reactor>, _: &Arc<Shard<Self>>) {}
+    fn activated(_: &ThreadContext, _: &Arc<Shard<Self>>) {}
 
     fn deadline(&self) -> Option<TimestampMs>;
 

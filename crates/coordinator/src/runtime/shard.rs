@@ -4,7 +4,6 @@
 //! has reached the offset at which the log ended at that moment.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -18,22 +17,22 @@ use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::{LoadError, Machine};
-use crate::kafka::net::reactor::Reactor;
+use super::timer::NEVER;
+use super::{LoadError, Machine, Shared};
+use crate::coordinator::error::CoordinatorError;
+use crate::coordinator::thread::ThreadContext;
 use crate::replica::partition::append::{Refused, Taken};
 use crate::replica::partition::{Partition, Waiting};
 
 /// Bytes of log that are replayed before the thread serves other tasks.
 const LOAD_BYTES: usize = 256 << 10;
 
-/// No deadline.
-pub(super) const NEVER: TimestampMs = TimestampMs::MAX;
-
 /// The machine of one partition, for one leadership of this node.
 pub(crate) struct Shard<M: Machine> {
     pub(crate) partition: Arc<Partition>,
     /// The coordinator epoch.
     pub(crate) leader_epoch: LeaderEpoch,
+    pub(super) shared: Arc<Shared<M>>,
     state: Mutex<State<M>>,
     /// A copy of the machine's deadline that needs no lock. It is sequentially consistent with the alarm of the timer
     /// task: either an event sees the alarm, or the task sees the deadline before it sleeps.
@@ -81,9 +80,15 @@ impl From<NotActive> for ErrorCode {
     }
 }
 
+impl From<NotActive> for CoordinatorError {
+    fn from(not_active: NotActive) -> Self {
+        CoordinatorError::Code(not_active.into())
+    }
+}
+
 /// Takes the records and replies of an event, under the lock of the shard.
 pub(crate) struct Output<'a, M: Machine> {
-    pub(crate) reactor: &'a Rc<Reactor>,
+    pub(crate) thread: &'a ThreadContext,
     pub(crate) shard: &'a Arc<Shard<M>>,
     /// The time of the event, by the clock of the runtime.
     pub(crate) now: TimestampMs,
@@ -100,7 +105,7 @@ impl<M: Machine> Output<'_, M> {
 
     /// Starts the commit of a batch that the caller has appended. Returns its base offset.
     pub(crate) fn appended(&mut self, taken: Taken) -> Offset {
-        self.reactor.show_at(taken.position, &self.shard.partition, taken.end_offset);
+        self.thread.show_at(taken.position, &self.shard.partition, taken.end_offset);
         self.requests.end_offset = self.requests.end_offset.max(taken.end_offset);
         taken.base_offset
     }
@@ -112,20 +117,30 @@ impl<M: Machine> Output<'_, M> {
 }
 
 impl<M: Machine> Shard<M> {
-    pub(crate) fn new(partition: Arc<Partition>, leader_epoch: LeaderEpoch) -> Arc<Self> {
+    pub(super) fn new(shared: Arc<Shared<M>>, partition: Arc<Partition>, leader_epoch: LeaderEpoch) -> Arc<Self> {
         let state = Mutex::new(State::Not(NotActive::Unloaded));
-        Arc::new(Shard { partition, leader_epoch, state, next_deadline: AtomicI64::new(NEVER) })
+        Arc::new(Shard { partition, leader_epoch, shared, state, next_deadline: AtomicI64::new(NEVER) })
+    }
+
+    /// Returns the handles of the machine.
+    pub(crate) fn context(&self) -> &M::Context {
+        &self.shared.context
+    }
+
+    /// Returns the time for the events of the machine.
+    pub(crate) fn now_ms(&self) -> TimestampMs {
+        self.shared.timer.clock.now_ms()
     }
 
     /// Feeds the event of a request to the machine. The receiver gets the reply.
     pub(crate) fn ask(
         self: &Arc<Self>,
-        reactor: &Rc<Reactor>,
+        thread: &ThreadContext,
         now: TimestampMs,
         event: impl FnOnce(&mut M, Ticket) -> M::Effects,
     ) -> Result<oneshot::Receiver<Answer<M::Reply>>, NotActive> {
         let (sender, receiver) = oneshot::channel();
-        self.change(reactor, now, |machine, output| {
+        self.change(thread, now, |machine, output| {
             let ticket = Ticket(output.requests.next_ticket);
             output.requests.next_ticket += 1;
             output.requests.waiting.insert(ticket, sender);
@@ -138,11 +153,11 @@ impl<M: Machine> Shard<M> {
     /// Feeds an event without a request to the machine.
     pub(crate) fn tell(
         self: &Arc<Self>,
-        reactor: &Rc<Reactor>,
+        thread: &ThreadContext,
         now: TimestampMs,
         event: impl FnOnce(&mut M) -> M::Effects,
     ) -> Result<(), NotActive> {
-        self.change(reactor, now, |machine, output| {
+        self.change(thread, now, |machine, output| {
             let effects = event(machine);
             machine.carry_out(effects, output);
         })?;
@@ -153,16 +168,16 @@ impl<M: Machine> Shard<M> {
     /// after a panic the shard is unloaded, and the next request replays the log.
     pub(crate) fn change<T>(
         self: &Arc<Self>,
-        reactor: &Rc<Reactor>,
+        thread: &ThreadContext,
         now: TimestampMs,
         work: impl FnOnce(&mut M, &mut Output<'_, M>) -> T,
     ) -> Result<(T, Offset), NotActive> {
         let mut state = self.state.lock();
         let mut active = self.take(&mut state)?;
         let result =
-            work(&mut active.machine, &mut Output { reactor, shard: self, now, requests: &mut active.requests });
+            work(&mut active.machine, &mut Output { thread, shard: self, now, requests: &mut active.requests });
         let end_offset = active.requests.end_offset;
-        self.activate(reactor, &mut state, active);
+        self.activate(&mut state, active);
         Ok((result, end_offset))
     }
 
@@ -180,9 +195,9 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Handles the deadlines that have passed.
-    pub(super) fn keep_time(self: &Arc<Self>, reactor: &Rc<Reactor>, now: TimestampMs) {
+    pub(super) fn keep_time(self: &Arc<Self>, thread: &ThreadContext, now: TimestampMs) {
         // A shard that is not active has no deadlines.
-        let _ = self.change(reactor, now, |machine, output| {
+        let _ = self.change(thread, now, |machine, output| {
             while machine.deadline().is_some_and(|deadline| deadline <= now) {
                 let effects = machine.deadline_passed(now);
                 machine.carry_out(effects, output);
@@ -193,15 +208,15 @@ impl<M: Machine> Shard<M> {
     /// Replays the log to its end, not only to the high watermark: the records in between will be committed too.
     pub(crate) async fn load(
         self: &Arc<Self>,
-        reactor: &Rc<Reactor>,
+        thread: &ThreadContext,
         clock: impl Fn() -> TimestampMs,
     ) -> Result<(), LoadError> {
         let Some(_loading) = Loading::begin(self) else { return Err(LoadError::Busy) };
-        let mut machine = M::create(&reactor.node);
+        let mut machine = M::create(self.context());
         let end_offset = self.partition.log.log_end_offset();
         let mut offset = self.partition.log.log_start_offset();
         while offset < end_offset {
-            offset = self.replay_from(offset, end_offset, &reactor.node.metadata.image(), &mut machine)?;
+            offset = self.replay_from(offset, end_offset, &self.shared.metadata.image(), &mut machine)?;
             tokio::task::yield_now().await;
         }
         let mut state = self.state.lock();
@@ -210,8 +225,8 @@ impl<M: Machine> Shard<M> {
             let mut requests = Requests { waiting: BTreeMap::new(), next_ticket: 0, end_offset };
             let now = clock();
             let effects = machine.loaded(now);
-            machine.carry_out(effects, &mut Output { reactor, shard: self, now, requests: &mut requests });
-            self.activate(reactor, &mut state, Box::new(Active { machine, requests }));
+            machine.carry_out(effects, &mut Output { thread, shard: self, now, requests: &mut requests });
+            self.activate(&mut state, Box::new(Active { machine, requests }));
         }
         Ok(())
     }
@@ -258,11 +273,11 @@ impl<M: Machine> Shard<M> {
         }
     }
 
-    fn activate(&self, reactor: &Reactor, state: &mut State<M>, active: Box<Active<M>>) {
+    fn activate(&self, state: &mut State<M>, active: Box<Active<M>>) {
         let deadline = active.machine.deadline().unwrap_or(NEVER);
         *state = State::Active(active);
         self.next_deadline.store(deadline, Ordering::SeqCst);
-        M::runtime(&reactor.node).set_alarm(deadline);
+        self.shared.timer.set_alarm(deadline);
     }
 
     fn replay_from(

@@ -2,7 +2,6 @@
 //! routes queries to the coordinator of their group.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,17 +9,19 @@ use chronik_log::batch::BatchView;
 use chronik_log::records::{self, BatchBuilder};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::turn::Turns;
-use chronik_state::ids::{LogId, TimestampMs};
+use chronik_state::ids::{BrokerId, LogId, TimestampMs};
 use chronik_state::metadata::Image;
 use chronik_state::partition::leader::Proof;
 use chronik_state::share::store::{Command, Entry, ShareStore, StateRecord};
 use chronik_wire::ErrorCode;
+use tokio::sync::Notify;
 
 use super::codec;
-use crate::coordinator::internal_topic::{InternalTopic, SHARE_STATE};
-use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime, Shard};
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::controller::client::ClusterClient;
+use crate::controller::metadata::Metadata;
+use crate::coordinator::internal_topic::{InternalTopic, InternalTopicManager, SHARE_STATE};
+use crate::coordinator::runtime::{CoordinatorRuntime, LoadError, Machine, Output, RuntimeHandles, Shard};
+use crate::coordinator::thread::ThreadContext;
 
 /// The pause before the entries of deleted topics are removed, and before a failed removal is retried.
 const CLEANUP_PAUSE: Duration = Duration::from_secs(1);
@@ -36,50 +37,123 @@ pub(crate) enum Query {
 
 pub(crate) type Entries = BTreeMap<LogId, Entry>;
 
-/// Sends `query` to the group's share coordinator, once. After an error its commands may still take effect.
-pub(crate) async fn ask(reactor: &Rc<Reactor>, group_id: &str, query: &Query) -> Result<Entries, ErrorCode> {
-    let node = &reactor.node;
-    SHARE_STATE.ensure(reactor).await.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
-    let leader = SHARE_STATE.leader_of(&node.metadata.image(), group_id);
-    let entries = match leader {
-        Some(leader) if leader == node.config.node_id => serve(reactor, group_id, query).await,
-        Some(leader) => super::remote::ask(&node.cluster_client, leader, group_id, query).await,
-        None => None,
-    };
-    entries.ok_or(ErrorCode::CoordinatorNotAvailable)
+/// Stores the progress of the share groups whose partition of `__share_group_state` this node leads, and routes the queries of
+/// this node to the share coordinator of their group.
+pub(crate) struct ShareCoordinator {
+    runtime: CoordinatorRuntime<ShareStore>,
+    node_id: BrokerId,
+    metadata: Arc<Metadata>,
+    topics: Arc<InternalTopicManager>,
+    client: Arc<ClusterClient>,
+    /// Notified when a shard may have entries of a deleted topic.
+    cleanup: Arc<Notify>,
 }
 
-/// Answers when the log is committed. Returns `None` if this node is not the coordinator or cannot write now.
-pub(crate) async fn serve(reactor: &Rc<Reactor>, group_id: &str, query: &Query) -> Option<Entries> {
-    let runtime = &reactor.node.shares.coordinator;
-    let shard = runtime.shard_of(reactor, group_id).await.ok()?;
-    let arrival_offset = shard.log_end_offset();
-    let (entries, end_offset) = match query {
-        Query::List => shard.look(|store| store.entries_of(group_id)).ok()?,
-        Query::Run(commands) => {
-            let (mut entries, mut turns) = (Entries::new(), Turns::default());
-            for (id, command) in commands {
-                entries.extend(run(reactor, &shard, group_id, *id, command).ok()?.map(|entry| (*id, entry)));
-                turns.step().await;
-            }
-            shard.look(|_| entries).ok()?
+/// The handles of the share stores.
+pub(crate) struct ShareContext {
+    metadata: Arc<Metadata>,
+    cleanup: Arc<Notify>,
+}
+
+impl ShareCoordinator {
+    pub(crate) fn new(handles: RuntimeHandles, topics: Arc<InternalTopicManager>, client: Arc<ClusterClient>) -> Self {
+        let (node_id, metadata, cleanup) = (handles.config.node_id, Arc::clone(&handles.metadata), Arc::default());
+        let context = ShareContext { metadata: Arc::clone(&metadata), cleanup: Arc::clone(&cleanup) };
+        ShareCoordinator {
+            runtime: CoordinatorRuntime::new(handles, context),
+            node_id,
+            metadata,
+            topics,
+            client,
+            cleanup,
         }
-    };
-    shard.barrier(reactor, arrival_offset, end_offset, Proof::NoSuccessor).pass(reactor).await.ok()?;
-    Some(entries)
+    }
+
+    /// Sends `query` to the group's share coordinator, once. After an error its commands may still take effect.
+    pub(crate) async fn ask(
+        &self,
+        thread: &ThreadContext,
+        group_id: &str,
+        query: &Query,
+    ) -> Result<Entries, ErrorCode> {
+        self.topics.ensure(thread, &SHARE_STATE).await.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
+        let leader = SHARE_STATE.leader_of(&self.metadata.image(), group_id);
+        let entries = match leader {
+            Some(leader) if leader == self.node_id => self.serve(thread, group_id, query).await,
+            Some(leader) => super::remote::ask(&self.client, leader, group_id, query).await,
+            None => None,
+        };
+        entries.ok_or(ErrorCode::CoordinatorNotAvailable)
+    }
+
+    /// Answers when the log is committed. Returns `None` if this node is not the coordinator or cannot write now.
+    pub(super) async fn serve(&self, thread: &ThreadContext, group_id: &str, query: &Query) -> Option<Entries> {
+        let shard = self.runtime.shard_of(thread, group_id).await.ok()?;
+        let arrival_offset = shard.log_end_offset();
+        let (entries, end_offset) = match query {
+            Query::List => shard.look(|store| store.entries_of(group_id)).ok()?,
+            Query::Run(commands) => {
+                let (mut entries, mut turns) = (Entries::new(), Turns::default());
+                for (id, command) in commands {
+                    entries.extend(apply(thread, &shard, group_id, *id, command).ok()?.map(|entry| (*id, entry)));
+                    turns.step().await;
+                }
+                shard.look(|_| entries).ok()?
+            }
+        };
+        shard.barrier(arrival_offset, end_offset, Proof::NoSuccessor).pass().await.ok()?;
+        Some(entries)
+    }
+
+    /// Runs the coordinator, and removes the entries of deleted topics, for as long as the node runs.
+    pub(crate) async fn run(&self, thread: &ThreadContext) {
+        let cleanup = async {
+            loop {
+                self.cleanup.notified().await;
+                tokio::time::sleep(CLEANUP_PAUSE).await;
+                for shard in self.runtime.shards() {
+                    if remove_deleted_topics(thread, &shard).await.is_err() {
+                        self.cleanup.notify_one();
+                    }
+                }
+            }
+        };
+        tokio::join!(self.runtime.run(thread), cleanup);
+    }
+
+    /// Maps the entries of the loaded shards for metrics, without waiting for a commit. `read` gets the group id too.
+    pub(crate) fn filter_map_entries<T>(&self, read: impl Fn((&str, LogId, &Entry)) -> Option<T>) -> Vec<T> {
+        let of_store = |store: &ShareStore| store.entries().filter_map(&read).collect::<Vec<_>>();
+        self.runtime.shards().iter().flat_map(|shard| shard.look(of_store)).flat_map(|(all, _)| all).collect()
+    }
+
+    /// See [`CoordinatorRuntime::start_loading`].
+    pub(crate) fn start_loading(&self) {
+        self.runtime.start_loading();
+    }
+
+    /// See [`CoordinatorRuntime::on_role`].
+    pub(crate) fn on_role(&self, id: LogId) {
+        self.runtime.on_role(id);
+    }
+
+    /// Schedules the removal of the entries of deleted topics.
+    pub(crate) fn on_topic_deleted(&self) {
+        self.cleanup.notify_one();
+    }
 }
 
 /// Returns the entry of the partition after the command.
-fn run(
-    reactor: &Rc<Reactor>,
+fn apply(
+    thread: &ThreadContext,
     shard: &Arc<Shard<ShareStore>>,
     group_id: &str,
     id: LogId,
     command: &Command,
 ) -> Result<Option<Entry>, ErrorCode> {
-    let (entry, _) = shard.change(reactor, now_ms(), |store, output| {
+    let (entry, _) = shard.change(thread, now_ms(), |store, output| {
         // Checked under the lock of the shard, so that no entry appears after the cleanup of its topic.
-        let count = reactor.node.metadata.image().topic_by_id(id.topic).map(|topic| topic.partitions.len() as i32);
+        let count = shard.context().metadata.image().topic_by_id(id.topic).map(|topic| topic.partitions.len() as i32);
         let record = store.decide(group_id, id, command, shard.partition.log.log_end_offset(), count.unwrap_or(0));
         match record {
             Some(StateRecord { entry: Some(_), .. }) if count.is_none() => return Ok(None),
@@ -101,26 +175,9 @@ fn append(record: &StateRecord, output: &mut Output<'_, ShareStore>) -> Result<(
     })
 }
 
-/// Runs the coordinator, and removes the entries of deleted topics, for as long as the node runs.
-pub(crate) async fn run_in_background(reactor: &Rc<Reactor>) {
-    let shares = &reactor.node.shares;
-    let cleanup = async {
-        loop {
-            shares.cleanup.notified().await;
-            tokio::time::sleep(CLEANUP_PAUSE).await;
-            for shard in shares.coordinator.shards() {
-                if remove_deleted_topics(reactor, &shard).await.is_err() {
-                    shares.cleanup.notify_one();
-                }
-            }
-        }
-    };
-    tokio::join!(shares.coordinator.run(reactor), cleanup);
-}
-
-async fn remove_deleted_topics(reactor: &Rc<Reactor>, shard: &Arc<Shard<ShareStore>>) -> Result<(), ErrorCode> {
+async fn remove_deleted_topics(thread: &ThreadContext, shard: &Arc<Shard<ShareStore>>) -> Result<(), ErrorCode> {
     let deleted = |store: &ShareStore| -> Option<Vec<(String, LogId)>> {
-        let (image, own) = (reactor.node.metadata.image(), shard.partition.id);
+        let (image, own) = (shard.context().metadata.image(), shard.partition.id);
         // An image from before this leadership may lack topics that the previous coordinator knew.
         image.partition(own.topic, own.partition).filter(|agreed| agreed.leader_epoch >= shard.leader_epoch)?;
         let entries = store.entries().filter(|(_, id, _)| image.topic_by_id(id.topic).is_none());
@@ -130,23 +187,20 @@ async fn remove_deleted_topics(reactor: &Rc<Reactor>, shard: &Arc<Shard<ShareSto
     let Ok((deleted, _)) = shard.look(deleted) else { return Ok(()) };
     let mut turns = Turns::default();
     for (group_id, id) in deleted.ok_or(ErrorCode::CoordinatorLoadInProgress)? {
-        run(reactor, shard, &group_id, id, &Command::Delete)?;
+        apply(thread, shard, &group_id, id, &Command::Delete)?;
         turns.step().await;
     }
     Ok(())
 }
 
-/// The store has no timers and no waiting requests: [`run`] appends its records.
+/// The store has no timers and no waiting requests: [`apply`] appends its records.
 impl Machine for ShareStore {
     const TOPIC: InternalTopic = SHARE_STATE;
     type Effects = ();
     type Reply = ();
+    type Context = ShareContext;
 
-    fn runtime(node: &Node) -> &Runtime<Self> {
-        &node.shares.coordinator
-    }
-
-    fn create(_: &Node) -> Self {
+    fn create(_: &ShareContext) -> Self {
         ShareStore::default()
     }
 
@@ -166,8 +220,8 @@ impl Machine for ShareStore {
 
     fn loaded(&mut self, _: TimestampMs) {}
 
-    fn activated(reactor: &Rc<Reactor>, _: &Arc<Shard<Self>>) {
-        reactor.node.shares.cleanup.notify_one();
+    fn activated(_: &ThreadContext, shard: &Arc<Shard<Self>>) {
+        shard.context().cleanup.notify_one();
     }
 
     fn deadline(&self) -> Option<TimestampMs> {

@@ -10,24 +10,23 @@ use chronik_state::ids::LogId;
 use chronik_wire::ErrorCode;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::find_led;
 use super::group::{LedShare, RETRY_PAUSE};
 use super::read::Reader;
 pub(crate) use super::read::{Budget, Delivery};
 use super::session::Session;
-use crate::kafka::dispatch::Gone;
-use crate::kafka::dispatch::errors::Failure;
+use crate::coordinator::error::CoordinatorError;
 use crate::replica::partition::Waiter;
+use crate::replica::partition::read::NotGiven;
 
 /// How long a fetch waits for the coordinators before it serves the share partitions that are loaded.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The partitions that have records or an error.
-pub(crate) type Deliveries = BTreeMap<LogId, Result<Delivery, Failure>>;
+pub(crate) type Deliveries = BTreeMap<LogId, Result<Delivery, CoordinatorError>>;
 
-/// One fetch. The index of a partition in `ids` is its number for the waiter.
+/// One share fetch. The index of a partition in `ids` is its number for the waiter.
 pub(crate) struct Fetch<'a> {
-    session: &'a Session,
+    session: &'a Session<'a>,
     ids: &'a [LogId],
     budget: Budget,
     waiter: Arc<Waiter>,
@@ -41,7 +40,7 @@ pub(crate) struct Fetch<'a> {
 }
 
 impl<'a> Fetch<'a> {
-    pub(crate) fn new(session: &'a Session, ids: &'a [LogId], budget: Budget) -> Self {
+    pub(crate) fn new(session: &'a Session<'a>, ids: &'a [LogId], budget: Budget) -> Self {
         let waiter = Arc::new(Waiter::of_partitions(ids.len()));
         Fetch {
             session,
@@ -57,11 +56,16 @@ impl<'a> Fetch<'a> {
 
     /// Returns when records are locked, a leader has changed, or `deadline` has passed. Before the deadline, records are
     /// locked only if `bytes_min` are available. A share partition that cannot be loaded yet counts as empty.
-    pub(crate) async fn run(mut self, bytes_min: usize, deadline: Instant, gone: &Gone) -> Deliveries {
-        let mut stopping = self.session.reactor.node.shutdown.stopping();
+    pub(crate) async fn run(
+        mut self,
+        bytes_min: usize,
+        deadline: Instant,
+        disconnected: impl Future<Output = ()>,
+    ) -> Deliveries {
+        let mut stopping = self.session.manager.shutdown.stopping();
         let mut abandoned = pin!(async {
             tokio::select! {
-                () = gone.wait() => {}
+                () = disconnected => {}
                 _ = stopping.wait_for(|stopping| *stopping) => {}
             }
         });
@@ -99,9 +103,9 @@ impl<'a> Fetch<'a> {
         let unloaded = self.watch_all(numbers).await;
         if !unloaded.is_empty() {
             self.has_loaded = true;
-            let Session { group, reactor, .. } = self.session;
+            let Session { group, manager, thread, .. } = self.session;
             let ids: Vec<LogId> = unloaded.iter().map(|number| self.ids[*number]).collect();
-            if timeout(LOAD_TIMEOUT, group.load(reactor, &ids)).await.ok().flatten().is_none() {
+            if timeout(LOAD_TIMEOUT, group.load(manager, thread, &ids)).await.ok().flatten().is_none() {
                 tracing::debug!(group = group.id, "share partitions cannot be loaded: a coordinator is unavailable");
             }
         }
@@ -113,7 +117,7 @@ impl<'a> Fetch<'a> {
         for &number in numbers {
             let id = self.ids[number];
             self.unwatch(number);
-            if let Err(failure) = find_led(&self.session.reactor.node, id) {
+            if let Err(failure) = self.session.manager.find_led(id) {
                 self.deliveries.insert(id, Err(failure));
             } else if let Some(led) = self.session.group.ready(id) {
                 led.partition.wait(&self.waiter, number);
@@ -137,7 +141,13 @@ impl<'a> Fetch<'a> {
     fn has_urgent_error(&self) -> bool {
         let mut failures = self.deliveries.values().filter_map(|result| result.as_ref().err());
         self.deliveries.len() == self.ids.len()
-            || failures.any(|failure| failure.code == ErrorCode::NotLeaderOrFollower)
+            || failures.any(|failure| {
+                matches!(
+                    failure,
+                    CoordinatorError::Code(ErrorCode::NotLeaderOrFollower)
+                        | CoordinatorError::Read(NotGiven::NotLeaderOrFollower)
+                )
+            })
     }
 
     async fn available_bytes(&mut self, changed: &[usize], bytes_min: usize) -> usize {
@@ -159,10 +169,10 @@ impl<'a> Fetch<'a> {
                 Ok(delivery) if delivery.acquired.is_empty() => {}
                 Ok(delivery) => {
                     led.partition.traffic().bytes_out.add(delivery.records.len() as u64);
-                    self.session.reactor.metrics().given(delivery.records.len() as u64);
+                    self.session.thread.metrics().given(delivery.records.len() as u64);
                     self.deliveries.insert(led.partition.id, Ok(delivery));
                 }
-                Err(error) => _ = self.deliveries.insert(led.partition.id, Err(error.into())),
+                Err(error) => _ = self.deliveries.insert(led.partition.id, Err(error)),
             }
             self.turns.step().await;
         }

@@ -2,7 +2,6 @@
 //! lets locks expire.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,9 +13,9 @@ use chronik_state::share::store::{Command, Entry, Epochs};
 use chronik_state::share::{Counts, SharePartition};
 use parking_lot::Mutex;
 
-use super::coordinator::{self, Query};
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use super::SharePartitionManager;
+use super::coordinator::Query;
+use crate::coordinator::thread::ThreadContext;
 use crate::replica::partition::{Partition, Waiters};
 
 /// How long a write is retried. Longer than a failover of the coordinator, shorter than the request timeout of clients.
@@ -62,9 +61,14 @@ impl LocalGroup {
     }
 
     /// Writes the changes of `shares` to the share coordinator. [`LedShare::has_stored`] tells the outcome.
-    pub(super) async fn store(&self, reactor: &Rc<Reactor>, shares: &[Arc<LedShare>]) {
+    pub(super) async fn store(
+        &self,
+        manager: &SharePartitionManager,
+        thread: &ThreadContext,
+        shares: &[Arc<LedShare>],
+    ) {
         let attempts = async {
-            while !self.try_store(reactor, shares).await && !reactor.node.shutdown.is_stopping() {
+            while !self.try_store(manager, thread, shares).await && !manager.shutdown.is_stopping() {
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         };
@@ -77,7 +81,12 @@ impl LocalGroup {
     }
 
     /// Returns false if the coordinator did not answer.
-    async fn try_store(&self, reactor: &Rc<Reactor>, shares: &[Arc<LedShare>]) -> bool {
+    async fn try_store(
+        &self,
+        manager: &SharePartitionManager,
+        thread: &ThreadContext,
+        shares: &[Arc<LedShare>],
+    ) -> bool {
         let (mut commands, mut written) = (Vec::new(), Vec::new());
         for led in shares.iter().filter(|led| led.is_dirty()) {
             let machine = led.machine.lock();
@@ -87,7 +96,7 @@ impl LocalGroup {
         if commands.is_empty() {
             return true;
         }
-        let Ok(entries) = coordinator::ask(reactor, &self.id, &Query::Run(commands)).await else { return false };
+        let Ok(entries) = manager.coordinator.ask(thread, &self.id, &Query::Run(commands)).await else { return false };
         for (led, version) in written {
             if led.confirm(entries.get(&led.partition.id)) {
                 led.stored_version.fetch_max(version, Ordering::AcqRel);
@@ -97,21 +106,22 @@ impl LocalGroup {
     }
 
     /// Lets locks expire and stores the changes that no request waits for. Ends with the group's last session.
-    pub(super) async fn maintain(self: Arc<Self>, reactor: Rc<Reactor>) {
-        let node = &reactor.node;
-        while !node.shutdown.is_stopping() && !self.retire(node) {
+    pub(super) async fn maintain(self: Arc<Self>, manager: Arc<SharePartitionManager>, thread: ThreadContext) {
+        let manager = &*manager;
+        while !manager.shutdown.is_stopping() && !self.retire(manager) {
             self.partitions.lock().retain(|_, led| led.is_valid());
-            let (shares, settings, mut turns) = (self.all(), node.share_group_settings(&self.id), Turns::default());
+            let (shares, settings, mut turns) =
+                (self.all(), manager.configs.share_group_settings(&self.id), Turns::default());
             let mut wake_ms = steady_ms() + MAINTENANCE_INTERVAL_MS;
             for led in &shares {
-                let deadline_ms = led.change(node, |machine| {
+                let deadline_ms = led.change(manager, |machine| {
                     machine.expire_locks(&settings, steady_ms());
                     machine.next_deadline_ms()
                 });
                 wake_ms = wake_ms.min(deadline_ms.unwrap_or(wake_ms));
                 turns.step().await;
             }
-            self.store(&reactor, &shares).await;
+            self.store(manager, &thread, &shares).await;
             drop(shares);
             let pause = Duration::from_millis((wake_ms - steady_ms()).max(0).unsigned_abs());
             tokio::time::sleep(pause.max(RETRY_PAUSE)).await;
@@ -119,8 +129,8 @@ impl LocalGroup {
     }
 
     /// Removes the group from the node if it has no sessions, no requests in progress and nothing to store.
-    fn retire(self: &Arc<Self>, node: &Node) -> bool {
-        let mut registry = node.shares.registry.lock();
+    fn retire(self: &Arc<Self>, manager: &SharePartitionManager) -> bool {
+        let mut registry = manager.registry.lock();
         // Two references belong to the registry and to this task. Requests get theirs under the lock of the registry.
         let is_unused = registry.sessions.count_of(&self.id) == 0 && Arc::strong_count(self) == 2;
         is_unused && !self.all().iter().any(|led| led.is_dirty()) && registry.groups.remove(&self.id).is_some()
@@ -141,7 +151,7 @@ impl LedShare {
     }
 
     /// Runs an event on the machine, counts its records, and wakes the waiting fetches if a delivery has ended.
-    pub(super) fn change<T>(&self, node: &Node, event: impl FnOnce(&mut SharePartition) -> T) -> T {
+    pub(super) fn change<T>(&self, manager: &SharePartitionManager, event: impl FnOnce(&mut SharePartition) -> T) -> T {
         let mut machine = self.machine.lock();
         let version = machine.version();
         machine.skip_to(self.partition.start_offset());
@@ -152,7 +162,7 @@ impl LedShare {
             self.waiters.wake_all();
         }
         if counts != Counts::default() {
-            *node.shares.counts.lock() += counts;
+            *manager.counts.lock() += counts;
         }
         result
     }

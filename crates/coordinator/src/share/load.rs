@@ -1,7 +1,6 @@
 //! Loads share partitions from the share coordinator, and creates their state when a group first reads a partition.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -13,12 +12,11 @@ use chronik_state::share::store::Command;
 use chronik_wire::messages::ShareGroupDescribeRequest;
 use chronik_wire::{ApiKey, message};
 
-use super::coordinator::{self, Query};
-use super::find_led;
+use super::SharePartitionManager;
+use super::coordinator::Query;
 use super::group::{LedShare, LocalGroup};
 use crate::coordinator::internal_topic::OFFSETS;
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::coordinator::thread::ThreadContext;
 use crate::replica::partition::Partition;
 use crate::replica::tier::TimestampSearch;
 
@@ -37,39 +35,48 @@ impl LocalGroup {
     }
 
     /// Tries once to make the share partitions ready. Returns `None` if a coordinator did not answer.
-    pub(super) async fn load(&self, reactor: &Rc<Reactor>, ids: &[LogId]) -> Option<()> {
-        let node = &reactor.node;
+    pub(super) async fn load(
+        &self,
+        manager: &SharePartitionManager,
+        thread: &ThreadContext,
+        ids: &[LogId],
+    ) -> Option<()> {
         let _loading = self.loading.lock().await;
         let claims = ids.iter().filter(|id| self.ready(**id).is_none()).filter_map(|id| {
-            let partition = find_led(node, *id).ok()?;
+            let partition = manager.find_led(*id).ok()?;
             let leader_epoch = self.led(*id).map(|led| led.epochs.leader).or(partition.leads_in())?;
             let end_offset = partition.high_watermark_is_known().then(|| partition.high_watermark());
             Some(Claim { partition, leader_epoch, end_offset, initial: None })
         });
-        let mut missing = self.claim(reactor, claims.collect()).await?;
+        let mut missing = self.claim(manager, thread, claims.collect()).await?;
         if missing.is_empty() {
             return Some(());
         }
         // State without a group could be neither listed nor deleted.
-        let subscribed = self.subscribed_topics(reactor).await?;
+        let subscribed = self.subscribed_topics(manager, thread).await?;
         missing.retain(|claim| subscribed.contains(&claim.partition.id.topic));
-        let settings = node.share_group_settings(&self.id);
+        let settings = manager.configs.share_group_settings(&self.id);
         for claim in &mut missing {
-            let offset = initial_offset(node, claim, settings.auto_offset_reset).await;
+            let offset = initial_offset(manager, claim, settings.auto_offset_reset).await;
             claim.initial = offset.and_then(|offset| Progress::new(offset, Vec::new()));
         }
-        self.claim(reactor, missing).await.map(drop)
+        self.claim(manager, thread, missing).await.map(drop)
     }
 
     /// Returns the claims for which the coordinator has no state.
-    async fn claim(&self, reactor: &Rc<Reactor>, mut claims: Vec<Claim>) -> Option<Vec<Claim>> {
+    async fn claim(
+        &self,
+        manager: &SharePartitionManager,
+        thread: &ThreadContext,
+        mut claims: Vec<Claim>,
+    ) -> Option<Vec<Claim>> {
         if claims.is_empty() {
             return Some(claims);
         }
         let commands = claims.iter().map(|Claim { partition, leader_epoch, initial, .. }| {
             (partition.id, Command::Claim { leader_epoch: *leader_epoch, initial: initial.clone() })
         });
-        let entries = coordinator::ask(reactor, &self.id, &Query::Run(commands.collect())).await.ok()?;
+        let entries = manager.coordinator.ask(thread, &self.id, &Query::Run(commands.collect())).await.ok()?;
         for Claim { partition, leader_epoch, .. } in &claims {
             let entry = entries.get(&partition.id);
             if let Some(led) = self.led(partition.id).filter(|led| led.confirm(entry)) {
@@ -83,23 +90,23 @@ impl LocalGroup {
     }
 
     /// Asks the group coordinator.
-    async fn subscribed_topics(&self, reactor: &Rc<Reactor>) -> Option<BTreeSet<TopicId>> {
-        let image = reactor.node.metadata.image();
+    async fn subscribed_topics(
+        &self,
+        manager: &SharePartitionManager,
+        thread: &ThreadContext,
+    ) -> Option<BTreeSet<TopicId>> {
+        let image = manager.metadata.image();
         let request = message!(ShareGroupDescribeRequest { group_ids: vec![self.id.as_str().into()] });
         let version = ApiKey::ShareGroupDescribe.served().min;
-        let response = reactor
-            .node
-            .cluster_client
-            .ask(Rc::<Reactor>::clone(reactor), OFFSETS.leader_of(&image, &self.id)?, &request, version)
-            .await
-            .ok()?;
+        let response =
+            thread.ask_node(&manager.client, OFFSETS.leader_of(&image, &self.id)?, &request, version).await?;
         let names = response.groups.first()?.members.iter().flat_map(|member| &member.subscribed_topic_names);
         Some(names.filter_map(|name| Some(image.topic(name)?.id)).collect())
     }
 }
 
 /// Applies `share.auto.offset.reset`. Returns `None` if the offset cannot be found now.
-async fn initial_offset(node: &Node, claim: &Claim, reset: OffsetReset) -> Option<Offset> {
+async fn initial_offset(manager: &SharePartitionManager, claim: &Claim, reset: OffsetReset) -> Option<Offset> {
     let (partition, end_offset) = (&claim.partition, claim.end_offset);
     match reset {
         OffsetReset::Earliest => Some(partition.start_offset()),
@@ -107,7 +114,7 @@ async fn initial_offset(node: &Node, claim: &Claim, reset: OffsetReset) -> Optio
         OffsetReset::ByDuration { ms } => {
             let (end_offset, search) = (end_offset?, TimestampSearch::Since(now_ms().saturating_sub(ms).max(0)));
             let found =
-                node.tier.find_by_time(partition, search, end_offset, tokio::time::Instant::now()).await.ok()?;
+                manager.tier.find_by_time(partition, search, end_offset, tokio::time::Instant::now()).await.ok()?;
             Some(found.map_or(end_offset, |record| record.offset))
         }
     }

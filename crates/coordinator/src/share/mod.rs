@@ -1,81 +1,122 @@
 //! Share groups on a node (ADR 0032): the sessions of their members, the delivery of records from the partitions that
 //! the node leads, and the share coordinator. `chronik_state::share` takes the decisions.
 
-pub(crate) mod codec;
+mod codec;
 pub(crate) mod coordinator;
 pub(crate) mod fetch;
 mod group;
 mod load;
-pub(crate) mod offsets;
+mod offsets;
 mod read;
-pub(crate) mod remote;
+mod remote;
 pub(crate) mod session;
 
+pub(crate) use self::coordinator::ShareCoordinator;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::LogId;
-use chronik_state::share::store::ShareStore;
 use chronik_state::share::{Counts, Sessions};
 use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 
-use crate::coordinator::runtime::Runtime;
-use crate::kafka::dispatch::errors::Failure;
-use crate::node::Node;
+use crate::controller::client::ClusterClient;
+use crate::controller::metadata::Metadata;
+use crate::coordinator::error::CoordinatorError;
+use crate::coordinator::group_config::GroupConfigManager;
 use crate::replica::partition::Partition;
+use crate::replica::partition::registry::{LookupError, PartitionRegistry};
+use crate::replica::tier::TierManager;
 use group::LocalGroup;
 
-/// The state of all share groups on one node.
-#[derive(Default)]
-pub(crate) struct Shares {
-    pub(crate) coordinator: Runtime<ShareStore>,
-    /// Notified when the coordinator may have entries of a deleted topic.
-    pub(crate) cleanup: Notify,
-    /// Since the node started.
-    pub(crate) counts: Mutex<Counts>,
-    registry: Mutex<Registry>,
+/// The parts of a node that a [`SharePartitionManager`] uses.
+pub(crate) struct SharePartitionHandles {
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) client: Arc<ClusterClient>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) tier: Arc<TierManager>,
+    pub(crate) configs: Arc<GroupConfigManager>,
+    pub(crate) coordinator: Arc<ShareCoordinator>,
+}
+
+/// Holds the share sessions of this node, and the record locks in the partitions that it leads.
+pub(crate) struct SharePartitionManager {
+    settings: Arc<Settings>,
+    shutdown: Arc<Shutdown>,
+    metadata: Arc<Metadata>,
+    client: Arc<ClusterClient>,
+    partitions: Arc<PartitionRegistry>,
+    tier: Arc<TierManager>,
+    configs: Arc<GroupConfigManager>,
+    coordinator: Arc<ShareCoordinator>,
+    counts: Mutex<Counts>,
+    registry: Mutex<SessionRegistry>,
 }
 
 #[derive(Default)]
-struct Registry {
+struct SessionRegistry {
     sessions: Sessions,
     /// Includes every group that has a session.
     groups: BTreeMap<String, Arc<LocalGroup>>,
 }
 
 /// The activity of a group on this node.
-pub(crate) struct Usage {
+pub(crate) struct ShareGroupUsage {
     pub(crate) group_id: String,
     pub(crate) sessions: usize,
     pub(crate) locked_records: usize,
 }
 
-impl Shares {
-    pub(crate) fn usage(&self) -> Vec<Usage> {
+impl SharePartitionManager {
+    pub(crate) fn new(handles: SharePartitionHandles) -> Self {
+        let SharePartitionHandles { settings, shutdown, metadata, client, partitions, tier, configs, coordinator } =
+            handles;
+        let (counts, registry) = Default::default();
+        SharePartitionManager {
+            settings,
+            shutdown,
+            metadata,
+            client,
+            partitions,
+            tier,
+            configs,
+            coordinator,
+            counts,
+            registry,
+        }
+    }
+
+    /// Returns the numbers of records by the outcome of their delivery, since the node started.
+    pub(crate) fn counts(&self) -> Counts {
+        *self.counts.lock()
+    }
+
+    /// Returns the sessions and locked records of each share group on this node.
+    pub(crate) fn usage(&self) -> Vec<ShareGroupUsage> {
         let groups: Vec<_> = self.registry.lock().groups.values().cloned().collect();
         let usage = |group: Arc<LocalGroup>| {
             let sessions = self.registry.lock().sessions.count_of(&group.id);
             let locked_records = group.all().iter().map(|led| led.machine.lock().locked_records()).sum();
-            Usage { group_id: group.id.clone(), sessions, locked_records }
+            ShareGroupUsage { group_id: group.id.clone(), sessions, locked_records }
         };
         groups.into_iter().map(usage).collect()
     }
-}
 
-/// Returns the partition if this node leads it.
-fn find_led(node: &Node, id: LogId) -> Result<Arc<Partition>, Failure> {
-    let image = node.metadata.image();
-    let topic = image.topic_by_id(id.topic).ok_or(ErrorCode::UnknownTopicId)?;
-    if topic.configs.contains_key(chronik_state::backup::RESTORE_CONFIG) {
-        return Err(ErrorCode::NotLeaderOrFollower.into());
-    }
-    node.partitions
-        .find_leader(&image, &topic.name, id.partition)
-        .map_err(crate::kafka::dispatch::errors::lookup)
-        .map_err(|code| {
-            let why = "This node is a read-only follower. Connect share consumers to its leader.";
-            Failure { code, message: (code == ErrorCode::PolicyViolation).then(|| why.into()) }
+    /// Returns the partition if this node leads it.
+    fn find_led(&self, id: LogId) -> Result<Arc<Partition>, CoordinatorError> {
+        let image = self.metadata.image();
+        let topic = image.topic_by_id(id.topic).ok_or(ErrorCode::UnknownTopicId)?;
+        if topic.configs.contains_key(chronik_state::backup::RESTORE_CONFIG) {
+            return Err(ErrorCode::NotLeaderOrFollower.into());
+        }
+        self.partitions.find_leader(&image, &topic.name, id.partition).map_err(|error| match error {
+            LookupError::UnknownPartition => ErrorCode::UnknownTopicOrPartition.into(),
+            LookupError::NotLeaderOrFollower => ErrorCode::NotLeaderOrFollower.into(),
+            LookupError::ReadOnlyFollower => CoordinatorError::ReadOnlyFollower,
         })
+    }
 }

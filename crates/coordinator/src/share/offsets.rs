@@ -1,69 +1,77 @@
 //! The stored progress of a share group as operators use it: lag and deletion.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::share::store::Command;
 use chronik_wire::ErrorCode;
 
-use super::coordinator::{self, Entries, Query};
+use super::coordinator::{Entries, Query};
+use super::{ShareCoordinator, SharePartitionManager};
 use crate::controller::messages::CommittedOffsets;
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::coordinator::groups::GroupCoordinator;
+use crate::coordinator::thread::ThreadContext;
 
-/// Returns the number of offsets whose delivery is not complete, for each partition whose leader answers.
-pub(crate) async fn lags(node: &Node, entries: &Entries) -> BTreeMap<LogId, i64> {
-    let image = node.metadata.image();
-    let mut lags = Vec::new();
-    let mut remote: BTreeMap<BrokerId, (Vec<LogId>, Vec<CommittedOffsets>)> = BTreeMap::new();
-    for (&id, entry) in entries {
-        let offset = entry.progress.start_offset();
-        if let Ok(partition) = super::find_led(node, id) {
-            lags.push((id, partition.group_lag_as_leader(offset)));
-        } else if let Some(agreed) = image.partition(id.topic, id.partition).filter(|agreed| agreed.leader >= 0) {
-            let (ids, offsets) = remote.entry(agreed.leader).or_default();
-            ids.push(id);
-            offsets.push(CommittedOffsets {
-                topic_id: id.topic.0.to_vec(),
-                partitions: vec![id.partition],
-                offsets: vec![offset],
-            });
+impl SharePartitionManager {
+    /// Returns the number of offsets whose delivery is not complete, for each partition whose leader answers.
+    pub(crate) async fn lags(&self, entries: &Entries) -> BTreeMap<LogId, i64> {
+        let image = self.metadata.image();
+        let mut lags = Vec::new();
+        let mut remote: BTreeMap<BrokerId, (Vec<LogId>, Vec<CommittedOffsets>)> = BTreeMap::new();
+        for (&id, entry) in entries {
+            let offset = entry.progress.start_offset();
+            if let Ok(partition) = self.find_led(id) {
+                lags.push((id, partition.group_lag_as_leader(offset)));
+            } else if let Some(agreed) = image.partition(id.topic, id.partition).filter(|agreed| agreed.leader >= 0) {
+                let (ids, offsets) = remote.entry(agreed.leader).or_default();
+                ids.push(id);
+                offsets.push(CommittedOffsets {
+                    topic_id: id.topic.0.to_vec(),
+                    partitions: vec![id.partition],
+                    offsets: vec![offset],
+                });
+            }
         }
+        let ask = |(leader, (ids, offsets))| Some((ids, self.client.ask_group_lags(leader, offsets)?));
+        let asked: Vec<(Vec<LogId>, _)> = remote.into_iter().filter_map(ask).collect();
+        for (ids, answer) in asked {
+            lags.extend(ids.into_iter().zip(answer.await.unwrap_or_default().lags));
+        }
+        let known = lags.into_iter().filter(|(_, lag)| lag.is_known);
+        known
+            .map(|(id, lag)| (id, (lag.records as i64 - i64::from(entries[&id].progress.complete_count())).max(0)))
+            .collect()
     }
-    let ask = |(leader, (ids, offsets))| Some((ids, node.cluster_client.ask_group_lags(leader, offsets)?));
-    let asked: Vec<(Vec<LogId>, _)> = remote.into_iter().filter_map(ask).collect();
-    for (ids, answer) in asked {
-        lags.extend(ids.into_iter().zip(answer.await.unwrap_or_default().lags));
-    }
-    let known = lags.into_iter().filter(|(_, lag)| lag.is_known);
-    known
-        .map(|(id, lag)| (id, (lag.records as i64 - i64::from(entries[&id].progress.complete_count())).max(0)))
-        .collect()
 }
 
-/// Deletes the progress of a group in the selected topics. Returns the topics that had any.
-pub(crate) async fn delete(
-    reactor: &Rc<Reactor>,
-    group_id: &str,
-    is_selected: impl Fn(&TopicId) -> bool,
-) -> Result<BTreeSet<TopicId>, ErrorCode> {
-    let mut entries = coordinator::ask(reactor, group_id, &Query::List).await?;
-    entries.retain(|id, _| is_selected(&id.topic));
-    coordinator::ask(reactor, group_id, &Query::Run(entries.keys().map(|id| (*id, Command::Delete)).collect())).await?;
-    Ok(entries.keys().map(|id| id.topic).collect())
-}
+impl ShareCoordinator {
+    /// Deletes the progress of a group in the selected topics. Returns the topics that had any.
+    pub(crate) async fn delete_offsets(
+        &self,
+        thread: &ThreadContext,
+        group_id: &str,
+        is_selected: impl Fn(&TopicId) -> bool,
+    ) -> Result<BTreeSet<TopicId>, ErrorCode> {
+        let mut entries = self.ask(thread, group_id, &Query::List).await?;
+        entries.retain(|id, _| is_selected(&id.topic));
+        self.ask(thread, group_id, &Query::Run(entries.keys().map(|id| (*id, Command::Delete)).collect())).await?;
+        Ok(entries.keys().map(|id| id.topic).collect())
+    }
 
-/// Deletes all progress if the group is an empty share group. DeleteGroups does this first: after a failure the group
-/// still exists, and the operator can repeat the request.
-pub(crate) async fn delete_before_group(reactor: &Rc<Reactor>, group_id: &str) -> Result<(), ErrorCode> {
-    let looked = reactor
-        .node
-        .coordinator
-        .look(reactor, group_id, |groups| groups.share_group(group_id).ok().map(|group| group.members.is_empty()));
-    match looked.await? {
-        Some(true) => delete(reactor, group_id, |_| true).await.map(drop),
-        Some(false) => Err(ErrorCode::NonEmptyGroup),
-        None => Ok(()),
+    /// Deletes all progress if the group is an empty share group. DeleteGroups does this first: after a failure the group
+    /// still exists, and the operator can repeat the request.
+    pub(crate) async fn delete_before_group(
+        &self,
+        thread: &ThreadContext,
+        groups: &GroupCoordinator,
+        group_id: &str,
+    ) -> Result<(), ErrorCode> {
+        let looked = groups
+            .look(thread, group_id, |groups| groups.share_group(group_id).ok().map(|group| group.members.is_empty()));
+        match looked.await? {
+            Some(true) => self.delete_offsets(thread, group_id, |_| true).await.map(drop),
+            Some(false) => Err(ErrorCode::NonEmptyGroup),
+            None => Ok(()),
+        }
     }
 }

@@ -14,7 +14,7 @@ use chronik_wire::ErrorCode;
 
 use super::group::LedShare;
 use super::session::Session;
-use crate::kafka::dispatch::errors;
+use crate::coordinator::error::CoordinatorError;
 use crate::replica::partition::read::NotGiven;
 use crate::replica::tier_cache::read::{Purpose, Records, no_records};
 
@@ -42,7 +42,7 @@ pub(crate) struct Delivery {
 
 /// Reads one share partition for one member.
 pub(super) struct Reader<'a> {
-    pub(super) session: &'a Session,
+    pub(super) session: &'a Session<'a>,
     pub(super) led: &'a LedShare,
 }
 
@@ -59,14 +59,14 @@ impl Reader<'_> {
     }
 
     /// Locks the available records that fit into `budget`.
-    pub(super) async fn acquire(&self, budget: &mut Budget, turns: &mut Turns) -> Result<Delivery, ErrorCode> {
+    pub(super) async fn acquire(&self, budget: &mut Budget, turns: &mut Turns) -> Result<Delivery, CoordinatorError> {
         let mut acquisition = Acquisition::new(self.session.id.holder, budget.records, budget.is_strict);
         let (mut records, mut empty_reads) = (Vec::new(), 0);
         while let Some(wanted) = self.wanted(&acquisition).filter(|_| empty_reads < EMPTY_READS_MAX) {
             let length_before = records.len();
             match self.acquire_range(wanted, &mut acquisition, budget, &mut records) {
                 Ok(true) => turns.step().await,
-                Err(error) if records.is_empty() && error != ErrorCode::OffsetOutOfRange => return Err(error),
+                Err(error) if records.is_empty() && !is_out_of_range(&error) => return Err(error),
                 // The next fetch reports the error, or skips the records that retention has just deleted.
                 Ok(false) | Err(_) => break,
             }
@@ -77,8 +77,8 @@ impl Reader<'_> {
     }
 
     fn wanted(&self, acquisition: &Acquisition) -> Option<Range<Offset>> {
-        let Session { reactor, settings, .. } = self.session;
-        let wanted = self.led.change(&reactor.node, |machine| {
+        let Session { manager, settings, .. } = self.session;
+        let wanted = self.led.change(manager, |machine| {
             machine.expire_locks(settings, steady_ms());
             machine.wanted(acquisition, settings)
         });
@@ -92,8 +92,8 @@ impl Reader<'_> {
         acquisition: &mut Acquisition,
         budget: &mut Budget,
         records: &mut Vec<u8>,
-    ) -> Result<bool, ErrorCode> {
-        let (read, aborted) = self.read_covering(&wanted, budget).map_err(|error| self.failed(&error))?;
+    ) -> Result<bool, CoordinatorError> {
+        let (read, aborted) = self.read_covering(&wanted, budget).map_err(|error| self.failed(error))?;
         let offsets = wanted.start..read.next_offset;
         if offsets.is_empty() || !self.session.is_open() {
             return Ok(false);
@@ -101,9 +101,8 @@ impl Reader<'_> {
         let bytes = read.to_vec().map_err(|_| ErrorCode::KafkaStorageError)?;
         let views: Vec<_> = batch::batches(&bytes).collect::<Result<_, _>>().map_err(|_| ErrorCode::CorruptMessage)?;
         let batches: Vec<_> = views.iter().map(|view| classify(view, &aborted)).collect();
-        let Session { reactor, settings, .. } = self.session;
-        self.led
-            .change(&reactor.node, |machine| machine.acquire(acquisition, offsets, &batches, settings, steady_ms()));
+        let Session { manager, settings, .. } = self.session;
+        self.led.change(manager, |machine| machine.acquire(acquisition, offsets, &batches, settings, steady_ms()));
 
         let length_before = records.len();
         if length_before == 0 && batches.iter().all(|batch| acquisition.includes(batch)) {
@@ -151,18 +150,21 @@ impl Reader<'_> {
         if self.session.settings.read_committed { partition.last_stable_offset() } else { partition.high_watermark() }
     }
 
-    fn failed(&self, error: &NotGiven) -> ErrorCode {
-        let NotGiven::Log(error) = error else { return errors::not_given(error) };
+    fn failed(&self, error: NotGiven) -> CoordinatorError {
         let partition = &self.led.partition;
-        if matches!(error, ReadError::Corrupt { .. } | ReadError::Io { .. }) {
+        if let NotGiven::Log(error @ (ReadError::Corrupt { .. } | ReadError::Io { .. })) = &error {
             tracing::error!(partition = %partition.id, "records cannot be read for a share group: {error}");
             if partition.is_replicated() {
                 // Clients retry after this error, and another replica may have the records.
-                return ErrorCode::KafkaStorageError;
+                return ErrorCode::KafkaStorageError.into();
             }
         }
-        errors::read(error)
+        CoordinatorError::Read(error)
     }
+}
+
+fn is_out_of_range(error: &CoordinatorError) -> bool {
+    matches!(error, CoordinatorError::Read(NotGiven::Log(ReadError::OffsetOutOfRange { .. })))
 }
 
 /// Transaction markers are delivered as in Kafka: the client acknowledges them as gaps.

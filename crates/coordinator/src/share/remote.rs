@@ -1,18 +1,16 @@
 //! Queries to the share coordinator on another node. Needs level 4.
 
-use std::rc::Rc;
-
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::share::store::{Command, Entry, Epochs};
 
 use super::codec::{decode_entry, encode_entry};
-use super::coordinator::{self, Entries, Query};
+use super::coordinator::{Entries, Query, ShareCoordinator};
 use crate::controller::client::ClusterClient;
 use crate::controller::messages::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
-use crate::kafka::net::reactor::Reactor;
+use crate::coordinator::thread::ThreadContext;
 
 /// Asks node `to`, from any thread.
-pub(crate) async fn ask(client: &ClusterClient, to: BrokerId, group_id: &str, query: &Query) -> Option<Entries> {
+pub(super) async fn ask(client: &ClusterClient, to: BrokerId, group_id: &str, query: &Query) -> Option<Entries> {
     let request = ShareStateRequest {
         group_id: group_id.into(),
         lists: *query == Query::List,
@@ -26,17 +24,19 @@ pub(crate) async fn ask(client: &ClusterClient, to: BrokerId, group_id: &str, qu
     response.entries.iter().map(|item| id_of(item).zip(decode_entry(item.entry.as_deref()).ok()?)).collect()
 }
 
-/// Serves the query of another node.
-pub(crate) async fn answer(reactor: &Rc<Reactor>, request: ShareStateRequest) -> ShareStateResponse {
-    let commands: Option<Vec<_>> = request.commands.iter().map(|item| id_of(item).zip(command_of(item))).collect();
-    // The key of a record has an int16 for the length of the group id.
-    let Some(commands) = commands.filter(|_| i16::try_from(request.group_id.len()).is_ok()) else {
-        return ShareStateResponse::default();
-    };
-    let query = if request.lists { Query::List } else { Query::Run(commands) };
-    let served = coordinator::serve(reactor, &request.group_id, &query).await;
-    let entries = served.iter().flatten().map(|(id, entry)| item_of_entry(*id, Some(entry))).collect();
-    ShareStateResponse { is_committed: served.is_some(), entries }
+impl ShareCoordinator {
+    /// Serves the query of another node.
+    pub(crate) async fn serve_peer(&self, thread: &ThreadContext, request: ShareStateRequest) -> ShareStateResponse {
+        let commands: Option<Vec<_>> = request.commands.iter().map(|item| id_of(item).zip(command_of(item))).collect();
+        // The key of a record has an int16 for the length of the group id.
+        let Some(commands) = commands.filter(|_| i16::try_from(request.group_id.len()).is_ok()) else {
+            return ShareStateResponse::default();
+        };
+        let query = if request.lists { Query::List } else { Query::Run(commands) };
+        let served = self.serve(thread, &request.group_id, &query).await;
+        let entries = served.iter().flatten().map(|(id, entry)| item_of_entry(*id, Some(entry))).collect();
+        ShareStateResponse { is_committed: served.is_some(), entries }
+    }
 }
 
 fn item_of_entry(id: LogId, entry: Option<&Entry>) -> ShareStateItem {

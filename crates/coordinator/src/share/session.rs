@@ -1,7 +1,6 @@
 //! The share session of a request: opening, acknowledgements and closing. A session ends with the connection that opened it.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
@@ -13,69 +12,75 @@ use chronik_state::metadata::configs::ShareGroupSettings;
 use chronik_state::share::{AcknowledgeError, Acknowledgement, SessionError, SessionId, SessionView};
 use chronik_wire::ErrorCode;
 
-use super::find_led;
+use super::SharePartitionManager;
 use super::group::{LedShare, LocalGroup};
-use crate::kafka::dispatch::Request;
-use crate::kafka::dispatch::errors::Failure;
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::coordinator::error::CoordinatorError;
+use crate::coordinator::thread::ThreadContext;
 
 /// A session may have this many partitions more than the cluster: a client can learn of a topic before this node does.
 const UNKNOWN_PARTITIONS_MAX: usize = 1_000;
 
 pub(crate) type Acknowledgements = BTreeMap<LogId, Vec<Acknowledgement>>;
-pub(crate) type Outcomes = BTreeMap<LogId, Result<(), Failure>>;
+pub(crate) type Outcomes = BTreeMap<LogId, Result<(), CoordinatorError>>;
 
-/// An open session, for the duration of one request.
-pub(crate) struct Session {
+/// An open share session, for the duration of one request.
+pub(crate) struct Session<'a> {
     pub(crate) settings: ShareGroupSettings,
-    pub(super) reactor: Rc<Reactor>,
+    pub(super) manager: &'a SharePartitionManager,
+    pub(super) thread: &'a ThreadContext,
     pub(super) id: SessionId,
     pub(super) group: Arc<LocalGroup>,
 }
 
 /// Kept by a connection. Closes the session when it is dropped.
 pub(crate) struct SessionGuard {
-    node: Weak<Node>,
+    manager: Weak<SharePartitionManager>,
     id: SessionId,
 }
 
-impl Session {
-    pub(crate) fn open(request: &mut Request<'_>, group_id: &str, member_id: &str) -> Result<Self, SessionError> {
-        let (reactor, node) = (request.reactor, &request.reactor.node);
-        let mut registry = node.shares.registry.lock();
-        let id = registry.sessions.open(group_id, member_id, node.settings.share_sessions_max)?;
+impl<'a> Session<'a> {
+    /// Opens a session, and adds its guard to `guards`, which the connection keeps.
+    pub(crate) fn open(
+        manager: &'a Arc<SharePartitionManager>,
+        thread: &'a ThreadContext,
+        guards: &mut Vec<SessionGuard>,
+        group_id: &str,
+        member_id: &str,
+    ) -> Result<Self, SessionError> {
+        let mut registry = manager.registry.lock();
+        let id = registry.sessions.open(group_id, member_id, manager.settings.share_sessions_max)?;
         let group = Arc::clone(registry.groups.entry(group_id.into()).or_insert_with(|| {
             let group = LocalGroup::new(group_id);
-            spawn_local(Arc::clone(&group).maintain(Rc::clone(reactor)));
+            spawn_local(Arc::clone(&group).maintain(Arc::clone(manager), thread.clone()));
             group
         }));
         drop(registry);
-        let guards = &mut request.connection.share_sessions;
-        guards.retain(|guard| is_open(node, &guard.id));
-        guards.push(SessionGuard { node: Arc::downgrade(node), id: id.clone() });
-        Ok(Session::new(reactor, id, group))
+        guards.retain(|guard| is_open(manager, &guard.id));
+        guards.push(SessionGuard { manager: Arc::downgrade(manager), id: id.clone() });
+        Ok(Session::new(manager, thread, id, group))
     }
 
+    /// Continues the open session of a member at `epoch`.
     pub(crate) fn resume(
-        reactor: &Rc<Reactor>,
+        manager: &'a SharePartitionManager,
+        thread: &'a ThreadContext,
         group_id: &str,
         member_id: &str,
         epoch: i32,
     ) -> Result<Self, SessionError> {
-        let mut registry = reactor.node.shares.registry.lock();
+        let mut registry = manager.registry.lock();
         let id = registry.sessions.resume(group_id, member_id, epoch)?;
         let group = registry.groups.get(group_id).cloned().ok_or(SessionError::NotFound)?;
         drop(registry);
-        Ok(Session::new(reactor, id, group))
+        Ok(Session::new(manager, thread, id, group))
     }
 
     /// Adds and removes partitions. A session with too many unknown partitions is closed.
     pub(crate) fn update(&self, named: &[LogId], forgotten: &[LogId]) -> Result<SessionView, SessionError> {
-        let node = &self.reactor.node;
-        let view = node.shares.registry.lock().sessions.update(&self.id, named, forgotten);
-        if view.partitions.len() > node.metadata.image().partition_count() + UNKNOWN_PARTITIONS_MAX {
-            close(node, &self.id);
+        let manager = self.manager;
+        let view = manager.registry.lock().sessions.update(&self.id, named, forgotten);
+        if view.partitions.len() > manager.metadata.image().partition_count() + UNKNOWN_PARTITIONS_MAX {
+            close(manager, &self.id);
             return Err(SessionError::NotFound);
         }
         for led in view.added.iter().filter_map(|id| self.group.led(*id)) {
@@ -92,12 +97,12 @@ impl Session {
             turns.step().await;
         }
         let changed = if closes {
-            close(&self.reactor.node, &self.id);
+            close(self.manager, &self.id);
             self.group.all()
         } else {
             applied.iter().flat_map(|(_, result)| result).map(|(led, _)| Arc::clone(led)).collect()
         };
-        self.group.store(&self.reactor, &changed).await;
+        self.group.store(self.manager, self.thread, &changed).await;
         let stored = |(led, version): (Arc<LedShare>, u64)| match led.has_stored(version) {
             true => Ok(()),
             false if led.is_valid() => Err(ErrorCode::CoordinatorNotAvailable.into()),
@@ -107,48 +112,53 @@ impl Session {
     }
 
     pub(super) fn is_open(&self) -> bool {
-        is_open(&self.reactor.node, &self.id)
+        is_open(self.manager, &self.id)
     }
 
-    fn new(reactor: &Rc<Reactor>, id: SessionId, group: Arc<LocalGroup>) -> Self {
-        Session { settings: reactor.node.share_group_settings(&id.group_id), reactor: Rc::clone(reactor), id, group }
+    fn new(
+        manager: &'a SharePartitionManager,
+        thread: &'a ThreadContext,
+        id: SessionId,
+        group: Arc<LocalGroup>,
+    ) -> Self {
+        Session { settings: manager.configs.share_group_settings(&id.group_id), manager, thread, id, group }
     }
 
     /// Returns the share partition and the version of its machine that has to be stored.
-    fn apply(&self, id: LogId, batches: &[Acknowledgement]) -> Result<(Arc<LedShare>, u64), Failure> {
-        let node = &self.reactor.node;
-        find_led(node, id)?;
+    fn apply(&self, id: LogId, batches: &[Acknowledgement]) -> Result<(Arc<LedShare>, u64), CoordinatorError> {
+        let manager = self.manager;
+        manager.find_led(id)?;
         let first_offset = batches.first().map_or(0, |batch| batch.first_offset);
-        let led = self.group.led(id).ok_or(AcknowledgeError::NotLocked(first_offset))?;
-        let version = led.change(node, |machine| {
+        let led = self.group.led(id).ok_or(CoordinatorError::Acknowledge(AcknowledgeError::NotLocked(first_offset)))?;
+        let version = led.change(manager, |machine| {
             machine.acknowledge(self.id.holder, batches, &self.settings, steady_ms()).map(|()| machine.version())
-        })?;
-        Ok((led, version))
+        });
+        Ok((led, version.map_err(CoordinatorError::Acknowledge)?))
     }
 }
 
 impl Drop for SessionGuard {
     fn drop(&mut self) {
         // A delivery that the shutdown of this node interrupts does not count towards the delivery limit.
-        if let Some(node) = self.node.upgrade().filter(|node| !node.shutdown.is_stopping()) {
-            close(&node, &self.id);
+        if let Some(manager) = self.manager.upgrade().filter(|manager| !manager.shutdown.is_stopping()) {
+            close(&manager, &self.id);
         }
     }
 }
 
-fn is_open(node: &Node, id: &SessionId) -> bool {
-    node.shares.registry.lock().sessions.is_open(id)
+fn is_open(manager: &SharePartitionManager, id: &SessionId) -> bool {
+    manager.registry.lock().sessions.is_open(id)
 }
 
 /// Closes the session if it is open, and releases its records.
-fn close(node: &Node, id: &SessionId) {
-    let mut registry = node.shares.registry.lock();
+fn close(manager: &SharePartitionManager, id: &SessionId) {
+    let mut registry = manager.registry.lock();
     let Some(group) = registry.groups.get(&id.group_id).cloned().filter(|_| registry.sessions.close(id)) else {
         return;
     };
     drop(registry);
-    let settings = node.share_group_settings(&id.group_id);
+    let settings = manager.configs.share_group_settings(&id.group_id);
     for led in group.all() {
-        led.change(node, |machine| machine.release_all(id.holder, &settings));
+        led.change(manager, |machine| machine.release_all(id.holder, &settings));
     }
 }

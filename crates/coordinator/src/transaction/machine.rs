@@ -1,12 +1,12 @@
 //! Stores the decisions of the transaction machine, replays them, and starts the writing of markers.
 
 use std::collections::HashMap;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_log::batch::BatchView;
 use chronik_log::records::{self, BatchBuilder};
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::settings::Settings;
 use chronik_runtime::task::spawn_local;
 use chronik_state::ids::TimestampMs;
 use chronik_state::metadata::Image;
@@ -16,11 +16,20 @@ use chronik_state::transaction::{
 use tokio::sync::watch;
 
 use super::{codec, markers};
+use crate::controller::client::ClusterClient;
+use crate::controller::metadata::Metadata;
 use crate::coordinator::internal_topic::{InternalTopic, TRANSACTIONS};
-use crate::coordinator::runtime::{LoadError, Machine, Output, Runtime};
-use crate::node::Node;
+use crate::coordinator::runtime::{LoadError, Machine, Output};
 use crate::replica::partition::append::Refused;
 
+/// The handles of the transaction machines.
+pub(crate) struct TransactionContext {
+    pub(super) settings: Arc<Settings>,
+    pub(super) metadata: Arc<Metadata>,
+    pub(super) client: Arc<ClusterClient>,
+}
+
+/// The transactions of one partition of `__transaction_state`.
 pub(crate) struct TransactionMachine {
     pub(crate) transactions: Transactions,
     /// The ids whose markers are being written. Dropping a sender wakes the requests that wait for them.
@@ -42,16 +51,13 @@ impl Machine for TransactionMachine {
     const TOPIC: InternalTopic = TRANSACTIONS;
     type Effects = Effects;
     type Reply = Reply;
+    type Context = TransactionContext;
 
-    fn runtime(node: &Node) -> &Runtime<Self> {
-        &node.transactions
-    }
-
-    fn create(node: &Node) -> Self {
+    fn create(context: &TransactionContext) -> Self {
         let config = TransactionConfig {
-            timeout_ms_max: node.settings.transaction_timeout_ms_max,
-            id_expiration_ms: node.settings.transactional_id_expiration_ms,
-            expiration_check_interval_ms: node.settings.transaction_expiration_check_interval.as_millis() as i64,
+            timeout_ms_max: context.settings.transaction_timeout_ms_max,
+            id_expiration_ms: context.settings.transactional_id_expiration_ms,
+            expiration_check_interval_ms: context.settings.transaction_expiration_check_interval.as_millis() as i64,
         };
         TransactionMachine { transactions: Transactions::new(config), completing: HashMap::new() }
     }
@@ -99,7 +105,7 @@ impl Machine for TransactionMachine {
         for markers in effects.markers {
             let (sender, completion) = watch::channel(());
             self.completing.insert(markers.transactional_id.clone(), sender);
-            spawn_local(markers::complete(Rc::clone(output.reactor), Arc::clone(output.shard), markers, completion));
+            spawn_local(markers::complete(output.thread.clone(), Arc::clone(output.shard), markers, completion));
         }
     }
 }

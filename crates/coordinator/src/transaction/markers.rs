@@ -1,7 +1,6 @@
 //! Writes the markers of a decided transaction to the leaders of its partitions, until all are committed.
 
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use tokio::task::JoinSet;
 
 use super::TransactionMachine;
 use crate::coordinator::runtime::Shard;
-use crate::kafka::net::reactor::Reactor;
+use crate::coordinator::thread::ThreadContext;
 
 /// The version of WriteTxnMarkers that names the transaction version (KIP-1228).
 const VERSION: i16 = 2;
@@ -27,7 +26,7 @@ const ATTEMPTS_UNTIL_WARNING: u64 = 45;
 
 /// Ends early if the machine that has decided is dropped, which closes `completion`. Its successor starts again.
 pub(super) async fn complete(
-    reactor: Rc<Reactor>,
+    thread: ThreadContext,
     shard: Arc<Shard<TransactionMachine>>,
     markers: Markers,
     mut completion: watch::Receiver<()>,
@@ -35,9 +34,9 @@ pub(super) async fn complete(
     let work = async {
         // A decision that is not committed may be reversed by the next coordinator.
         shard.committed(shard.look(|_| ())?.1).await?;
-        write_all(&reactor, &shard, &markers).await;
-        let now = reactor.node.transactions.now_ms();
-        shard.tell(&reactor, now, |machine| machine.on_markers_committed(&markers, now))
+        write_all(&thread, &shard, &markers).await;
+        let now = shard.now_ms();
+        shard.tell(&thread, now, |machine| machine.on_markers_committed(&markers, now))
     };
     tokio::select! {
         biased;
@@ -46,17 +45,16 @@ pub(super) async fn complete(
     }
 }
 
-async fn write_all(reactor: &Rc<Reactor>, shard: &Shard<TransactionMachine>, markers: &Markers) {
+async fn write_all(thread: &ThreadContext, shard: &Shard<TransactionMachine>, markers: &Markers) {
     let (mut missing, mut pause) = (markers.partitions.clone(), PAUSE_MIN);
     for attempt in 1_u64.. {
-        let image = reactor.node.metadata.image();
+        let image = shard.context().metadata.image();
         forget_deleted(&mut missing, &image, shard);
         let mut calls = JoinSet::new();
         for (leader, partitions) in by_leader(&missing, &image) {
-            let (reactor, request) = (Rc::clone(reactor), request(markers, shard.leader_epoch, partitions));
-            calls.spawn_local(async move {
-                reactor.node.cluster_client.ask(Rc::<Reactor>::clone(&reactor), leader, &request, VERSION).await
-            });
+            let (thread, request) = (thread.clone(), request(markers, shard.leader_epoch, partitions));
+            let client = Arc::clone(&shard.context().client);
+            calls.spawn_local(async move { thread.ask_node(&client, leader, &request, VERSION).await });
         }
         let mut refusal = None;
         for response in calls.join_all().await.iter().flatten() {

@@ -27,8 +27,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn add(request: &Request<'_>, body: &AddOffsetsToTxnRequest) -> Option<ErrorCode> {
     // The client looks for the coordinator of the group only after this request.
-    OFFSETS.ensure(request.reactor).await.ok()?;
+    request.node().internal_topics.ensure(request.reactor, &OFFSETS).await.ok()?;
     let partition = [(OFFSETS.name, OFFSETS.log_of(&request.node().metadata.image(), &body.group_id)?.partition)];
     let producer = Producer { id: body.producer_id, epoch: body.producer_epoch };
-    transaction::add_partitions(request.reactor, &body.transactional_id, producer, &partition, false).await.pop()
+    request
+        .node()
+        .transaction_coordinator
+        .add_partitions(request.reactor, &body.transactional_id, producer, &partition, false)
+        .await
+        .pop()
 }

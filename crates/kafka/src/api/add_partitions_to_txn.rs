@@ -58,14 +58,11 @@ async fn add(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Ve
     let codes = match denials(request, asked) {
         Some(codes) => codes,
         None => {
-            transaction::add_partitions(
-                request.reactor,
-                &asked.transactional_id,
-                producer,
-                &partitions,
-                asked.verify_only,
-            )
-            .await
+            request
+                .node()
+                .transaction_coordinator
+                .add_partitions(request.reactor, &asked.transactional_id, producer, &partitions, asked.verify_only)
+                .await
         }
     };
     let mut results = partitions.iter().zip(codes).map(|((_, index), code)| {

@@ -14,7 +14,6 @@ use chronik_wire::messages::consumer_group_describe_response::{Assignment, Descr
 use chronik_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use crate::coordinator::groups::consumer;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
@@ -45,14 +44,14 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn describe(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, Failure> {
     let node = request.node();
-    consumer::check_enabled(node)?;
+    node.group_coordinator.check_consumer_protocol()?;
     request.check(Operation::Describe, Resource::Group(group_id))?;
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    let settings = node.consumer_group_settings(group_id);
+    let settings = node.group_configs.consumer_group_settings(group_id);
     let group = node
-        .coordinator
+        .group_coordinator
         .look(request.reactor, group_id, |groups| groups.describe_consumer_group(group_id, &settings))
         .await??;
     let image = node.metadata.image();

@@ -13,7 +13,6 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use crate::coordinator::groups::consumer;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
@@ -34,19 +33,24 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn ask(request: &Request<'_>, mut heartbeat: Heartbeat) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
     let node = request.node();
-    consumer::check_enabled(node)?;
+    node.group_coordinator.check_consumer_protocol()?;
     request.check(Operation::Read, Resource::Group(&heartbeat.group_id))?;
     request.access().check_describe_topics(heartbeat.topics.iter().flatten().map(String::as_str))?;
     loop {
-        let asked = node.coordinator.ask(request.reactor, &heartbeat.group_id, |groups, ticket, now| {
-            groups.on_consumer_heartbeat(ticket, &heartbeat, &consumer::context(node, &heartbeat.group_id), now)
+        let asked = node.group_coordinator.ask(request.reactor, &heartbeat.group_id, |groups, ticket, now| {
+            groups.on_consumer_heartbeat(
+                ticket,
+                &heartbeat,
+                &node.group_coordinator.consumer_context(&heartbeat.group_id),
+                now,
+            )
         });
         let GroupReply::ConsumerHeartbeat(outcome) = asked.await? else {
             return Err(ErrorCode::UnknownServerError.into());
         };
         match outcome? {
             Outcome::Evaluate(pattern) => {
-                let mut matched = consumer::evaluate(node, pattern).await?;
+                let mut matched = node.group_coordinator.match_pattern(pattern).await?;
                 matched.hidden = matched.topics.extract_if(.., |name| !request.access().sees_topic(name)).collect();
                 heartbeat.matched = Some(matched);
             }

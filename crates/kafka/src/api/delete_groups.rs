@@ -31,10 +31,15 @@ async fn delete(request: &Request<'_>, group_id: &str) -> ErrorCode {
     if let Err(error) = request.check(Operation::Delete, Resource::Group(group_id)) {
         return error;
     }
-    if let Err(error) = crate::coordinator::share::offsets::delete_before_group(request.reactor, group_id).await {
+    if let Err(error) = request
+        .node()
+        .share_coordinator
+        .delete_before_group(request.reactor, &request.node().group_coordinator, group_id)
+        .await
+    {
         return error;
     }
-    let coordinator = &request.node().coordinator;
+    let coordinator = &request.node().group_coordinator;
     match coordinator.ask(request.reactor, group_id, |groups, ticket, _| groups.on_delete_group(ticket, group_id)).await
     {
         Ok(GroupReply::DeleteGroup(Ok(()))) => ErrorCode::None,

@@ -86,7 +86,7 @@ fn configs(node: &Node, image: &Image, asked: &DescribeConfigsResource) -> Resul
         }
         resource::CLIENT_METRICS => Ok(describe_client_metrics(image.client_metrics_configs(&asked.resource_name))),
         resource::GROUP if asked.resource_name.is_empty() => refuse("Group name must not be empty".to_owned()),
-        resource::GROUP => Ok(node.with_group_configs(&asked.resource_name, describe_group)),
+        resource::GROUP => Ok(node.group_configs.with_group_configs(&asked.resource_name, describe_group)),
         other => unreachable!("kind {other} was refused"),
     }
 }

@@ -32,8 +32,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn describe(request: &Request<'_>, id: &str) -> Result<TransactionState, ErrorCode> {
     request.check(Operation::Describe, Resource::TransactionalId(id))?;
     transaction::check_id(id)?;
-    let found =
-        request.node().transactions.look(request.reactor, id, |machine| machine.transactions.get(id).cloned()).await?;
+    let found = request
+        .node()
+        .transaction_coordinator
+        .look(request.reactor, id, |machine| machine.transactions.get(id).cloned())
+        .await?;
     let found = found.ok_or(ErrorCode::TransactionalIdNotFound)?;
     let visible = found.partitions.into_iter().filter(|(topic, _)| request.access().sees_topic(topic));
     let topics = visible.map(|(topic, partitions)| {

@@ -8,7 +8,7 @@ use chronik_wire::messages::{EndTxnRequest, EndTxnResponse};
 
 use crate::coordinator::transaction;
 use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::BadRequest;
+use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
 
@@ -30,10 +30,14 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         bumps_epoch,
         unused_producer_id,
     };
-    let ended = transaction::ask(request.reactor, &body.transactional_id, &|transactions, ticket, now, unused_id| {
-        transactions.on_end(ticket, &end(unused_id), now)
-    })
-    .await;
+    let ended = request
+        .node()
+        .transaction_coordinator
+        .submit(request.reactor, &body.transactional_id, &|transactions, ticket, now, unused_id| {
+            transactions.on_end(ticket, &end(unused_id), now)
+        })
+        .await
+        .map_err(|error| Failure::from(error).code);
     let error_code =
         ended.err().map_or(0, |code| transaction::code_for(code, request.version() >= PRODUCER_FENCED_VERSION).code());
     let next = ended.ok().filter(|_| bumps_epoch).unwrap_or(Producer::NONE);

@@ -17,7 +17,7 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use super::brokers;
 use crate::coordinator::internal_topic::InternalTopic;
 use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::errors::{self, BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
 
@@ -62,7 +62,7 @@ async fn locate(request: &Request<'_>, key_type: i8, key: &str) -> Located {
         let own = brokers::own(request);
         return Ok((own.id, own.host, own.port));
     }
-    if let Err(error) = topic.ensure(request.reactor).await {
+    if let Err(error) = request.node().internal_topics.ensure(request.reactor, topic).await.map_err(Failure::from) {
         tracing::warn!("the topic {} could not be created: {error}", topic.name);
         return Err((ErrorCode::CoordinatorNotAvailable, "the topic of the coordinator could not be created"));
     }

@@ -8,7 +8,6 @@ use chronik_state::group::{self, Reply as GroupReply};
 use chronik_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::coordinator::groups::consumer::mixed_context;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::Reply;
@@ -27,9 +26,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         member_id: body.member_id.to_string(),
         group_instance_id: body.group_instance_id.as_ref().map(ToString::to_string),
     };
-    let coordinator = &request.node().coordinator;
+    let coordinator = &request.node().group_coordinator;
     let asked = coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
-        match mixed_context(request.node(), groups, &body.group_id) {
+        match request.node().group_coordinator.mixed_context(groups, &body.group_id) {
             Some(context) => groups.on_mixed_heartbeat(ticket, &heartbeat, &context, now),
             None => groups.on_heartbeat(ticket, &heartbeat, now),
         }

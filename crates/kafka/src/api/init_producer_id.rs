@@ -54,8 +54,12 @@ async fn producer(request: &Request<'_>, body: &InitProducerIdRequest) -> Result
         expected: Some(named).filter(|named| *named != Producer::NONE),
         unused_producer_id,
     };
-    transaction::ask(request.reactor, transactional_id, &|transactions, ticket, now, unused_id| {
-        transactions.on_init(ticket, &init(unused_id), now)
-    })
-    .await
+    request
+        .node()
+        .transaction_coordinator
+        .submit(request.reactor, transactional_id, &|transactions, ticket, now, unused_id| {
+            transactions.on_init(ticket, &init(unused_id), now)
+        })
+        .await
+        .map_err(|error| Failure::from(error).code)
 }

@@ -12,7 +12,6 @@ use chronik_wire::messages::join_group_response::JoinGroupResponseMember;
 use chronik_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::coordinator::groups::consumer::mixed_context;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::Reply;
@@ -30,13 +29,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         tracing::debug!(group = %join.group_id, member = %join.member_id, reason, "member joins the group");
     }
     let group_id = body.group_id.as_str();
-    let asked =
-        request.node().coordinator.ask_patiently(&request, group_id, |groups, ticket, now| {
-            match mixed_context(request.node(), groups, &body.group_id) {
-                Some(context) => groups.on_mixed_join(ticket, &join, &context, now),
-                None => groups.on_join(ticket, join, now),
-            }
-        });
+    let asked = request.node().group_coordinator.ask_until_disconnected(
+        request.reactor,
+        async { request.connection.gone().wait().await },
+        group_id,
+        |groups, ticket, now| match request.node().group_coordinator.mixed_context(groups, &body.group_id) {
+            Some(context) => groups.on_mixed_join(ticket, &join, &context, now),
+            None => groups.on_join(ticket, join, now),
+        },
+    );
     let response = match asked.await {
         Ok(GroupReply::Join(reply)) => response(reply, request.version()),
         Ok(_) => refused(ErrorCode::UnknownServerError, &body.member_id, request.version()),

@@ -25,7 +25,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let group_id = body.group_id.as_str();
     let asked = request
         .node()
-        .coordinator
+        .group_coordinator
         .ask(request.reactor, group_id, |groups, ticket, now| groups.on_leave(ticket, group_id, &members, now));
     let response = match asked.await {
         Ok(GroupReply::Leave(reply)) => response(reply, request.version()),

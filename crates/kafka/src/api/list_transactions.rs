@@ -36,7 +36,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn list(request: &Request<'_>, body: &ListTransactionsRequest) -> Result<Vec<TransactionState>, ErrorCode> {
-    let runtime = &request.node().transactions;
+    let runtime = &request.node().transaction_coordinator;
     let states: BTreeSet<_> = body.state_filters.iter().map(|name| name.as_str()).collect();
     let producers: BTreeSet<_> = body.producer_id_filters.iter().collect();
     let now = runtime.now_ms();

@@ -179,7 +179,7 @@ async fn create_missing(request: &Request<'_>, wanted: &Wanted, allowed: bool) -
 async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes, ErrorCode> {
     for topic in InternalTopic::ALL.iter().filter(|topic| names.iter().any(|name| **name == *topic.name)) {
         // After a failure the response names the topic as unknown.
-        let _ = topic.ensure(request.reactor).await;
+        let _ = request.node().internal_topics.ensure(request.reactor, topic).await;
     }
     let image = request.node().metadata.image();
     let can_be_created = |name: &&StrBytes| {

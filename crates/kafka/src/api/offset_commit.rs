@@ -107,7 +107,7 @@ fn commit(partition: &OffsetCommitRequestPartition) -> CommitPartition {
 type Results = Vec<(String, Vec<(i32, ErrorCode)>)>;
 
 async fn ask(request: &Request<'_>, commit: &CommitRequest) -> Results {
-    let coordinator = &request.node().coordinator;
+    let coordinator = &request.node().group_coordinator;
     let asked =
         coordinator.ask(request.reactor, &commit.group_id, |groups, ticket, now| groups.on_commit(ticket, commit, now));
     match asked.await {

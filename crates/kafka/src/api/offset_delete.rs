@@ -26,7 +26,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let (existing, mut answers) = examine(&request, &body.topics);
     let asked = request
         .node()
-        .coordinator
+        .group_coordinator
         .ask(request.reactor, group_id, |groups, ticket, _| groups.on_delete_offsets(ticket, group_id, &existing));
     let error = match asked.await {
         Ok(GroupReply::DeleteOffsets(Ok(results))) => {

@@ -193,7 +193,7 @@ async fn fetch(
 }
 
 async fn look<T>(request: &Request<'_>, group_id: &str, query: impl FnOnce(&Groups) -> T) -> Result<T, ErrorCode> {
-    request.node().coordinator.look(request.reactor, group_id, query).await.map_err(|error| match error {
+    request.node().group_coordinator.look(request.reactor, group_id, query).await.map_err(|error| match error {
         // As Kafka does: consumers before 3.9 give up on the other one.
         ErrorCode::CoordinatorNotAvailable => ErrorCode::NotCoordinator,
         error => error,

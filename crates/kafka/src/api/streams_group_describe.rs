@@ -49,7 +49,7 @@ async fn describe(request: &Request<'_>, group_id: &str) -> Result<Description, 
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    let coordinator = &request.node().coordinator;
+    let coordinator = &request.node().group_coordinator;
     let description =
         coordinator.look(request.reactor, group_id, |groups| groups.describe_streams_group(group_id, &image)).await??;
     request.access().check_describe_topics(description.topology.iter().flat_map(streams::Topology::topics))?;

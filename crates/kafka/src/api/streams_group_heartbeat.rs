@@ -51,8 +51,8 @@ async fn serve(request: &Request<'_>, body: &StreamsGroupHeartbeatRequest) -> Re
     let heartbeat = heartbeat(request, body)?;
     heartbeat.validate()?;
     request.access().check_describe_topics(heartbeat.topology.iter().flat_map(Topology::topics))?;
-    let settings = node.streams_group_settings(&body.group_id);
-    let asked = node.coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
+    let settings = node.group_configs.streams_group_settings(&body.group_id);
+    let asked = node.group_coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
         groups.on_streams_heartbeat(ticket, &heartbeat, &node.metadata.image(), &settings, now)
     });
     let GroupReply::StreamsHeartbeat(reply) = asked.await? else { return Err(ErrorCode::UnknownServerError.into()) };

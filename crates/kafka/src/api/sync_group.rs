@@ -8,7 +8,6 @@ use chronik_state::group::{Reply as GroupReply, SyncReply, SyncRequest};
 use chronik_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::coordinator::groups::consumer::mixed_context;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::Reply;
@@ -26,13 +25,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
     let sync = sync_request(&body);
     let group_id = body.group_id.as_str();
-    let asked =
-        request.node().coordinator.ask_patiently(&request, group_id, |groups, ticket, now| {
-            match mixed_context(request.node(), groups, &body.group_id) {
-                Some(context) => groups.on_mixed_sync(ticket, &sync, &context, now),
-                None => groups.on_sync(ticket, sync, now),
-            }
-        });
+    let asked = request.node().group_coordinator.ask_until_disconnected(
+        request.reactor,
+        async { request.connection.gone().wait().await },
+        group_id,
+        |groups, ticket, now| match request.node().group_coordinator.mixed_context(groups, &body.group_id) {
+            Some(context) => groups.on_mixed_sync(ticket, &sync, &context, now),
+            None => groups.on_sync(ticket, sync, now),
+        },
+    );
     let response = match asked.await {
         Ok(GroupReply::Sync(reply)) => response(reply),
         Ok(_) => refused(ErrorCode::UnknownServerError),

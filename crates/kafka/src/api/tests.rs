@@ -47,9 +47,9 @@ fn others_are_served_during_a_request_over_many_partitions() {
         let (image, node) = (reactor.node.metadata.image(), &reactor.node);
         let turns = turns_of_others(node.metadata.publish((*image).clone(), &image.to_records())).await;
         assert!(turns >= TURNS, "CreateTopics");
-        OFFSETS.ensure(reactor).await.unwrap();
+        reactor.node.internal_topics.ensure(reactor, &OFFSETS).await.unwrap();
         // Reads the groups, which also gives way to others.
-        reactor.node.coordinator.look(reactor, "g", |_| ()).await.unwrap();
+        reactor.node.group_coordinator.look(reactor, "g", |_| ()).await.unwrap();
         for (what, frame) in requests().into_iter().chain(requests_in_parts()) {
             let turns = turns_of_others(serve(reactor, frame)).await;
             assert!(turns >= TURNS, "{what}: others had {turns} turns");

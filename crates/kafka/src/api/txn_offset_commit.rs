@@ -12,7 +12,7 @@ use chronik_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
 use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
+use crate::kafka::errors::{self, BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
 
@@ -90,10 +90,11 @@ async fn commit(request: &Request<'_>, body: &TxnOffsetCommitRequest, commit: &C
         return vec![ErrorCode::InvalidGroupId; count];
     }
     let (version, producer) = (request.version(), Producer { id: body.producer_id, epoch: body.producer_epoch });
-    let (coordinator, adds_partition) = (&request.node().coordinator, version >= ADDS_PARTITION_VERSION);
+    let (coordinator, adds_partition) = (&request.node().group_coordinator, version >= ADDS_PARTITION_VERSION);
     let code = match coordinator
         .commit_in_transaction(request.reactor, &body.transactional_id, producer, adds_partition, commit)
         .await
+        .map_err(|error| Failure::from(error).code)
     {
         Ok(results) => {
             let results = results.into_iter().flat_map(|(_, partitions)| partitions);

@@ -21,6 +21,7 @@ use chronik_wire::{ErrorCode, message};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::coordinator::error::CoordinatorError;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest, Failure};
 use crate::kafka::net::reactor::Reactor;
@@ -107,12 +108,24 @@ fn begin(reactor: &Rc<Reactor>, image: &Image, marker: Marker, topic: &str, inde
     let partition = reactor.node.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     if topic == topic_name::CONSUMER_OFFSETS {
         let reactor = Rc::clone(reactor);
-        let write = async move { reactor.node.coordinator.write_marker(&reactor, partition.id, marker).await };
+        let write = async move {
+            reactor.node.group_coordinator.write_marker(&reactor, partition.id, marker).await.map_err(offsets_error)
+        };
         return Ok(Pending::Offsets(task::spawn_local(write)));
     }
     let taken = partition.append_marker(marker, now_ms(), None).map_err(|refused| Failure::from(refused).code)?;
     reactor.show_at(taken.position, &partition, taken.end_offset);
     Ok(Pending::Appended(partition, taken))
+}
+
+/// The sender of a marker looks for the leader of a partition, not for a coordinator.
+fn offsets_error(error: CoordinatorError) -> ErrorCode {
+    match Failure::from(error).code {
+        ErrorCode::CoordinatorLoadInProgress | ErrorCode::CoordinatorNotAvailable | ErrorCode::NotCoordinator => {
+            ErrorCode::NotLeaderOrFollower
+        }
+        code => code,
+    }
 }
 
 async fn committed(reactor: &Reactor, partition: &Partition, taken: Taken, deadline: Instant) -> Result<(), ErrorCode> {

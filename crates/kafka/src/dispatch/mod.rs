@@ -17,7 +17,7 @@ use crate::kafka::errors::BadRequest;
 use crate::kafka::net::reactor::Reactor;
 use crate::kafka::request::Rule;
 use origin::origin_of;
-pub(crate) use crate::kafka::context::{Caller, Connection, Gone};
+pub(crate) use crate::kafka::context::{Caller, Connection};
 pub(crate) use crate::kafka::{errors, reply::Reply, request::Request};
 
 /// True for a produce request, whose bytes are used where they lie.

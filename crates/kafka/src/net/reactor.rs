@@ -1,23 +1,24 @@
 //! The connections of one thread.
 
 use std::ops::Deref;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use crate::coordinator::thread::ThreadContext;
 use crate::node::Node;
 use crate::replica::partition::appender::Appender;
 
 /// A thread's own state: never shared, so never locked.
 pub(crate) struct Reactor {
     pub(crate) node: Arc<Node>,
-    pub(crate) appender: Rc<Appender>,
+    pub(crate) thread: ThreadContext,
 }
 
 impl Deref for Reactor {
-    type Target = Appender;
+    type Target = ThreadContext;
 
-    fn deref(&self) -> &Appender {
-        &self.appender
+    fn deref(&self) -> &ThreadContext {
+        &self.thread
     }
 }
 
@@ -27,7 +28,10 @@ impl Reactor {
     }
 
     pub(crate) fn on(appender: Rc<Appender>, node: Arc<Node>) -> Rc<Self> {
-        Rc::new(Reactor { node, appender })
+        Rc::new_cyclic(|this: &Weak<Self>| Reactor {
+            node,
+            thread: ThreadContext::new(appender, Weak::<Self>::clone(this)),
+        })
     }
 }
 

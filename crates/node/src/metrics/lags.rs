@@ -7,13 +7,13 @@ use std::time::Duration;
 use chronik_state::ids::{BrokerId, LogId, Offset, PartitionIndex};
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::{Image, Topic};
-use chronik_state::share::store::{Entry, ShareStore};
+use chronik_state::share::store::Entry;
 use tokio::time::{Instant, timeout_at};
 
 use super::catalogue::*;
 use super::text::Text;
 use crate::controller::messages::{CommittedOffsets, OffsetLag};
-use crate::coordinator::groups::groups::GroupNumbers;
+use crate::coordinator::groups::GroupStats;
 use crate::node::Node;
 
 /// How long a scrape waits for the leaders of other partitions. What they have not answered by then is left out.
@@ -36,7 +36,7 @@ struct Behind {
 type Told = (&'static Metric, fn(&Behind) -> f64);
 
 pub(super) async fn groups(text: &mut Text, node: &Node, image: &Image) {
-    let groups = node.coordinator.census(text.tells(Detail::Partition));
+    let groups = node.group_coordinator.stats(text.tells(Detail::Partition));
     let mut kinds: Vec<_> = groups.iter().map(|group| group.type_and_state).collect();
     kinds.sort_unstable();
     let mut counts = text.family(&GROUPS);
@@ -59,7 +59,7 @@ pub(super) async fn groups(text: &mut Text, node: &Node, image: &Image) {
 }
 
 /// All that a group has committed, with the lag where this node leads the partition.
-fn behind(node: &Node, image: &Image, group: &GroupNumbers) -> Vec<Behind> {
+fn behind(node: &Node, image: &Image, group: &GroupStats) -> Vec<Behind> {
     let name: Arc<str> = group.group_id.as_str().into();
     let mut all = Vec::new();
     for (topic, committed) in &group.committed {
@@ -94,8 +94,7 @@ fn of_share_groups(node: &Node, image: &Image) -> Vec<Behind> {
             lag: held.map_or_else(OffsetLag::default, |held| held.group_lag_as_leader(committed)),
         })
     };
-    let of_store = |store: &ShareStore| store.entries().filter_map(behind).collect::<Vec<_>>();
-    node.shares.coordinator.shards().iter().flat_map(|shard| shard.look(of_store)).flat_map(|(all, _)| all).collect()
+    node.share_coordinator.filter_map_entries(behind)
 }
 
 /// Completes what is unknown: by the leaders, or where one does not answer by an in-sync replica of this node. `offsets_max`: more lines than
@@ -173,3 +172,6 @@ fn of_exporters(text: &mut Text, behind: &[Behind]) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

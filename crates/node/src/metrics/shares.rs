@@ -5,7 +5,7 @@ use super::text::Text;
 use crate::node::Node;
 
 pub(super) fn shares(text: &mut Text, node: &Node) {
-    let counts = *node.shares.counts.lock();
+    let counts = node.share_partitions.counts();
     let mut records = text.family(&SHARE_RECORDS);
     for (event, count) in [
         ("delivered", counts.delivered),
@@ -19,7 +19,7 @@ pub(super) fn shares(text: &mut Text, node: &Node) {
         records.sample(&[event], count as f64);
     }
     if text.tells(Detail::Topic) {
-        let groups = node.shares.usage();
+        let groups = node.share_partitions.usage();
         let mut sessions = text.family(&SHARE_SESSIONS);
         groups.iter().for_each(|group| sessions.sample(&[&group.group_id], group.sessions as f64));
         let mut locked = text.family(&SHARE_LOCKED_RECORDS);

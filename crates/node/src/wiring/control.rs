@@ -17,7 +17,8 @@ use crate::controller::control::{self, ControlHandlers, ControlHandles};
 use crate::controller::disk_watch::DiskMonitor;
 use crate::controller::handlers::{AlterPartition, LocalReplicas, ReplicaSize, ShareStateHandler, SnapshotStore};
 use crate::controller::messages::{OffsetLag, ShareStateRequest, ShareStateResponse, StoredSnapshot};
-use crate::coordinator::share;
+use crate::coordinator::share::ShareCoordinator;
+use crate::coordinator::thread::ThreadContext;
 use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::replica::partition::appender;
@@ -45,7 +46,10 @@ pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Option<JoinHandle<()>>> {
         ControlHandlers {
             reactor,
             replicas: Box::new(Replicas(Arc::clone(&node))),
-            share_state: Box::new(ShareState(Rc::clone(&requests))),
+            share_state: Box::new(ShareState {
+                coordinator: Arc::clone(&node.share_coordinator),
+                thread: requests.thread.clone(),
+            }),
             snapshots: Box::new(Snapshots(node)),
             requests,
         }
@@ -107,11 +111,14 @@ impl LocalReplicas for Replicas {
     }
 }
 
-struct ShareState(Rc<Reactor>);
+struct ShareState {
+    coordinator: Arc<ShareCoordinator>,
+    thread: ThreadContext,
+}
 
 impl ShareStateHandler for ShareState {
     fn serve(&self, request: ShareStateRequest) -> LocalBoxFuture<'_, ShareStateResponse> {
-        Box::pin(share::remote::answer(&self.0, request))
+        Box::pin(self.coordinator.serve_peer(&self.thread, request))
     }
 }
 

@@ -9,7 +9,6 @@ use futures_util::future::LocalBoxFuture;
 use tracing::info;
 
 use crate::controller::metadata::{LoadError, MetadataPublisher};
-use crate::coordinator::groups;
 use crate::node::Node;
 
 impl MetadataPublisher for Node {
@@ -20,7 +19,7 @@ impl MetadataPublisher for Node {
         turns: &'a mut Turns,
     ) -> LocalBoxFuture<'a, Result<(), LoadError>> {
         Box::pin(async move {
-            self.replicas.apply(image, records, turns, &|id| groups::on_role(self, id)).await?;
+            self.replicas.apply(image, records, turns, &|id| self.coordinators.on_role(id)).await?;
             self.quotas.on_records(image, records);
             self.authorizer.follow_stored_acls(image);
             if records.iter().any(is_broker_config) {
@@ -41,8 +40,8 @@ impl MetadataPublisher for Node {
                 if let Record::RemoveTopic(removed) = record
                     && let Some(topic) = before.topic_by_id(removed.topic_id)
                 {
-                    self.replicas.remove_topic(topic, turns, &|id| groups::on_role(self, id)).await;
-                    self.coordinator.on_topic_deleted(self, before, topic);
+                    self.replicas.remove_topic(topic, turns, &|id| self.coordinators.on_role(id)).await;
+                    self.coordinators.on_topic_deleted(before, topic);
                     info!(name = %topic.name, id = format_id(topic.id.0), "topic deleted");
                 }
             }
@@ -58,14 +57,14 @@ impl MetadataPublisher for Node {
         self.replicas.load_brokers(image);
         self.quotas.on_image(image);
         apply_broker_configs(self, image);
-        self.replicas.load(image, &|id| groups::on_role(self, id))?;
+        self.replicas.load(image, &|id| self.coordinators.on_role(id))?;
         self.cleaner.on_metadata_change();
         Ok(())
     }
 
     fn after_snapshot(&self, before: &Image, image: &Image) {
         let gone = before.topics().filter(|topic| image.topic_by_id(topic.id).is_none());
-        gone.for_each(|topic| self.coordinator.on_topic_deleted(self, image, topic));
+        gone.for_each(|topic| self.coordinators.on_topic_deleted(image, topic));
     }
 }
 

@@ -14,7 +14,6 @@ use chronik_wire::produce::ProduceRequest;
 use rustc_hash::FxHashMap;
 
 use super::topic_id;
-use crate::coordinator::transaction::verify::add_or_verify;
 use crate::kafka::authorizer::{Access, Operation, Resource};
 use crate::kafka::errors::Failure;
 use crate::kafka::net::reactor::Reactor;
@@ -51,7 +50,11 @@ impl Verified {
         let (ids, names): (Vec<_>, Vec<_>) = named.unzip();
         let must_ask = !ids.is_empty() && (adds || reactor.node.dynamic.load().verifies_transactions);
         if let Some((producer_id, producer_epoch)) = verified.producer.filter(|_| must_ask) {
-            let codes = add_or_verify(reactor, transactional_id, producer_id, producer_epoch, &names, !adds).await;
+            let codes = reactor
+                .node
+                .transaction_coordinator
+                .add_or_verify(reactor, transactional_id, producer_id, producer_epoch, &names, !adds)
+                .await;
             let refused = ids.into_iter().zip(codes).filter(|(_, code)| *code != ErrorCode::None);
             verified.partitions.extend(refused.map(|(id, code)| (id, Err(failure(code, version)))));
         }

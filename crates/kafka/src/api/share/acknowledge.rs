@@ -11,8 +11,11 @@ use chronik_wire::messages::share_acknowledge_response::{
 };
 use chronik_wire::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
-use super::{acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key, take_denied};
-use crate::coordinator::share::session::{Acknowledgements, Outcomes, Session};
+use super::{
+    Outcomes, acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key, take_denied,
+    with_failures,
+};
+use crate::coordinator::share::session::{Acknowledgements, Session};
 use crate::kafka::api::leaders::Leaders;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
@@ -34,7 +37,13 @@ async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<
     check_enabled(request)?;
     let (group_id, member_id) = session_key(body.group_id.as_deref(), body.member_id.as_deref())?;
     request.check(Operation::Read, Resource::Group(group_id))?;
-    let session = Session::resume(request.reactor, group_id, member_id, body.share_session_epoch)?;
+    let session = Session::resume(
+        &request.reactor.node.share_partitions,
+        request.reactor,
+        group_id,
+        member_id,
+        body.share_session_epoch,
+    )?;
     let mut acknowledgements = Acknowledgements::new();
     for topic in &body.topics {
         for partition in &topic.partitions {
@@ -47,7 +56,8 @@ async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<
     let mut outcomes = take_denied(request, &mut acknowledgements);
     let empty = acknowledgements.extract_if(.., |_, batches| batches.is_empty());
     outcomes.extend(empty.map(|(id, _)| (id, Ok(()))));
-    outcomes.append(&mut session.acknowledge(acknowledgements, body.share_session_epoch == CLOSING_EPOCH).await);
+    outcomes
+        .extend(with_failures(session.acknowledge(acknowledgements, body.share_session_epoch == CLOSING_EPOCH).await));
     let mut response = response(request, &outcomes);
     if request.version() >= 2 {
         response.acquisition_lock_timeout_ms = session.settings.record_lock_duration_ms;

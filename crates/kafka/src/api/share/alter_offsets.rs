@@ -17,7 +17,7 @@ use chronik_wire::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffse
 use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields, failure, log_id};
-use crate::coordinator::share::coordinator::{self, Query};
+use crate::coordinator::share::coordinator::Query;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
@@ -39,7 +39,7 @@ async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> R
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
     let (node, group_id) = (request.node(), body.group_id.as_str());
     let asked = node
-        .coordinator
+        .group_coordinator
         .ask(request.reactor, group_id, |groups, ticket, _| groups.on_alter_share_offsets(ticket, group_id));
     let GroupReply::AlterShareOffsets(allowed) = asked.await? else { return Err(ErrorCode::UnknownServerError.into()) };
     allowed?;
@@ -62,7 +62,8 @@ async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> R
         }));
     }
     let resets = commands.values().filter(|command| **command != Command::Delete).count();
-    let entries = coordinator::ask(request.reactor, group_id, &Query::Run(Vec::from_iter(commands))).await?;
+    let entries =
+        request.node().share_coordinator.ask(request.reactor, group_id, &Query::Run(Vec::from_iter(commands))).await?;
     // The share coordinator stores nothing for a topic that it does not know yet.
     if entries.len() < resets { Err(ErrorCode::CoordinatorNotAvailable.into()) } else { Ok(topics) }
 }

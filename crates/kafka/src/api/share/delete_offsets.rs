@@ -7,7 +7,6 @@ use chronik_wire::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOff
 use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields, failure};
-use crate::coordinator::share::offsets;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
@@ -31,13 +30,13 @@ async fn delete(request: &Request<'_>, body: &DeleteShareGroupOffsetsRequest) ->
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    node.coordinator.look(request.reactor, group_id, |groups| groups.check_share_group_empty(group_id)).await??;
+    node.group_coordinator.look(request.reactor, group_id, |groups| groups.check_share_group_empty(group_id)).await??;
     let image = node.metadata.image();
     let id_of = |name: &str| request.access().topic(Operation::Read, &image, name).map(|topic| topic.id);
     let ids: BTreeMap<_, _> =
         body.topics.iter().map(|topic| (topic.topic_name.as_str(), id_of(&topic.topic_name))).collect();
     let selected: BTreeSet<_> = ids.values().flatten().copied().collect();
-    let deleted = offsets::delete(request.reactor, group_id, |id| selected.contains(id)).await?;
+    let deleted = node.share_coordinator.delete_offsets(request.reactor, group_id, |id| selected.contains(id)).await?;
     let topics = ids.into_iter().map(|(name, id)| {
         let refusal = match id {
             Ok(id) if deleted.contains(&id) => None,

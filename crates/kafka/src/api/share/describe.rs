@@ -39,7 +39,7 @@ async fn find(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, F
     check_enabled(request)?;
     request.check(Operation::Describe, Resource::Group(group_id))?;
     let node = request.node();
-    let looked = node.coordinator.look(request.reactor, group_id, |groups| {
+    let looked = node.group_coordinator.look(request.reactor, group_id, |groups| {
         groups.share_group(group_id).map(|group| describe(group, &node.metadata.image()))
     });
     let group = looked.await??;

@@ -18,8 +18,7 @@ use chronik_wire::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGrou
 use chronik_wire::{Uuid, message};
 
 use super::{by_topic, check_enabled, error_fields, log_id};
-use crate::coordinator::share::coordinator::{self, Entries, Query};
-use crate::coordinator::share::offsets;
+use crate::coordinator::share::coordinator::{Entries, Query};
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
@@ -52,10 +51,13 @@ async fn describe(request: &Request<'_>, asked: &AskedGroup) -> Result<Vec<Topic
     request.check(Operation::Describe, Resource::Group(&asked.group_id))?;
     let (node, group_id) = (request.node(), asked.group_id.as_str());
     let exists =
-        node.coordinator.look(request.reactor, group_id, |groups| groups.share_group(group_id).is_ok()).await?;
-    let entries =
-        if exists { coordinator::ask(request.reactor, group_id, &Query::List).await? } else { Entries::new() };
-    let lags = offsets::lags(node, &entries).await;
+        node.group_coordinator.look(request.reactor, group_id, |groups| groups.share_group(group_id).is_ok()).await?;
+    let entries = if exists {
+        request.node().share_coordinator.ask(request.reactor, group_id, &Query::List).await?
+    } else {
+        Entries::new()
+    };
+    let lags = node.share_partitions.lags(&entries).await;
     let partition = |id: LogId| {
         let lag = lags.get(&id).copied();
         let entry = entries.get(&id).filter(|entry| !entry.is_initial || lag != Some(0));

@@ -5,6 +5,7 @@
 //!
 //! KIP-1206 (strict record limit, v2), KIP-1222 (renewal of locks, v2).
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use chronik_state::ids::LogId;
@@ -17,11 +18,11 @@ use chronik_wire::{ErrorCode, message};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    acknowledgement, by_topic, check_enabled, check_read, current_leader, error_fields, failure, log_id, session_key,
-    take_denied,
+    Outcomes, acknowledgement, by_topic, check_enabled, check_read, current_leader, error_fields, failure, log_id,
+    session_key, take_denied, with_failures,
 };
-use crate::coordinator::share::fetch::{Budget, Deliveries, Delivery, Fetch};
-use crate::coordinator::share::session::{Acknowledgements, Outcomes, Session};
+use crate::coordinator::share::fetch::{Budget, Delivery, Fetch};
+use crate::coordinator::share::session::{Acknowledgements, Session};
 use crate::kafka::api::leaders::Leaders;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{BadRequest, Failure};
@@ -53,6 +54,9 @@ async fn handle(mut request: Request<'_>) -> Result<Reply, BadRequest> {
     }
 }
 
+/// The partitions that have records or an error.
+type Deliveries = BTreeMap<LogId, Result<Delivery, Failure>>;
+
 async fn serve(
     request: &mut Request<'_>,
     body: ShareFetchRequest,
@@ -64,8 +68,14 @@ async fn serve(
     let (named, mut acknowledgements) = partitions(&body);
     validate(&body, &acknowledgements).map_err(|why| failure(ErrorCode::InvalidRequest, why))?;
     let session = match body.share_session_epoch {
-        OPENING_EPOCH => Session::open(request, group_id, member_id)?,
-        epoch => Session::resume(request.reactor, group_id, member_id, epoch)?,
+        OPENING_EPOCH => Session::open(
+            &request.reactor.node.share_partitions,
+            request.reactor,
+            &mut request.connection.share_sessions,
+            group_id,
+            member_id,
+        )?,
+        epoch => Session::resume(&request.reactor.node.share_partitions, request.reactor, group_id, member_id, epoch)?,
     };
     let mut view = session.update(&named, &forgotten(&body))?;
     let closes = body.share_session_epoch == CLOSING_EPOCH;
@@ -80,7 +90,7 @@ async fn serve(
     drop((body, named));
 
     let mut outcomes = take_denied(request, &mut acknowledgements);
-    outcomes.append(&mut session.acknowledge(acknowledgements, closes).await);
+    outcomes.extend(with_failures(session.acknowledge(acknowledgements, closes).await));
     let mut deliveries = Deliveries::new();
     if !closes && budget.records > 0 && budget.bytes > 0 {
         // The member learns of a failed acknowledgement without delay.
@@ -88,10 +98,11 @@ async fn serve(
         view.partitions
             .retain(|id| check_read(request, *id).map_err(|failure| deliveries.insert(*id, Err(failure))).is_ok());
         let deadline = if deliveries.is_empty() { deadline } else { Instant::now() };
-        let fetched =
-            Fetch::new(&session, &view.partitions, budget).run(bytes_min, deadline, &request.connection.gone()).await;
+        let fetched = Fetch::new(&session, &view.partitions, budget)
+            .run(bytes_min, deadline, request.connection.gone().wait())
+            .await;
         // The right may have been revoked during the wait.
-        deliveries.extend(fetched.into_iter().map(|(id, delivery)| (id, check_read(request, id).and(delivery))));
+        deliveries.extend(with_failures(fetched).map(|(id, delivery)| (id, check_read(request, id).and(delivery))));
     }
     for id in view.added.iter().chain(outcomes.keys()) {
         deliveries.entry(*id).or_insert_with(|| Ok(Delivery::default()));

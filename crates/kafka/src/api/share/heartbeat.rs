@@ -36,10 +36,12 @@ async fn serve(request: &Request<'_>, body: &ShareGroupHeartbeatRequest) -> Resu
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
     request.access().check_describe_topics(body.subscribed_topic_names.iter().flatten().map(|name| name.as_str()))?;
     // Before the first assignment, so that the first fetch finds a share coordinator.
-    SHARE_STATE.ensure(request.reactor).await.map_err(|cause| Failure {
-        code: ErrorCode::CoordinatorNotAvailable,
-        message: Some(format!("The topic {} could not be created: {cause}", SHARE_STATE.name)),
-    })?;
+    request.node().internal_topics.ensure(request.reactor, &SHARE_STATE).await.map_err(Failure::from).map_err(
+        |cause| Failure {
+            code: ErrorCode::CoordinatorNotAvailable,
+            message: Some(format!("The topic {} could not be created: {cause}", SHARE_STATE.name)),
+        },
+    )?;
     let heartbeat = ShareHeartbeat {
         group_id: body.group_id.to_string(),
         member_id: body.member_id.to_string(),
@@ -50,8 +52,8 @@ async fn serve(request: &Request<'_>, body: &ShareGroupHeartbeatRequest) -> Resu
         topics: body.subscribed_topic_names.as_ref().map(|names| names.iter().map(ToString::to_string).collect()),
     };
     let node = request.node();
-    let settings = node.share_group_settings(&body.group_id);
-    let asked = node.coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
+    let settings = node.group_configs.share_group_settings(&body.group_id);
+    let asked = node.group_coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
         groups.on_share_heartbeat(ticket, &heartbeat, &node.metadata.image(), &settings, now)
     });
     match asked.await? {

@@ -8,6 +8,8 @@ pub(crate) mod describe_offsets;
 pub(crate) mod fetch;
 pub(crate) mod heartbeat;
 
+use std::collections::BTreeMap;
+
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use chronik_state::metadata::SHARE_VERSION;
 use chronik_state::share::{AcknowledgeType, Acknowledgement};
@@ -15,13 +17,17 @@ use chronik_wire::produce::TopicKey;
 use chronik_wire::{ErrorCode, StrBytes, Uuid};
 
 use super::leaders::Leaders;
-use crate::coordinator::share::session::{Acknowledgements, Outcomes};
+use crate::coordinator::error::CoordinatorError;
+use crate::coordinator::share::session::Acknowledgements;
 use crate::kafka::authorizer::Operation;
 use crate::kafka::errors::Failure;
 use crate::kafka::request::Request;
 
 /// The length of a UUID as text.
 const MEMBER_ID_BYTES_MAX: usize = 36;
+
+/// The result of the acknowledgements for each partition.
+type Outcomes = BTreeMap<LogId, Result<(), Failure>>;
 
 fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
     match request.node().metadata.image().feature_level(SHARE_VERSION) {
@@ -31,6 +37,13 @@ fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
         )),
         _ => Ok(()),
     }
+}
+
+/// Gives the errors of share partitions their codes and messages.
+fn with_failures<T>(
+    results: BTreeMap<LogId, Result<T, CoordinatorError>>,
+) -> impl Iterator<Item = (LogId, Result<T, Failure>)> {
+    results.into_iter().map(|(id, result)| (id, result.map_err(Failure::from)))
 }
 
 fn failure(code: ErrorCode, message: &str) -> Failure {

@@ -2,20 +2,26 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_log::Storage;
+use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::settings::Settings;
 use chronik_state::group::{FetchedOffset, Groups};
 use chronik_state::ids::{LogId, Offset, PartitionIndex};
 use chronik_state::metadata::{Image, Topic};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::group::GroupContext;
+use crate::controller::metadata::Metadata;
+use crate::coordinator::group_config::GroupConfigManager;
 use crate::coordinator::internal_topic::OFFSETS;
-use crate::coordinator::runtime::{Runtime, Shard};
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::coordinator::runtime::{CoordinatorRuntime, RuntimeHandles, Shard};
+use crate::coordinator::thread::ThreadContext;
+use crate::coordinator::transaction::TransactionCoordinator;
+use crate::replica::partition::registry::PartitionRegistry;
 
 /// The pause before a failed deletion of offsets is retried.
 const FORGET_AGAIN: Duration = Duration::from_secs(1);
@@ -29,28 +35,56 @@ struct Deleted {
     ends: BTreeMap<LogId, Offset>,
 }
 
-/// All groups that this node coordinates.
-#[derive(Default)]
-pub(crate) struct Coordinator {
-    runtime: Runtime<Groups>,
+/// Coordinates the groups whose partition of `__consumer_offsets` this node leads, and stores their committed offsets.
+/// Requests reach a group through the methods of [`CoordinatorRuntime`].
+pub(crate) struct GroupCoordinator {
+    runtime: CoordinatorRuntime<Groups>,
+    partitions: Arc<PartitionRegistry>,
+    pub(super) metadata: Arc<Metadata>,
+    pub(super) dynamic: Arc<Dynamic>,
+    pub(super) configs: Arc<GroupConfigManager>,
+    pub(super) transactions: Arc<TransactionCoordinator>,
     deleted: Mutex<Vec<Deleted>>,
     more_deleted: Notify,
 }
 
-impl Deref for Coordinator {
-    type Target = Runtime<Groups>;
+impl Deref for GroupCoordinator {
+    type Target = CoordinatorRuntime<Groups>;
 
-    fn deref(&self) -> &Runtime<Groups> {
+    fn deref(&self) -> &CoordinatorRuntime<Groups> {
         &self.runtime
     }
 }
 
-impl Coordinator {
+impl GroupCoordinator {
+    pub(crate) fn new(
+        handles: RuntimeHandles,
+        settings: Arc<Settings>,
+        storage: Arc<Storage>,
+        dynamic: Arc<Dynamic>,
+        configs: Arc<GroupConfigManager>,
+        transactions: Arc<TransactionCoordinator>,
+    ) -> Self {
+        let (metadata, partitions) = (Arc::clone(&handles.metadata), Arc::clone(&handles.partitions));
+        let context =
+            GroupContext { settings, storage, metadata: Arc::clone(&metadata), configs: Arc::clone(&configs) };
+        GroupCoordinator {
+            runtime: CoordinatorRuntime::new(handles, context),
+            partitions,
+            metadata,
+            dynamic,
+            configs,
+            transactions,
+            deleted: Mutex::default(),
+            more_deleted: Notify::new(),
+        }
+    }
+
     /// Returns the numbers of the loaded groups for metrics, without waiting for a commit.
-    pub(crate) fn census(&self, with_committed: bool) -> Vec<GroupNumbers> {
+    pub(crate) fn stats(&self, with_committed: bool) -> Vec<GroupStats> {
         let shards = self.shards();
-        let numbers = |groups: &Groups| -> Vec<GroupNumbers> {
-            let numbers = groups.census().map(|group| GroupNumbers {
+        let numbers = |groups: &Groups| -> Vec<GroupStats> {
+            let numbers = groups.census().map(|group| GroupStats {
                 group_id: group.group_id.to_owned(),
                 members: group.members,
                 type_and_state: [group.group_type.name(), group.state.name()],
@@ -66,8 +100,7 @@ impl Coordinator {
     }
 
     /// Schedules the deletion of the offsets of a deleted topic.
-    pub(crate) fn on_topic_deleted(&self, node: &Node, image: &Image, topic: &Topic) {
-        node.shares.cleanup.notify_one();
+    pub(crate) fn on_topic_deleted(&self, image: &Image, topic: &Topic) {
         let partitions: Vec<PartitionIndex> = topic.partitions.iter().map(|(index, _)| *index).collect();
         if &*topic.name == OFFSETS.name {
             partitions.into_iter().for_each(|partition| self.resign(LogId { topic: topic.id, partition }));
@@ -76,18 +109,18 @@ impl Coordinator {
             let ids = of_groups.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|(index, _)| LogId { topic: topic.id, partition: *index })
             });
-            let ends = ids.filter_map(|id| Some((id, node.partitions.partition(id)?.log.log_end_offset()))).collect();
+            let ends = ids.filter_map(|id| Some((id, self.partitions.partition(id)?.log.log_end_offset()))).collect();
             self.deleted.lock().push(Deleted { topic: topic.name.to_string(), partitions, ends });
             self.more_deleted.notify_one();
         }
     }
 
     /// Deletes the offsets of deleted topics for as long as the node runs.
-    pub(crate) async fn forget_topics(&self, reactor: &Rc<Reactor>) {
+    pub(crate) async fn forget_topics(&self, thread: &ThreadContext) {
         loop {
             let mut deleted = std::mem::take(&mut *self.deleted.lock());
             for gone in &mut deleted {
-                self.forget_topic(reactor, gone).await;
+                self.forget_topic(thread, gone).await;
             }
             deleted.retain(|gone| !gone.ends.is_empty());
             match deleted.is_empty() {
@@ -100,16 +133,16 @@ impl Coordinator {
         }
     }
 
-    async fn forget_topic(&self, reactor: &Rc<Reactor>, gone: &mut Deleted) {
+    async fn forget_topic(&self, thread: &ThreadContext, gone: &mut Deleted) {
         for (id, before) in std::mem::take(&mut gone.ends) {
             // The leader of a partition cleans it.
-            let Some(shard) = self.shard(reactor, id) else { continue };
+            let Some(shard) = self.shard(id) else { continue };
             if shard.partition.log.log_start_offset() >= before {
                 continue;
             }
-            let is_told = self.load(reactor, &shard).await.is_ok_and(|()| {
+            let is_told = self.load(thread, &shard).await.is_ok_and(|()| {
                 let forget = |groups: &mut Groups| groups.on_partitions_deleted(&gone.topic, &gone.partitions, before);
-                let told = shard.tell(reactor, self.now_ms(), forget);
+                let told = shard.tell(thread, self.now_ms(), forget);
                 // The log may not have taken it.
                 let remembers = |groups: &Groups| groups.has_committed(&gone.topic, &gone.partitions, before);
                 told.is_ok() && shard.look(remembers).is_ok_and(|(remembers, _)| !remembers)
@@ -119,23 +152,23 @@ impl Coordinator {
             }
         }
     }
+}
 
-    /// Deletes the offsets of topics that were deleted before this shard was loaded.
-    pub(super) fn forget_unknown(&self, reactor: &Rc<Reactor>, shard: &Arc<Shard<Groups>>) {
-        let Ok((committed, end_offset)) = shard.look(Groups::committed_partitions) else { return };
-        // The image is read second: a later commit may belong to a topic that was just created.
-        let image = reactor.node.metadata.image();
-        for (topic, partitions) in committed.into_iter().filter(|(topic, _)| image.topic(topic).is_none()) {
-            let partitions: Vec<_> = partitions.into_iter().collect();
-            // If the shard has resigned, the next leader cleans it.
-            let _ = shard
-                .tell(reactor, self.now_ms(), |groups| groups.on_partitions_deleted(&topic, &partitions, end_offset));
-        }
+/// Deletes the offsets of topics that were deleted before this shard was loaded.
+pub(super) fn forget_unknown(thread: &ThreadContext, shard: &Arc<Shard<Groups>>) {
+    let Ok((committed, end_offset)) = shard.look(Groups::committed_partitions) else { return };
+    // The image is read second: a later commit may belong to a topic that was just created.
+    let image = shard.context().metadata.image();
+    for (topic, partitions) in committed.into_iter().filter(|(topic, _)| image.topic(topic).is_none()) {
+        let partitions: Vec<_> = partitions.into_iter().collect();
+        // If the shard has resigned, the next leader cleans it.
+        let _ =
+            shard.tell(thread, shard.now_ms(), |groups| groups.on_partitions_deleted(&topic, &partitions, end_offset));
     }
 }
 
-/// See [`Coordinator::census`].
-pub(crate) struct GroupNumbers {
+/// The state of one group, for metrics.
+pub(crate) struct GroupStats {
     pub(crate) group_id: String,
     pub(crate) members: usize,
     pub(crate) type_and_state: [&'static str; 2],

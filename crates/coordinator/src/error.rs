@@ -1,0 +1,34 @@
+//! The errors of the coordinators and of share partitions.
+
+use chronik_state::group::GroupError;
+use chronik_state::share::AcknowledgeError;
+use chronik_wire::ErrorCode;
+
+use crate::controller::metadata::NoProducerId;
+use crate::replica::partition::append::Refused;
+use crate::replica::partition::read::NotGiven;
+
+/// Why a coordinator or a share partition could not serve a request. The request handler maps it to an error code.
+#[derive(Debug)]
+pub(crate) enum CoordinatorError {
+    /// The protocol prescribes this code, or another node has sent it.
+    Code(ErrorCode),
+    /// The group has rejected the request.
+    Group(GroupError),
+    /// The partition of the internal topic has rejected the batch.
+    Append(Refused),
+    /// The node could not allocate a producer id.
+    ProducerId(NoProducerId),
+    /// The share partition has rejected the acknowledgements.
+    Acknowledge(AcknowledgeError),
+    /// The records of the share partition could not be read.
+    Read(NotGiven),
+    /// This node is a read-only follower, which serves no share consumers.
+    ReadOnlyFollower,
+}
+
+impl From<ErrorCode> for CoordinatorError {
+    fn from(code: ErrorCode) -> Self {
+        CoordinatorError::Code(code)
+    }
+}

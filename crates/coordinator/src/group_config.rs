@@ -1,0 +1,51 @@
+//! Resolves the settings of a group from its own configs, the dynamic broker configs and the configuration of the node.
+
+use std::sync::Arc;
+
+use chronik_runtime::config::Config;
+use chronik_runtime::live::Live;
+use chronik_state::metadata::Image;
+use chronik_state::metadata::configs::{
+    BrokerLayers, ConfigMap, ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings,
+};
+
+use crate::controller::metadata::Metadata;
+
+/// Returns the current settings of any group, whichever node coordinates it.
+pub(crate) struct GroupConfigManager {
+    config: Arc<Config>,
+    live: Arc<Live>,
+    metadata: Arc<Metadata>,
+}
+
+impl GroupConfigManager {
+    pub(crate) fn new(config: Arc<Config>, live: Arc<Live>, metadata: Arc<Metadata>) -> Self {
+        GroupConfigManager { config, live, metadata }
+    }
+
+    /// Returns the settings of a consumer group (KIP-848).
+    pub(crate) fn consumer_group_settings(&self, group_id: &str) -> ConsumerGroupSettings {
+        self.with_group_configs(group_id, ConsumerGroupSettings::resolve)
+    }
+
+    /// Returns the settings of a share group (KIP-932).
+    pub(crate) fn share_group_settings(&self, group_id: &str) -> ShareGroupSettings {
+        self.with_group_configs(group_id, ShareGroupSettings::resolve)
+    }
+
+    /// Returns the settings of a streams group (KIP-1071).
+    pub(crate) fn streams_group_settings(&self, group_id: &str) -> StreamsGroupSettings {
+        self.with_group_configs(group_id, StreamsGroupSettings::resolve)
+    }
+
+    /// Calls `read` with the current configs of a group and the layers below them.
+    pub(crate) fn with_group_configs<T>(&self, group_id: &str, read: fn(&ConfigMap, BrokerLayers<'_>) -> T) -> T {
+        let image = self.metadata.image();
+        read(image.group_configs(group_id), self.live.load().layers(&image, &self.config.node_id.to_string()))
+    }
+
+    /// Returns a hash of the ACLs and of their settings. A group matches its subscription patterns again when it changes.
+    pub(crate) fn acl_fingerprint(&self, image: &Image) -> i64 {
+        self.live.load().acl.fingerprint(image.acls()).cast_signed()
+    }
+}
