@@ -10,6 +10,8 @@ mod offsets;
 mod read;
 mod remote;
 pub(crate) mod session;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use self::coordinator::ShareCoordinator;
 use std::collections::BTreeMap;

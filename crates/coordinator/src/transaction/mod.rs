@@ -3,6 +3,8 @@
 mod codec;
 mod machine;
 mod markers;
+#[cfg(test)]
+mod tests;
 mod verify;
 
 use std::ops::Deref;
