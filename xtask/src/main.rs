@@ -78,7 +78,11 @@ cargo xtask <command>
         A tar archive, a Debian package and an RPM of the server, in target/packages.
         --binary PATH   pack this server instead of building the shipped one
 
-  tidy  The boundaries that no compiler holds: forbidden edges between crates, licences, file names in documents, remains.
+  tidy [--lines | --modules CRATE_DIR…]
+        Checks the dependencies between crates, the order of each crate's modules, the size of crates, licences, file names in
+        documents, and marks of unfinished work.
+        --lines     print each crate's lines without its tests
+        --modules   check only the order of the modules of these crates
 ";
 
 fn main() -> ExitCode {
@@ -95,7 +99,7 @@ fn main() -> ExitCode {
         Some("layout") => layout::run(&arguments[1..]),
         Some("lint") => lint::run(&arguments[1..]),
         Some("package") => package::run(&arguments[1..]),
-        Some("tidy") => tidy::run(),
+        Some("tidy") => tidy::command(&arguments[1..]),
         Some("help" | "--help" | "-h") | None => {
             print!("{HELP}");
             Ok(())

@@ -1,26 +1,58 @@
-//! `cargo xtask tidy`: the boundaries that no compiler holds. Which crate may know which, what may be linked, whether
-//! documents name files that exist, whether something unfinished or foreign was left behind.
+//! `cargo xtask tidy`: checks the rules that the compiler does not. They cover the dependencies between crates, the order
+//! of each crate's modules, the size of crates, licences, file names in documents, and marks of unfinished work.
 
 mod boundaries;
 mod documents;
 mod licences;
+mod modules;
+mod outline;
 mod remains;
+mod sizes;
 
+use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
 use crate::process::{cargo, root};
+use outline::Outline;
 
-/// Runs all checks and tells all findings.
+pub(crate) fn command(arguments: &[String]) -> Result<()> {
+    match arguments {
+        [] => run(),
+        [flag] if flag == "--lines" => {
+            crates()?.iter().for_each(|(name, outline)| println!("{:>6} {name}", outline.lines));
+            Ok(())
+        }
+        [flag, folders @ ..] if flag == "--modules" && !folders.is_empty() => {
+            let mut findings = Vec::new();
+            for folder in folders {
+                let outline = Outline::read(Path::new(folder), &|file| std::fs::read_to_string(file).ok())?;
+                findings.extend(modules::check(&outline));
+            }
+            report(&findings)
+        }
+        _ => bail!("usage: cargo xtask tidy [--lines | --modules CRATE_DIR…]"),
+    }
+}
+
+/// Runs all checks and prints all findings.
 pub(crate) fn run() -> Result<()> {
-    let mut findings = Vec::new();
-    findings.extend(boundaries::check()?);
+    let mut findings = boundaries::check()?;
+    for (name, outline) in crates()? {
+        findings.extend(modules::check(&outline));
+        findings.extend(sizes::check(&name, &outline));
+    }
     findings.extend(licences::check()?);
     let files = tracked_files()?;
     findings.extend(documents::check(&files)?);
     findings.extend(remains::check(&files)?);
-    for finding in &findings {
+    report(&findings)
+}
+
+fn report(findings: &[String]) -> Result<()> {
+    for finding in findings {
         eprintln!("tidy: {finding}");
     }
     if !findings.is_empty() {
@@ -28,6 +60,23 @@ pub(crate) fn run() -> Result<()> {
     }
     eprintln!("tidy: nothing to find");
     Ok(())
+}
+
+/// Reads every crate under `crates`, by the name of its folder.
+fn crates() -> Result<BTreeMap<String, Outline>> {
+    let mut crates = BTreeMap::new();
+    for entry in std::fs::read_dir(root().join("crates"))? {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        if is_crate(&name) {
+            let outline = Outline::read(&Path::new("crates").join(&name), &|file| text_of(file))?;
+            crates.insert(name, outline);
+        }
+    }
+    Ok(crates)
+}
+
+fn is_crate(folder: &str) -> bool {
+    root().join("crates").join(folder).join("Cargo.toml").exists()
 }
 
 /// Files that belong to the tree, relative to its root.
@@ -42,7 +91,7 @@ fn tracked_files() -> Result<Vec<String>> {
 }
 
 /// The text of a file of the tree; none for what is not text.
-fn text_of(file: &str) -> Option<String> {
+fn text_of(file: impl AsRef<Path>) -> Option<String> {
     std::fs::read_to_string(root().join(file)).ok()
 }
 

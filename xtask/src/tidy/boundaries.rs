@@ -1,44 +1,53 @@
 //! Forbidden edges: what a crate must not reach, not even through others; and what its sources must not name.
 
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 
-use super::{text_of, tracked_files, tree};
+use super::{is_crate, text_of, tracked_files, tree};
 
-/// A crate, what it must not depend on, and the sentence that this keeps true.
+/// The folders of the layers, lowest first. A layer may depend only on the layers before it.
+const LAYERS: &[&str] = &["runtime", "controller", "replica", "coordinator", "kafka", "node", "admin", "cli"];
+
+/// The layers that make up the server.
+const SERVER: &[&str] = LAYERS.split_at(6).0;
+
+/// A crate, what it must not depend on, and the sentence that this keeps true. Every layer depends on `chronik-runtime`,
+/// so an entry with that name forbids them all.
 const EDGES: &[(&str, &[&str], &str)] = &[
     ("chronik-state", &["tokio", "bytes", "rand", "chronik-log", "chronik-wire"], "state decides and does nothing"),
     (
         "chronik-log",
-        &["tokio", "mio", "socket2", "chronik-wire", "kafka-wire", "chronik-node"],
+        &["tokio", "mio", "socket2", "chronik-wire", "kafka-wire", "chronik-runtime"],
         "log opens files and knows no network, request or runtime",
     ),
     (
         "chronik-wire",
-        &["tokio", "mio", "socket2", "chronik-state", "chronik-log", "chronik-node"],
+        &["tokio", "mio", "socket2", "chronik-state", "chronik-log", "chronik-runtime"],
         "wire knows Kafka's bytes and nothing else",
     ),
     (
         "chronik-security",
-        &["chronik-state", "chronik-log", "chronik-wire", "chronik-node"],
+        &["chronik-state", "chronik-log", "chronik-wire", "chronik-runtime"],
         "security proves identities, and decides no rights",
     ),
-    ("chronik-tier", &["chronik-wire", "chronik-node", "chronik-client"], "tier knows the store, and no request"),
-    ("chronik-client", &["chronik-state", "chronik-log", "chronik-node"], "client knows only the wire"),
-    ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-node"], "lines only converts records"),
+    ("chronik-tier", &["chronik-wire", "chronik-runtime", "chronik-client"], "tier knows the store, and no request"),
+    ("chronik-client", &["chronik-state", "chronik-log", "chronik-runtime"], "client knows only the wire"),
+    ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-runtime"], "lines only converts records"),
     (
         "chronik-load",
-        &["chronik-state", "chronik-log", "chronik-node", "chronik-cli"],
+        &["chronik-state", "chronik-log", "chronik-runtime", "chronik-cli"],
         "a load knows a broker only from outside",
     ),
     (
         "chronik-metadata-raft",
-        &["tokio", "mio", "socket2", "chronik-wire", "chronik-node"],
+        &["tokio", "mio", "socket2", "chronik-wire", "chronik-runtime"],
         "a member of the Raft group is the same in the server and in the simulator",
     ),
     ("chronik-admin", &["chronik-client", "chronik-cli"], "admin asks the broker of its own process and nobody else"),
-    ("chronik-node", &["clap", "toml", "chronik-client", "chronik-cli"], "broker is handed its settings"),
+    ("chronik-config", &["clap", "chronik-cli"], "config is handed the flags, and parses no command line"),
     ("chronik-cli", &["chronik-sim"], "nobody depends on the simulator"),
-    ("chronik-sim", &["tokio", "chronik-node", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
+    ("chronik-sim", &["tokio", "chronik-runtime", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
 ];
 
 /// Folders of sources, words that must not stand in them, where they may all the same, and why.
@@ -56,12 +65,6 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
         "files are opened in disk.rs alone; time is an argument",
     ),
     (
-        "crates/node/src/",
-        &["std::fs", "std::env", "std::process"],
-        &[],
-        "broker neither opens files nor reads the environment",
-    ),
-    (
         "crates/metadata-raft/src/",
         &["std::time", "std::fs", "std::net", "SystemTime"],
         &[],
@@ -72,45 +75,86 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
     ("crates/admin/src/", &["std::fs", "std::env", "std::process"], &[], "admin looks at the node and at nothing else"),
 ];
 
-pub(super) fn check() -> Result<Vec<String>> {
-    let mut findings = edges()?;
-    findings.extend(words()?);
-    Ok(findings)
+/// Packages that a crate must not depend on.
+struct EdgeRule {
+    package: String,
+    forbidden: Vec<String>,
+    why: &'static str,
 }
 
-fn edges() -> Result<Vec<String>> {
+/// Words that the sources in a folder must not contain.
+struct WordRule {
+    folder: String,
+    words: &'static [&'static str],
+    /// Prefixes of the files that are exempt.
+    allowed: &'static [&'static str],
+    why: &'static str,
+}
+
+pub(super) fn check() -> Result<Vec<String>> {
     let mut findings = Vec::new();
-    for (package, forbidden, why) in EDGES {
+    let rules = edge_rules();
+    let packages: BTreeSet<&str> = rules.iter().map(|rule| rule.package.as_str()).collect();
+    for package in packages.into_iter().filter(|package| is_crate(package.trim_start_matches("chronik-"))) {
         let reached = tree(&["--package", package, "--edges", "normal", "--format", "{p}"])?;
         let names: Vec<&str> = reached.iter().filter_map(|line| line.split(' ').next()).collect();
-        for name in forbidden.iter().filter(|name| names.contains(name)) {
-            findings.push(format!("{package} reaches {name}: {why}"));
-        }
+        findings.extend(forbidden_edges(&rules, package, &names));
+    }
+    let rules = word_rules();
+    for file in tracked_files()?.iter().filter(|file| file.ends_with(".rs")) {
+        findings.extend(forbidden_words(&rules, file, &text_of(file).unwrap_or_default()));
     }
     Ok(findings)
 }
 
-fn words() -> Result<Vec<String>> {
-    let files = tracked_files()?;
+fn edge_rules() -> Vec<EdgeRule> {
+    let package = |folder: &&str| format!("chronik-{folder}");
+    let owned = |names: &[&str]| names.iter().map(|&name| name.to_owned()).collect();
+    let above = |index: usize| LAYERS[index + 1..].iter().map(package).collect();
+    let listed = EDGES.iter().map(|&(name, forbidden, why)| (name.to_owned(), owned(forbidden), why));
+    let layers =
+        LAYERS.iter().enumerate().map(|(index, layer)| (package(layer), above(index), "layers only point down"));
+    let config = (package(&"config"), above(0), "config needs only the types of runtime");
+    let outside = ["clap", "toml", "chronik-client", "chronik-config"];
+    let server = SERVER.iter().map(|layer| (package(layer), owned(&outside), "the server is handed its settings"));
+    let rules = listed.chain(layers).chain([config]).chain(server);
+    rules.map(|(package, forbidden, why)| EdgeRule { package, forbidden, why }).collect()
+}
+
+fn word_rules() -> Vec<WordRule> {
+    let listed =
+        WORDS.iter().map(|&(folder, words, allowed, why)| WordRule { folder: folder.to_owned(), words, allowed, why });
+    let server = SERVER.iter().map(|layer| WordRule {
+        folder: format!("crates/{layer}/src/"),
+        words: &["std::fs", "std::env", "std::process"],
+        allowed: &[],
+        why: "the server neither opens files nor reads the environment",
+    });
+    listed.chain(server).collect()
+}
+
+/// Checks the packages that `package` reaches, directly or through others.
+fn forbidden_edges(rules: &[EdgeRule], package: &str, reached: &[&str]) -> Vec<String> {
     let mut findings = Vec::new();
-    for (folder, words, allowed, why) in WORDS {
-        let sources = files
-            .iter()
-            .filter(|file| file.starts_with(folder) && file.ends_with(".rs"))
-            .filter(|file| !allowed.iter().any(|prefix| file.starts_with(prefix)));
-        for file in sources {
-            let text = text_of(file).unwrap_or_default();
-            for (number, line) in before_tests(&text) {
-                findings.extend(
-                    words
-                        .iter()
-                        .filter(|word| line.contains(*word))
-                        .map(|word| format!("{file}:{number}: {word}: {why}")),
-                );
-            }
+    for EdgeRule { forbidden, why, .. } in rules.iter().filter(|rule| rule.package == package) {
+        let found = forbidden.iter().filter(|name| reached.contains(&name.as_str()));
+        findings.extend(found.map(|name| format!("{package} reaches {name}: {why}")));
+    }
+    findings
+}
+
+fn forbidden_words(rules: &[WordRule], file: &str, text: &str) -> Vec<String> {
+    let applies = |rule: &&WordRule| {
+        file.starts_with(&rule.folder) && !rule.allowed.iter().any(|prefix| file.starts_with(prefix))
+    };
+    let mut findings = Vec::new();
+    for WordRule { words, why, .. } in rules.iter().filter(applies) {
+        for (number, line) in before_tests(text) {
+            let found = words.iter().filter(|word| line.contains(*word));
+            findings.extend(found.map(|word| format!("{file}:{number}: {word}: {why}")));
         }
     }
-    Ok(findings)
+    findings
 }
 
 /// Numbered lines of code up to the inline tests, which may do what the code may not. Comments do nothing.
@@ -121,4 +165,50 @@ fn before_tests(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .take_while(move |(_, line)| !is_test_file && line.trim() != "mod tests {")
         .filter(|(_, line)| !line.trim_start().starts_with("//"))
         .map(|(index, line)| (index + 1, line))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SIX: [&str; 6] = ["runtime", "controller", "replica", "coordinator", "kafka", "node"];
+
+    fn edges(folder: &str, reached: &[&str]) -> Vec<String> {
+        forbidden_edges(&edge_rules(), &format!("chronik-{folder}"), reached)
+    }
+
+    #[test]
+    fn a_layer_may_reach_only_the_layers_below_it() {
+        let reached = ["chronik-runtime", "chronik-controller", "chronik-replica", "chronik-kafka"];
+        assert_eq!(edges("replica", &reached), ["chronik-replica reaches chronik-kafka: layers only point down"]);
+        assert_eq!(edges("kafka", &reached), [""; 0]);
+        assert_eq!(edges("node", &["chronik-admin"]), ["chronik-node reaches chronik-admin: layers only point down"]);
+    }
+
+    #[test]
+    fn config_may_reach_only_the_lowest_layer() {
+        assert_eq!(
+            edges("config", &["chronik-runtime", "chronik-controller"]),
+            ["chronik-config reaches chronik-controller: config needs only the types of runtime"]
+        );
+    }
+
+    #[test]
+    fn no_layer_of_the_server_may_parse_settings() {
+        for layer in SIX {
+            let expected = format!("chronik-{layer} reaches toml: the server is handed its settings");
+            assert_eq!(edges(layer, &["toml"]), [expected]);
+        }
+        assert_eq!(edges("cli", &["toml"]), [""; 0]);
+    }
+
+    #[test]
+    fn no_layer_of_the_server_may_open_files_outside_its_tests() {
+        let text = "// std::fs\nuse std::fs;\nmod tests {\n    use std::env;\n}";
+        for file in SIX.map(|layer| format!("crates/{layer}/src/a.rs")) {
+            let expected = format!("{file}:2: std::fs: the server neither opens files nor reads the environment");
+            assert_eq!(forbidden_words(&word_rules(), &file, text), [expected]);
+        }
+        assert_eq!(forbidden_words(&word_rules(), "crates/log/src/disk.rs", text), [""; 0]);
+    }
 }
