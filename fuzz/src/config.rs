@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use chronik_node::settings::Settings;
-use chronik_cli::check_text;
+use chronik_config::check_text;
 
 use crate::Plain;
 use crate::memory::Limits;
@@ -35,8 +35,8 @@ pub fn run(bytes: &[u8]) {
 }
 
 /// What is valid starts a node, and is still the same when it is written out and read again.
-fn taken(checked: &chronik_cli::Checked) {
-    if let Err(refused) = Settings::parse(&checked.broker.kafka) {
+fn taken(checked: &chronik_config::CheckedText) {
+    if let Err(refused) = Settings::parse(&checked.node.kafka) {
         panic!("the node refuses what the check let pass: {}", refused[0]);
     }
     let again = check_text(&as_file(&checked.values));

@@ -4,15 +4,15 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use chronik_config::{Code, Problem};
 use chronik_node::{CompactError, Compaction, Config, RunError, compact_running, compact_stopped};
 use clap::Args;
 use serde_json::json;
 
 use crate::arguments::{NodeArguments, OldFlags, Output, OutputArgument};
-use crate::config::problem::{Code, Problem};
 use crate::exit::Exit;
 use crate::print::{self, Column};
-use crate::start::failure;
+use crate::start_failure;
 
 /// The first file that a node makes in its directory.
 const IDENTITY: &str = "node.properties";
@@ -33,16 +33,16 @@ pub(crate) struct CompactArguments {
 pub(crate) fn run(arguments: &CompactArguments, old: &OldFlags) -> Exit {
     let CompactArguments { config, data_dir, output } = arguments;
     let node = NodeArguments { config: config.clone(), data_dir: data_dir.clone(), ..NodeArguments::default() };
-    let loaded = match crate::load(&node, old) {
+    let loaded = match crate::configuration::load(&node, old) {
         Ok(loaded) => loaded,
         Err(exit) => return exit,
     };
-    let data_dir = &loaded.broker.data_dir;
+    let data_dir = &loaded.node.data_dir;
     crate::private::restrict_new_files();
     let done = match compact_running(data_dir) {
         Ok(None) => match foreign_owner(data_dir) {
             Some(owner) => return not_ours("compact", data_dir, owner),
-            None => compact_stopped(&loaded.broker).map(|done| (done, false)),
+            None => compact_stopped(&loaded.node).map(|done| (done, false)),
         },
         Ok(Some(done)) => Ok((done, true)),
         Err(error) => Err(error),
@@ -61,7 +61,7 @@ pub(crate) fn run(arguments: &CompactArguments, old: &OldFlags) -> Exit {
             Exit::Failed
         }
         Err(error) => {
-            let (problem, exit) = explain(error, &loaded.broker);
+            let (problem, exit) = explain(error, &loaded.node);
             print::problems(&[problem]);
             exit
         }
@@ -136,7 +136,7 @@ pub(crate) fn explain(error: CompactError, config: &Config) -> (Problem, Exit) {
             let fix = "check the log of the node and the disk (df, dmesg)";
             (problem(Code::Start).why("no acknowledged record is lost").fix(fix), Exit::Failed)
         }
-        CompactError::Open(error) => (failure::explain(&RunError::Start(error), config), Exit::Failed),
+        CompactError::Open(error) => (start_failure::explain(&RunError::Start(error), config), Exit::Failed),
     }
 }
 

@@ -3,8 +3,8 @@
 use std::io::{BufRead, IsTerminal, Write};
 
 use chronik_client::{Cluster, Topics};
+use chronik_config::{Code, Problem};
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;

@@ -5,7 +5,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-use crate::config::problem::{Code, Problem};
+use chronik_config::{Code, Problem};
+
 use crate::connection::Failure;
 use crate::exit::Exit;
 

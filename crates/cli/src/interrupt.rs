@@ -5,7 +5,7 @@ use std::io;
 
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::start::hangup;
+use crate::hangup;
 
 /// Waits for one of these signals. SIGHUP stays without effect under `nohup`. After the first call these signals no longer end the
 /// process by themselves.

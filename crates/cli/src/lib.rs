@@ -1,23 +1,40 @@
 //! `chronik-server`: reads arguments, environment and configuration files, and composes the process. It holds no logic
 //! of the broker.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `arguments`, `exit`, `hangup`, `patterns`, `position`, `private`, `start_failure`, `text`
+//! - `interrupt`, `print`
+//! - `connection`, `refuse`, `version`
+//! - `broker_error`, `configuration`, `confirm`, `files`, `listing`, `members_note`, `nearest`, `outcome`, `store`
+//! - `acl`, `certs`, `compact`, `consume`, `named_topics`, `produce`, `setting`, `user`
+//! - `backup`, `bench`, `partitions`, `repair`, `topic`
+//! - `cluster`, `group`, `transaction`
+//! - `complete`, `quota`, `start`
+//! - `command_line`
 
 mod acl;
 mod arguments;
 mod backup;
 mod bench;
+mod broker_error;
 mod certs;
 mod cluster;
+mod command_line;
 mod compact;
 mod complete;
-mod config;
+mod configuration;
 mod confirm;
 mod connection;
 mod consume;
 mod exit;
 mod files;
 mod group;
+mod hangup;
 mod interrupt;
 mod listing;
+mod members_note;
+mod named_topics;
 mod nearest;
 mod outcome;
 mod partitions;
@@ -31,6 +48,7 @@ mod refuse;
 mod repair;
 mod setting;
 mod start;
+mod start_failure;
 mod store;
 mod text;
 mod topic;
@@ -40,24 +58,23 @@ mod version;
 
 use std::process::ExitCode;
 
-use arguments::{Arguments, Command, ConfigCommand, NodeArguments, OldFlags};
+use arguments::{NodeArguments, OldFlags};
 use cluster::arguments::{ClusterArguments, ClusterCommand};
 use cluster::level::Direction;
+use command_line::{Arguments, Command, ConfigCommand};
+use configuration::load;
 use exit::Exit;
 use start::Mode;
-
-#[doc(hidden)]
-pub use config::{Checked, check_text};
 
 /// The command line that [`main`] parses, for the manual pages.
 #[doc(hidden)]
 pub fn command_line() -> clap::Command {
-    arguments::command()
+    command_line::command()
 }
 
 /// Does what the arguments of this process ask for.
 pub fn main() -> ExitCode {
-    let Arguments { command, old, .. } = arguments::parse();
+    let Arguments { command, old, .. } = command_line::parse();
     let exit = match command {
         Command::Start(arguments) if arguments.dev.dev => start::dev::run(&arguments, &old),
         Command::Start(arguments) => match arguments.dev.child_of.map_or(Ok(()), start::child::bind_to) {
@@ -84,20 +101,26 @@ pub fn main() -> ExitCode {
         Command::Backup(command) => backup::run(&command, &old),
         Command::Bench(command) => bench::run(&command, &old),
         Command::Version { output } => version::print(output.output),
-        Command::Completions { shell } => complete::script(shell),
-        Command::CompleteNames(arguments) => complete::names(&arguments, &old),
+        Command::Completions { shell } => complete::script(shell, &command_line()),
+        Command::CompleteNames(arguments) => complete::names(&arguments, &old, &command_line()),
         Command::Cluster(ClusterArguments { command: Some(command), .. }) => match command {
-            ClusterCommand::Status(arguments) => cluster::status(&arguments, &old),
+            ClusterCommand::Status(arguments) => cluster::status(&arguments, &old, command_line),
             ClusterCommand::Upgrade(arguments) => cluster::level::run(&arguments, Direction::Upgrade, &old),
             ClusterCommand::Downgrade(arguments) => cluster::level::run(&arguments, Direction::Downgrade, &old),
             ClusterCommand::Elect(arguments) => cluster::elect::run(&arguments, &old),
             ClusterCommand::Move(arguments) => cluster::reassign::run(&arguments, &old),
             ClusterCommand::Recover(arguments) => cluster::recover::run(&arguments),
-            ClusterCommand::ListNodes(arguments) => cluster::members::list(&arguments, &old),
-            ClusterCommand::AddNode(arguments) => cluster::members::change(&arguments.to_change(), &old),
-            ClusterCommand::RemoveNode(arguments) => cluster::members::change(&arguments.to_change(), &old),
-            ClusterCommand::ReplaceNode(arguments) => cluster::members::change(&arguments.to_change(), &old),
-            ClusterCommand::Rebalance(arguments) => cluster::members::change(&arguments.to_change(), &old),
+            ClusterCommand::ListNodes(arguments) => cluster::members::list(&arguments, &old, command_line),
+            ClusterCommand::AddNode(arguments) => cluster::members::change(&arguments.to_change(), &old, command_line),
+            ClusterCommand::RemoveNode(arguments) => {
+                cluster::members::change(&arguments.to_change(), &old, command_line)
+            }
+            ClusterCommand::ReplaceNode(arguments) => {
+                cluster::members::change(&arguments.to_change(), &old, command_line)
+            }
+            ClusterCommand::Rebalance(arguments) => {
+                cluster::members::change(&arguments.to_change(), &old, command_line)
+            }
         },
         Command::Cluster(ClusterArguments { node, .. }) => start::run(&node, &old, Mode::OldCluster("cluster")),
         Command::RaftCluster(node) => start::run(&node, &old, Mode::OldCluster("raft-cluster")),
@@ -121,26 +144,12 @@ fn config_command(command: ConfigCommand, old: &OldFlags) -> Exit {
 fn check(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
     match load(node, old) {
         Ok(loaded) => {
-            let notes = [loaded.detected_id().map(|text| format!("note: {text}")), config::members_note(&loaded)];
-            print::problems(private::exposed(&loaded.broker.data_dir).as_slice());
+            let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note::members_note(&loaded)];
+            print::problems(private::exposed(&loaded.node.data_dir).as_slice());
             notes.iter().flatten().for_each(|note| print::remark(note));
             print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
-            if online { store::check_online(loaded.broker.tier.store.as_ref()) } else { Exit::Done }
+            if online { store::check_online(loaded.node.tier.store.as_ref()) } else { Exit::Done }
         }
         Err(exit) => exit,
-    }
-}
-
-/// Loads the configuration of this process and tells everything that is to be said about it on standard error.
-fn load(node: &NodeArguments, old: &OldFlags) -> Result<config::Loaded, Exit> {
-    match config::load(node, old, &config::variables_of_process()) {
-        Ok(loaded) => {
-            print::problems(&loaded.warnings);
-            Ok(loaded)
-        }
-        Err(problems) => {
-            print::problems(&problems);
-            Err(Exit::Configuration)
-        }
     }
 }

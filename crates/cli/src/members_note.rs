@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use chronik_client::messages::DescribeClusterRequest;
 use chronik_client::{NodeClient, Settings, Versions, message};
+use chronik_config::{Address, LoadedConfig};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
 
-use super::Loaded;
-use super::value::Address;
 use crate::connection::node_login;
 
 /// The check runs before a node starts, so nodes that are down must not delay it for long.
@@ -16,11 +15,11 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(500);
 const TOTAL_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Returns a note if the lists differ. Contacts nodes only if the data directory belongs to a cluster.
-pub(crate) fn members_note(loaded: &Loaded) -> Option<String> {
+pub(crate) fn members_note(loaded: &LoadedConfig) -> Option<String> {
     let cluster_id = loaded.settings.member_of.as_deref()?;
-    let mut peers: Vec<_> = loaded.broker.cluster.as_ref()?.peers.iter().collect();
+    let mut peers: Vec<_> = loaded.node.cluster.as_ref()?.peers.iter().collect();
     let listed: Vec<i32> = peers.iter().map(|peer| peer.id).collect();
-    let own = peers.iter().position(|peer| peer.id == loaded.broker.node_id)?;
+    let own = peers.iter().position(|peer| peer.id == loaded.node.node_id)?;
     peers.rotate_left(own);
     let settings = node_login::client_settings(&loaded.settings)?;
     let first_answer = async {
@@ -38,7 +37,7 @@ pub(crate) fn members_note(loaded: &Loaded) -> Option<String> {
     // Dropping the runtime would wait for unanswered DNS queries.
     runtime.shutdown_background();
     let members = members.ok()?.filter(|members| *members != listed)?;
-    let advice = match loaded.broker.node_id {
+    let advice = match loaded.node.node_id {
         id if members.contains(&id) => {
             "The cluster stores its members itself. Update the list before a node starts with an empty data directory"
         }

@@ -1,10 +1,10 @@
 //! The topics that arguments name, and what to say about those that do not exist.
 
-use chronik_client::{Cluster, ErrorCode, Metadata, Topic, Topics, code_text};
+use chronik_client::{Cluster, ErrorCode, Metadata, Topic, Topics};
+use chronik_config::{Code, Problem};
 use chronik_lines::suggest::closest;
-use chronik_state::metadata::configs::TOPIC_CONFIGS;
 
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::{Patterns, SUGGESTIONS_MAX};
@@ -59,31 +59,4 @@ fn unknown(name: &str, metadata: &Metadata, suggests: bool) -> Failure {
 
 fn refused_topic(name: &str, code: i16) -> Failure {
     refusal(format!("topic `{}` cannot be described", escaped(name)), code, None)
-}
-
-/// An error that a broker gave for one topic or group, in its own words.
-pub(crate) fn refusal(what: String, code: i16, message: Option<&str>) -> Failure {
-    let what = format!("{what}: {}", escaped(&code_text(code, message)));
-    let mut problem = Problem::error(Code::Refused, what);
-    // Apache Kafka names the unknown config, and suggests none.
-    let unknown = message.and_then(|message| message.strip_prefix("Unknown topic config name: "));
-    let known = || TOPIC_CONFIGS.iter().filter(|config| !config.internal).map(|config| config.name);
-    if let Some(nearest) = unknown.and_then(|name| closest(name, known())) {
-        problem = problem.fix(format!("did you mean `{nearest}`?"));
-    }
-    Failure::refused(problem, ErrorCode::from_code(code))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_misspelled_config_is_answered_with_the_right_name() {
-        let invalid = ErrorCode::InvalidConfig.code();
-        let fix = |message| refusal("refused".to_owned(), invalid, Some(message)).problem.fix;
-        assert_eq!(fix("Unknown topic config name: retentoin.ms"), "did you mean `retention.ms`?");
-        assert_eq!(fix("Unknown topic config name: retentoin.ms (did you mean retention.ms?)"), "");
-        assert_eq!(fix("Invalid value abc for configuration retention.ms"), "");
-    }
 }

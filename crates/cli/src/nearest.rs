@@ -1,9 +1,9 @@
 //! The error for a topic that does not exist, with the name that may have been meant.
 
 use chronik_client::{Cluster, Topics};
+use chronik_config::{Code, Problem};
 use chronik_lines::suggest::closest;
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;

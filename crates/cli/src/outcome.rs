@@ -71,7 +71,7 @@ fn exit_of(outcomes: &[Outcome]) -> Exit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::problem::{Code, Problem};
+    use chronik_config::{Code, Problem};
 
     #[test]
     fn the_exit_code_tells_whole_from_partial_failure() {

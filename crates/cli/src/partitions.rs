@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, Partition, Topics};
+use chronik_config::{Code, Problem};
 use clap::Args;
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::named_topics::{Selected, select};
 use crate::text::{counted, escaped, listed};
-use crate::topic::select::{Selected, select};
 
 /// A topic and the index of one of its partitions.
 pub(crate) type PartitionId = (String, i32);

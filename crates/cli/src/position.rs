@@ -10,9 +10,8 @@ use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use chronik_config::{Kind, Value};
 use chronik_lines::timestamp;
-
-use crate::config::value::{Kind, Value};
 
 /// The accepted forms, for errors and help texts.
 pub(crate) const ACCEPTED: &str = "start, end, an offset (100), +10 (from the start), -10 (from the end), or a time: \

@@ -4,16 +4,14 @@
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
 
+use chronik_config::schema::{KEYS, Key};
+use chronik_config::{
+    self, Address, LISTENERS_TABLE, Listener, LoadedConfig, Located, Origin, PEER_ID_FIELD, PEERS_TABLE,
+    PEERS_VARIABLE, Peer, Problem, SERVICES, Settings, Severity, Value, variable_names,
+};
 use serde_json::{Map, Value as Json, json};
 
 use crate::arguments::Output;
-use crate::config::listeners::{self, Listener};
-use crate::config::peers::{self, Listed, Peer, SERVICES};
-use crate::config::problem::{Problem, Severity};
-use crate::config::schema::{KEYS, Key};
-use crate::config::settings::{Origin, Settings};
-use crate::config::value::{Address, Value};
-use crate::config::{Loaded, variable_names};
 use crate::exit::Exit;
 use crate::text::{escaped_json, escaped_lines};
 
@@ -70,10 +68,10 @@ pub(crate) fn settings(settings: &Settings, origin: bool, output: Output) -> Exi
         }
     }
     if let Some(peers) = &settings.peers {
-        root.insert(peers::TABLE.to_owned(), peers.iter().map(|peer| peer_json(peer, origin)).collect());
+        root.insert(PEERS_TABLE.to_owned(), peers.iter().map(|peer| peer_json(peer, origin)).collect());
     }
     if !settings.listeners.is_empty() {
-        root.insert(listeners::TABLE.to_owned(), settings.listeners.iter().map(|listener| listener_json(listener, origin)).collect());
+        root.insert(LISTENERS_TABLE.to_owned(), settings.listeners.iter().map(|listener| listener_json(listener, origin)).collect());
     }
     document(&Json::Object(root), output);
     Exit::Done
@@ -90,8 +88,8 @@ fn table_of<'a>(root: &'a mut Map<String, Json>, table: &str) -> &'a mut Map<Str
 /// A row for each address of a node, which is named by its number.
 fn peer_rows(peer: &Peer, origin: bool) -> Vec<Vec<String>> {
     let id = peer.id.as_ref().map(|id| id.value).unwrap_or_default();
-    let row = |service: &str, address: &Listed<Address>| {
-        let mut row = vec![format!("{}[{id}].{service}", peers::TABLE), address.value.to_string()];
+    let row = |service: &str, address: &Located<Address>| {
+        let mut row = vec![format!("{}[{id}].{service}", PEERS_TABLE), address.value.to_string()];
         row.extend(origin.then(|| address.origin.to_string()));
         row
     };
@@ -100,7 +98,7 @@ fn peer_rows(peer: &Peer, origin: bool) -> Vec<Vec<String>> {
 
 fn peer_json(peer: &Peer, origin: bool) -> Json {
     let mut object = Map::new();
-    let id = peer.id.iter().map(|id| (peers::ID.name, json!(id.value), &id.origin));
+    let id = peer.id.iter().map(|id| (PEER_ID_FIELD, json!(id.value), &id.origin));
     let addresses = SERVICES.iter().zip(&peer.addresses).filter_map(|(service, address)| {
         let address = address.as_ref()?;
         Some((*service, json!(address.value.to_string()), &address.origin))
@@ -114,7 +112,7 @@ fn peer_json(peer: &Peer, origin: bool) -> Json {
 fn listener_rows(listener: &Listener, origin: bool) -> impl Iterator<Item = Vec<String>> {
     let name = listener.text("name").unwrap_or_default();
     listener.fields.iter().map(move |(field, listed)| {
-        let row = [format!("{}[{name}].{field}", listeners::TABLE), listed.value.to_string()];
+        let row = [format!("{}[{name}].{field}", LISTENERS_TABLE), listed.value.to_string()];
         row.into_iter().chain(origin.then(|| listed.origin.to_string())).collect()
     })
 }
@@ -162,7 +160,7 @@ pub(crate) fn variables(output: Output) -> Exit {
     let names = variable_names();
     let about = |name: &str, key: Option<&'static Key>| match key {
         Some(key) => (key.toml_path(), key.default.unwrap_or("-").to_owned()),
-        None if name == peers::VARIABLE => ("[[peers]]".to_owned(), "-".to_owned()),
+        None if name == PEERS_VARIABLE => ("[[peers]]".to_owned(), "-".to_owned()),
         None => ("(the configuration file)".to_owned(), "-".to_owned()),
     };
     if output == Output::Table {
@@ -187,7 +185,7 @@ pub(crate) fn variables(output: Output) -> Exit {
 }
 
 /// Where the configuration came from, in a few words.
-pub(crate) fn source(loaded: &Loaded) -> String {
+pub(crate) fn source(loaded: &LoadedConfig) -> String {
     let origins: BTreeSet<&Origin> = KEYS.iter().map(|key| &loaded.settings.entry(key).origin).collect();
     let from = |wanted: fn(&Origin) -> bool| origins.iter().filter(|origin| wanted(origin)).count();
     let mut parts: Vec<String> = loaded.file.iter().map(|path| format!("file {}", path.display())).collect();

@@ -7,10 +7,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
+use chronik_config::{Code, Problem};
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
-
-use crate::config::problem::{Code, Problem};
 
 /// The permissions of users that are neither the owner nor in the group. The group counts as intended.
 const OTHERS: u32 = 0o007;

@@ -1,6 +1,7 @@
 //! Commands of earlier servers: answered with what to use instead.
 
-use crate::config::problem::{Code, Place, Problem};
+use chronik_config::{Code, Place, Problem};
+
 use crate::exit::Exit;
 use crate::print;
 

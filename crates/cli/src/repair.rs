@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use chronik_config::{Code, Problem};
 use chronik_node::{CompactError, Damage, repair_stopped};
 use clap::Args;
 use serde_json::json;
 
 use crate::arguments::{NodeArguments, OldFlags, Output, OutputArgument};
 use crate::compact::{explain, foreign_owner, not_ours};
-use crate::config::problem::{Code, Problem};
 use crate::exit::Exit;
 use crate::print;
 
@@ -30,8 +30,8 @@ pub(crate) struct RepairArguments {
 pub(crate) fn run(arguments: &RepairArguments, old: &OldFlags) -> Exit {
     let RepairArguments { config, data_dir, accept_data_loss, output } = arguments;
     let node = NodeArguments { config: config.clone(), data_dir: data_dir.clone(), ..NodeArguments::default() };
-    let config = match crate::load(&node, old) {
-        Ok(loaded) => loaded.broker,
+    let config = match crate::configuration::load(&node, old) {
+        Ok(loaded) => loaded.node,
         Err(exit) => return exit,
     };
     if let Some(owner) = foreign_owner(&config.data_dir) {

@@ -3,10 +3,9 @@
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use chronik_node::{Config, OneLeader, Part, RunError, StartError};
+use chronik_config::{Code, Problem};
 use chronik_log::{IdentityError, StorageError};
-
-use crate::config::problem::{Code, Problem};
+use chronik_node::{Config, OneLeader, Part, RunError, StartError};
 
 /// Explains what happened to a node with this configuration, why, and what to do about it.
 pub(crate) fn explain(error: &RunError, config: &Config) -> Problem {

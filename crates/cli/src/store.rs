@@ -1,8 +1,8 @@
 //! The object store on the command line: `config check --online`, and the advice for a store's errors.
 
+use chronik_config::{Code, Problem};
 use chronik_tier::{ErrorKind, Store, StoreConfig, StoreError};
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print;

@@ -2,24 +2,26 @@
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-use chronik_node::Advertise;
+use chronik_runtime::config::{Advertise, Config, OneLeader, Part};
 
-use super::place_of;
-use super::problem::{Code, Problem};
-use super::schema::{ADVERTISE_KAFKA, Key, LISTEN_KAFKA};
-use super::settings::Settings;
-use super::value::{Address, Value};
+use crate::problem::{Code, Problem};
+use crate::schema::{self, ADVERTISE_KAFKA, Key, LISTEN_KAFKA};
+use crate::settings::{Settings, place_of};
+use crate::value::{Address, Value};
+
+/// What listens at `replication.receiver`, among the services of a node.
+pub(crate) const RECEIVER_SERVICE: &str = "receiver";
 
 /// What knows the addresses of a host.
-pub(super) type Resolve = fn(&str, u16) -> Result<Vec<SocketAddr>, String>;
+pub(crate) type Resolve = fn(&str, u16) -> Result<Vec<SocketAddr>, String>;
 
 /// The socket addresses to listen on for clients; none when they are in error.
-pub(super) fn listen(settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Vec<SocketAddr> {
+pub(crate) fn listen(settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Vec<SocketAddr> {
     all(settings, &LISTEN_KAFKA, problems, resolve)
 }
 
 /// The socket address to listen on for other nodes; none when it is in error, or the list of peers is.
-pub(super) fn internal(
+pub(crate) fn internal(
     settings: &Settings,
     key: &'static Key,
     problems: &mut Vec<Problem>,
@@ -39,7 +41,7 @@ pub(super) fn internal(
 }
 
 /// The socket addresses of a key; none when it is unset or in error.
-pub(super) fn all(settings: &Settings, key: &Key, problems: &mut Vec<Problem>, resolve: Resolve) -> Vec<SocketAddr> {
+pub(crate) fn all(settings: &Settings, key: &Key, problems: &mut Vec<Problem>, resolve: Resolve) -> Vec<SocketAddr> {
     let entry = settings.entry(key);
     let Some(address) = settings.address(key).cloned() else { return Vec::new() };
     let (host, port) = (address.host.clone().unwrap_or_default(), address.port.unwrap_or_default());
@@ -58,7 +60,7 @@ pub(super) fn all(settings: &Settings, key: &Key, problems: &mut Vec<Problem>, r
 }
 
 /// What clients are told. Completes the setting with the port listened on where it has none.
-pub(super) fn advertise(settings: &mut Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Advertise {
+pub(crate) fn advertise(settings: &mut Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Advertise {
     let listening = settings.address(&LISTEN_KAFKA).expect("there is a default").clone();
     let Some(address) = settings.address(&ADVERTISE_KAFKA).cloned() else {
         // Right for a node that listens on one address, too: a connection can arrive at no other.
@@ -112,7 +114,7 @@ pub(super) fn advertise(settings: &mut Settings, problems: &mut Vec<Problem>, re
 }
 
 /// Where a client on this machine reaches a node that is alone.
-pub(super) fn from_here(settings: &Settings) -> Address {
+pub(crate) fn from_here(settings: &Settings) -> Address {
     let listen = settings.address(&LISTEN_KAFKA).expect("there is a default").clone();
     let told = settings.address(&ADVERTISE_KAFKA).filter(|told| told.host.is_some()).cloned();
     let address = told.unwrap_or(Address { host: None, port: None }).over(&listen);
@@ -122,15 +124,55 @@ pub(super) fn from_here(settings: &Settings) -> Address {
     }
 }
 
-/// Whether a host means every address of a machine.
-pub(crate) fn is_wildcard(host: &str) -> bool {
+/// Returns whether `host` stands for all addresses of a machine, as `0.0.0.0` and `::` do.
+pub fn is_wildcard(host: &str) -> bool {
     host == "*" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
 }
 
 /// Asks the system.
-pub(super) fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
+pub(crate) fn resolve(host: &str, port: u16) -> Result<Vec<SocketAddr>, String> {
     let mut addresses: Vec<SocketAddr> = (host, port).to_socket_addrs().map_err(|error| error.to_string())?.collect();
     addresses.sort();
     addresses.dedup();
     if addresses.is_empty() { Err("the name has no address".to_owned()) } else { Ok(addresses) }
+}
+
+/// Tells whether two sockets cannot both be bound.
+pub(crate) fn is_same_port(a: SocketAddr, b: SocketAddr) -> bool {
+    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified())
+}
+
+/// What is wrong with two services if they would listen at one place.
+pub(crate) fn port_conflict(
+    (first, a): (&'static str, SocketAddr),
+    (second, b): (&'static str, SocketAddr),
+    settings: &Settings,
+) -> Option<Problem> {
+    if first == second || !is_same_port(a, b) {
+        return None;
+    }
+    let place = |service: &str| {
+        let path = if service == RECEIVER_SERVICE { schema::RECEIVER.path() } else { format!("node.addresses.{service}") };
+        let key = schema::find(&path).expect("each service has its key");
+        let entry = settings.entry(key);
+        let value = entry.value.as_ref().map(Value::to_string).unwrap_or_default();
+        place_of(&entry.origin, &format!("{} = {value}", key.path()))
+    };
+    Some(
+        Problem::error(Code::PortConflict, format!("port conflict on {}", b.port()))
+            .at(place(first))
+            .at(place(second))
+            .why(format!("both {first} and {second} are trying to bind to port {}", b.port()))
+            .fix("change one of these ports in your config file"),
+    )
+}
+
+/// Where the broker listens, and for what.
+pub(crate) fn listens(broker: &Config) -> Vec<(&'static str, SocketAddr)> {
+    let nodes = broker.cluster.iter().flat_map(|cluster| [("wal", cluster.wal_listen), ("raft", cluster.raft_listen)]);
+    let follows = match &broker.one_leader {
+        Some(OneLeader { part: Part::Follows { listen }, .. }) => Some((RECEIVER_SERVICE, *listen)),
+        _ => None,
+    };
+    broker.listen.iter().map(|address| ("kafka", *address)).chain(nodes).chain(follows).collect()
 }

@@ -2,21 +2,21 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use chronik_node::{ClusterConfig, Dns, HostPort, Peer, SnapshotCompression};
+use chronik_runtime::config::{ClusterConfig, Dns, HostPort, Peer, SnapshotCompression};
 
-use super::addresses::{self, Resolve};
-use super::peers::{self, SERVICES};
-use super::{one_leader, place_of, shared};
-use super::problem::{Code, Problem};
-use super::schema::{self, KEYS, Key};
-use super::settings::{Origin, Settings};
-use super::value::{Address, Value};
+use crate::addresses::{self, Resolve, port_conflict};
+use crate::peers::{self, SERVICES};
+use crate::problem::{Code, Problem};
+use crate::schema::{self, KEYS, Key};
+use crate::settings::{self, Origin, Settings, place_of};
+use crate::value::{Address, Value};
+use crate::{one_leader, shared};
 
 /// As many copies are kept unless somebody says otherwise, on as many nodes as there are.
 const REPLICATION_FACTOR: i64 = 3;
 
 /// The cluster that the settings describe; none for a node without peers, and none when they are in error.
-pub(super) fn config(
+pub(crate) fn config(
     settings: &Settings,
     kafka_listen: &[SocketAddr],
     problems: &mut Vec<Problem>,
@@ -114,7 +114,7 @@ fn name_servers(resolv_conf: &str) -> Vec<SocketAddr> {
 
 /// How many copies of a partition there are, and how many must be in sync: what topics of this node's making get.
 /// None for a single node whose user said nothing.
-pub(super) fn replication(settings: &Settings) -> (Option<i64>, Option<i64>) {
+pub(crate) fn replication(settings: &Settings) -> (Option<i64>, Option<i64>) {
     let (factor, in_sync) =
         (given(settings, &schema::REPLICATION_FACTOR), given(settings, &schema::MIN_INSYNC_REPLICAS));
     let Some(listed) = &settings.peers else { return (factor, in_sync) };
@@ -132,7 +132,7 @@ fn unsigned(settings: &Settings, key: &Key) -> u64 {
 }
 
 /// The nodes as the broker knows them; none if something of the list could not be read.
-fn nodes(settings: &Settings, listed: &[peers::Peer]) -> Option<Vec<Peer>> {
+fn nodes(settings: &Settings, listed: &[settings::Peer]) -> Option<Vec<Peer>> {
     let node_id = settings.integer(&schema::NODE_ID);
     let mut nodes = Vec::new();
     for peer in listed {
@@ -282,36 +282,11 @@ fn port_conflicts(listens: &[(&'static str, SocketAddr)], settings: &Settings) -
     listens.iter().enumerate().filter_map(before).collect()
 }
 
-/// What is wrong with two services if they would listen at one place.
-pub(super) fn port_conflict(
-    (first, a): (&'static str, SocketAddr),
-    (second, b): (&'static str, SocketAddr),
-    settings: &Settings,
-) -> Option<Problem> {
-    if first == second || !super::listeners::is_same_port(a, b) {
-        return None;
-    }
-    let place = |service: &str| {
-        let path = if service == one_leader::RECEIVER_SERVICE { schema::RECEIVER.path() } else { format!("node.addresses.{service}") };
-        let key = schema::find(&path).expect("each service has its key");
-        let entry = settings.entry(key);
-        let value = entry.value.as_ref().map(Value::to_string).unwrap_or_default();
-        place_of(&entry.origin, &format!("{} = {value}", key.path()))
-    };
-    Some(
-        Problem::error(Code::PortConflict, format!("port conflict on {}", b.port()))
-            .at(place(first))
-            .at(place(second))
-            .why(format!("both {first} and {second} are trying to bind to port {}", b.port()))
-            .fix("change one of these ports in your config file"),
-    )
-}
-
 #[cfg(test)]
 mod tests {
-    use chronik_node::Advertise;
+    use chronik_runtime::config::Advertise;
 
-    use super::super::check_text;
+    use crate::load::check_text;
     use super::*;
 
     fn host_port(host: &str, port: u16) -> HostPort {
@@ -383,30 +358,30 @@ raft = \"[::1]:13\"
             // What the file does not say.
             ..ClusterConfig::new(Vec::new(), listens(0), listens(0))
         };
-        assert_eq!(without_shared_settings(checked.broker.cluster), Some(cluster));
-        assert_eq!(checked.broker.listen, ["[::]:21".parse::<SocketAddr>().unwrap()]);
-        assert_eq!(checked.broker.kafka["default.replication.factor"], "2");
-        assert_eq!(checked.broker.kafka["min.insync.replicas"], "2");
+        assert_eq!(without_shared_settings(checked.node.cluster), Some(cluster));
+        assert_eq!(checked.node.listen, ["[::]:21".parse::<SocketAddr>().unwrap()]);
+        assert_eq!(checked.node.kafka["default.replication.factor"], "2");
+        assert_eq!(checked.node.kafka["min.insync.replicas"], "2");
     }
 
     #[test]
     fn what_the_file_leaves_out_is_what_the_broker_would_take() {
         let checked = check_text(&format!("node_id = 1\n{PEERS}"));
         assert!(checked.is_valid, "{:?}", checked.problems);
-        assert_eq!(checked.broker.cluster, Some(ClusterConfig::new(peers(), listens(12), listens(13))));
-        assert_eq!(checked.broker.advertise, Advertise::Fixed { host: "n1".to_owned(), port: 11 });
-        assert_eq!(checked.broker.kafka["default.replication.factor"], "2");
-        assert_eq!(checked.broker.kafka["min.insync.replicas"], "1");
+        assert_eq!(checked.node.cluster, Some(ClusterConfig::new(peers(), listens(12), listens(13))));
+        assert_eq!(checked.node.advertise, Advertise::Fixed { host: "n1".to_owned(), port: 11 });
+        assert_eq!(checked.node.kafka["default.replication.factor"], "2");
+        assert_eq!(checked.node.kafka["min.insync.replicas"], "1");
         let third = "[[peers]]\nid = 3\nkafka = \"n3:1\"\nwal = \"n3:2\"\nraft = \"n3:3\"\n";
         let checked = check_text(&format!("node_id = 1\n{PEERS}{third}"));
-        assert_eq!(checked.broker.kafka["default.replication.factor"], "3");
-        assert_eq!(checked.broker.kafka["min.insync.replicas"], "2");
+        assert_eq!(checked.node.kafka["default.replication.factor"], "3");
+        assert_eq!(checked.node.kafka["min.insync.replicas"], "2");
     }
 
     #[test]
     fn dns_is_asked_where_it_is_wanted() {
         let discovery = "[cluster.discovery]\ndns_service = \"c.svc\"\ndns_server = \"127.0.0.1:8600\"\n";
-        let dns = |text: String| check_text(&format!("node_id = 1\n{text}{PEERS}")).broker.cluster.expect("a cluster").dns;
+        let dns = |text: String| check_text(&format!("node_id = 1\n{text}{PEERS}")).node.cluster.expect("a cluster").dns;
         assert_eq!(dns(discovery.to_owned()), None, "the list is enough unless the mode says otherwise");
         let servers = vec![SocketAddr::from(([127, 0, 0, 1], 8600))];
         assert_eq!(dns(format!("{discovery}mode = \"dns\"\n")), Some(Dns { service: "c.svc".to_owned(), servers, first_node_id: 1 }));
@@ -423,8 +398,8 @@ raft = \"[::1]:13\"
     #[test]
     fn a_single_node_has_no_cluster_and_no_opinion_on_replicas() {
         let checked = check_text("");
-        assert_eq!(checked.broker.cluster, None);
-        assert!(checked.broker.kafka.is_empty());
+        assert_eq!(checked.node.cluster, None);
+        assert!(checked.node.kafka.is_empty());
     }
 
     #[test]
@@ -443,6 +418,6 @@ raft = \"[::1]:13\"
         let again = check_text(&checked.values.iter().map(line).collect::<String>());
         assert!(again.is_valid, "{:?}", again.problems);
         assert_eq!(again.values, checked.values);
-        assert_eq!(without_shared_settings(again.broker.cluster), without_shared_settings(checked.broker.cluster));
+        assert_eq!(without_shared_settings(again.node.cluster), without_shared_settings(checked.node.cluster));
     }
 }

@@ -4,22 +4,25 @@ use std::path::PathBuf;
 
 use chronik_lines::suggest::closest;
 
-use super::flags::empty;
-use super::foreign::{self, OLD_VARIABLES};
-use super::old_names::{self, By};
-use super::problem::{Code, Place, Problem};
-use super::schema::{KEYS, Key};
-use super::settings::{Assignment, Origin};
-use super::{Layer, file, peers};
+use crate::flags::empty;
+use crate::foreign::{self, OLD_VARIABLES};
+use crate::layer::Layer;
+use crate::old_names::{self, By};
+use crate::peers;
+use crate::problem::{Code, Place, Problem};
+use crate::schema::{KEYS, Key};
+use crate::settings::{Assignment, Origin};
 
 pub(crate) const CONFIG: &str = "CHRONIK_CONFIG";
+/// The variable that names a file with client properties for the commands. A node ignores it.
+pub const CLIENT_CONFIG_VARIABLE: &str = "CHRONIK_CLIENT_CONFIG";
 const PREFIX: &str = "CHRONIK_";
 
 /// Variables of this project's own tools, which a server that they start inherits.
-const OF_TOOLS: &[&str] = &[crate::connection::CLIENT_CONFIG, "CHRONIK_VECTORS"];
+const OF_TOOLS: &[&str] = &[CLIENT_CONFIG_VARIABLE, "CHRONIK_VECTORS"];
 
-/// The `CHRONIK_*` variables of this process, in the order of their names.
-pub(crate) fn of_process() -> Vec<(String, String)> {
+/// Returns the `CHRONIK_*` variables and `RUST_LOG` of this process, sorted by name.
+pub fn process_variables() -> Vec<(String, String)> {
     let mut variables: Vec<_> = std::env::vars_os()
         .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
         // Of a file of variables that was saved on Windows: its first name, and the end of every line.
@@ -39,9 +42,9 @@ pub(crate) fn read(variables: &[(String, String)], strict: bool) -> Layer {
     layer
 }
 
-/// Every variable that is read, those of no key first, then in the order of the schema: its name, and the key it sets.
-pub(crate) fn names() -> Vec<(String, Option<&'static Key>)> {
-    let mut names = vec![(CONFIG.to_owned(), None), (peers::VARIABLE.to_owned(), None)];
+/// Returns the name of every variable that is read, with the key that it sets. Those without a key come first.
+pub fn variable_names() -> Vec<(String, Option<&'static Key>)> {
+    let mut names = vec![(CONFIG.to_owned(), None), (peers::PEERS_VARIABLE.to_owned(), None)];
     for key in KEYS {
         names.extend(key.short_variable.map(|short| (short.to_owned(), Some(*key))));
         names.push((key.variable(), Some(*key)));
@@ -66,7 +69,7 @@ fn variable(layer: &mut Layer, name: &str, value: &str, strict: bool) {
         layer.problems.push(problem.at(Place::variable(name, value)).fix(fix));
     } else if name == CONFIG {
         layer.config = Some(PathBuf::from(value));
-    } else if name == peers::VARIABLE {
+    } else if name == peers::PEERS_VARIABLE {
         let (peers, problems) = peers::of_variable(value);
         layer.peers = Some(peers);
         layer.problems.extend(problems);
@@ -90,7 +93,7 @@ fn set(layer: &mut Layer, key: &'static Key, name: &str, value: &str) {
             layer.assignments.push(Assignment { key, value, origin: Origin::Variable(name.to_owned()) });
         }
         Err(mismatch) => layer.problems.push(
-            Problem::error(file::code(mismatch.reason), format!("{name}: {}", mismatch.what))
+            Problem::error(mismatch.reason.code(), format!("{name}: {}", mismatch.what))
                 .at(Place::variable(name, value))
                 .fix(mismatch.fix),
         ),
@@ -104,7 +107,7 @@ fn unknown(layer: &mut Layer, name: &str, value: &str, strict: bool) {
     } else {
         Problem::warning(Code::UnknownVariable, what)
     };
-    let known = names();
+    let known = variable_names();
     let fix = match closest(name, known.iter().map(|(name, _)| name.as_str())) {
         Some(near) => format!("did you mean {near}?"),
         None => "unset it; `chronik-server config env` lists every variable that is read".to_owned(),

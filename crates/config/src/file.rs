@@ -12,14 +12,14 @@ use chronik_lines::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::Layer;
-use super::foreign;
-use super::listeners::{Listener, TABLE as LISTENERS};
-use super::peers::{Peer, TABLE as PEERS};
-use super::problem::{Code, FilePlace, Place, Problem, without_secret};
-use super::schema::{self, KAFKA, KEYS, Key};
-use super::settings::{Assignment, Origin};
-use super::value::{Kind, Mismatch, Reason, Value};
+use crate::foreign;
+use crate::layer::Layer;
+use crate::listeners::LISTENERS_TABLE;
+use crate::peers::PEERS_TABLE;
+use crate::problem::{Code, FilePlace, Place, Problem, without_secret};
+use crate::schema::{self, KAFKA, KEYS, Key};
+use crate::settings::{Assignment, Listener, Origin, Peer};
+use crate::value::{Kind, Reason, Value, ValueError};
 
 /// As many errors of syntax are told.
 const SYNTAX_ERRORS_MAX: usize = 20;
@@ -29,10 +29,10 @@ const NOT_READ: &str = "the server stops at unknown keys, because a misspelled s
 const SHOWN_MAX: usize = 160;
 
 /// Reads `path`, and says everything that is wrong with it.
-pub(super) fn read(path: &Path) -> Layer {
+pub(crate) fn read(path: &Path) -> Layer {
     let name = path.display().to_string();
     let (why, fix) = match std::fs::read(path) {
-        Ok(bytes) => match encoding::decode(bytes) {
+        Ok(bytes) => match encoding::decode_text(bytes) {
             Ok(text) => return parse(&name, &text),
             Err(error) => (error.why, error.fix),
         },
@@ -45,7 +45,7 @@ pub(super) fn read(path: &Path) -> Layer {
 }
 
 /// Reads the text of a file that is called `name` in what is said about it.
-pub(super) fn parse(name: &str, text: &str) -> Layer {
+pub(crate) fn parse(name: &str, text: &str) -> Layer {
     let (document, errors) = DeTable::parse_recoverable(text);
     let mut reader = Reader { name, text, assignments: Vec::new(), peers: None, listeners: Vec::new(), problems: Vec::new() };
     // A line of nothing but brackets has thousands, of which the first say it all.
@@ -109,9 +109,9 @@ impl Reader<'_> {
                 // Read with its table.
                 continue;
             }
-            if path == PEERS {
+            if path == PEERS_TABLE {
                 self.peers(name, value);
-            } else if path == LISTENERS {
+            } else if path == LISTENERS_TABLE {
                 self.listeners(value);
             } else if let Some(key) = KEYS.iter().find(|key| key.table == table && key.has_name(name.get_ref())) {
                 match entries.iter().find(|(other, _)| other.get_ref() == key.name && name.get_ref() != key.name) {
@@ -151,7 +151,7 @@ impl Reader<'_> {
             }
             Err(mismatch) => {
                 let problem =
-                    Problem::error(code(mismatch.reason), format!("`{}`: {}", key.toml_path(), mismatch.what))
+                    Problem::error(mismatch.reason.code(), format!("`{}`: {}", key.toml_path(), mismatch.what))
                         .at(self.place(&span, ""))
                         .fix(mismatch.fix);
                 self.problems.push((span.start, problem));
@@ -226,7 +226,7 @@ impl Reader<'_> {
     }
 }
 
-fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
+fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, ValueError> {
     match (kind, value) {
         (Kind::Boolean, DeValue::Boolean(flag)) => Ok(Value::Boolean(*flag)),
         (Kind::Integer { .. }, DeValue::Integer(number)) => {
@@ -240,7 +240,7 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
             DeValue::String(text),
         ) => {
             if text.is_empty() {
-                return Err(Mismatch {
+                return Err(ValueError {
                     reason: Reason::Syntax,
                     what: "the value is empty".to_owned(),
                     fix: "give a value, or remove the key to use its default".to_owned(),
@@ -255,7 +255,7 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
         }
         (Kind::Number { .. }, DeValue::Float(number)) => kind.parse(number.as_str(), false),
         (Kind::Number { .. }, DeValue::Integer(number)) => kind.parse(&number.to_string(), false),
-        (Kind::Addresses, DeValue::Array(items)) if items.is_empty() => Err(Mismatch {
+        (Kind::Addresses, DeValue::Array(items)) if items.is_empty() => Err(ValueError {
             reason: Reason::Syntax,
             what: "the list is empty".to_owned(),
             fix: "give at least one address, or remove the key".to_owned(),
@@ -276,7 +276,7 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, Mismatch> {
     }
 }
 
-fn wrong_type(kind: Kind, value: &DeValue<'_>) -> Mismatch {
+fn wrong_type(kind: Kind, value: &DeValue<'_>) -> ValueError {
     let fix = match (kind, value) {
         (Kind::Boolean | Kind::Integer { .. }, DeValue::String(text)) if kind.parse(text, false).is_ok() => {
             format!("write {text} without quotes")
@@ -292,7 +292,7 @@ fn wrong_type(kind: Kind, value: &DeValue<'_>) -> Mismatch {
         (Kind::Addresses, _) => "write them as a list, for example [\"node2.example.com:9291\"]".to_owned(),
         (Kind::Path | Kind::Text | Kind::Choice(_) | Kind::Choices(_), _) => "write it in quotes".to_owned(),
     };
-    Mismatch { reason: Reason::Type, what: format!("expected {}, found {}", kind.describe(), type_name(value)), fix }
+    ValueError { reason: Reason::Type, what: format!("expected {}, found {}", kind.describe(), type_name(value)), fix }
 }
 
 fn type_name(value: &DeValue<'_>) -> &'static str {
@@ -304,15 +304,6 @@ fn type_name(value: &DeValue<'_>) -> &'static str {
         DeValue::Datetime(_) => "a date",
         DeValue::Array(_) => "a list",
         DeValue::Table(_) => "a table",
-    }
-}
-
-pub(super) fn code(reason: Reason) -> Code {
-    match reason {
-        Reason::Type => Code::WrongType,
-        Reason::Unit => Code::MissingUnit,
-        Reason::Range => Code::OutOfRange,
-        Reason::Syntax => Code::Malformed,
     }
 }
 
@@ -371,7 +362,7 @@ fn names_in(table: &str) -> Vec<String> {
             names.push(first.to_owned());
         }
     }
-    names.extend([PEERS, LISTENERS].into_iter().filter(|_| table.is_empty()).map(str::to_owned));
+    names.extend([PEERS_TABLE, LISTENERS_TABLE].into_iter().filter(|_| table.is_empty()).map(str::to_owned));
     names
 }
 

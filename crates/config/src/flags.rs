@@ -1,28 +1,49 @@
 //! The command-line layer: the flags of `start`, and those of earlier servers.
 
-use crate::arguments::{NodeArguments, OldFlags};
+use std::path::PathBuf;
 
-use super::foreign::OLD_FLAGS;
-use super::old_names::{self, By};
-use super::problem::{Code, Place, Problem};
-use super::schema::{self, Key};
-use super::settings::{Assignment, Origin};
-use super::{Layer, file};
+use crate::foreign::OLD_FLAGS;
+use crate::layer::Layer;
+use crate::old_names::{self, By};
+use crate::problem::{Code, Place, Problem};
+use crate::schema::{self, Key};
+use crate::settings::{Assignment, Origin};
+
+/// The command-line flags that configure a node, as the user wrote them.
+#[derive(Clone, Debug, Default)]
+pub struct Flags {
+    /// `--config`: the configuration file.
+    pub config: Option<PathBuf>,
+    /// `--data-dir`.
+    pub data_dir: Option<String>,
+    /// `--bind`: the address on which the node accepts Kafka clients.
+    pub bind: Option<String>,
+    /// `--advertise`: the address that the node gives to clients.
+    pub advertise: Option<String>,
+    /// `--log-level`.
+    pub log_level: Option<String>,
+    /// `--insecure`.
+    pub insecure: bool,
+    /// `--strict`: an unknown `CHRONIK_*` variable is an error.
+    pub strict: bool,
+    /// Flags of earlier releases with their values, such as `("--kafka-port", "9092")`. An unknown name causes a panic.
+    pub legacy: Vec<(&'static str, String)>,
+}
 
 /// Reads the flags, old names and new.
-pub(crate) fn read(arguments: &NodeArguments, old: &OldFlags) -> Layer {
+pub(crate) fn read(flags: &Flags) -> Layer {
     let mut layer = Layer::default();
-    for (flag, value) in old.given() {
-        let old = OLD_FLAGS.iter().find(|old| old.name == flag).expect("every old flag has its fate");
-        old_names::apply(&mut layer, old, By::Flag, &value);
+    for (flag, value) in &flags.legacy {
+        let old = OLD_FLAGS.iter().find(|old| old.name == *flag).expect("every old flag has its fate");
+        old_names::apply(&mut layer, old, By::Flag, value);
     }
-    layer.config = arguments.config.clone().or(layer.config);
+    layer.config = flags.config.clone().or(layer.config);
     for (key, value) in [
-        (&schema::DATA_DIR, &arguments.data_dir),
-        (&schema::LISTEN_KAFKA, &arguments.bind),
-        (&schema::ADVERTISE_KAFKA, &arguments.advertise),
-        (&schema::security::INSECURE, &arguments.insecure.then(|| "true".to_owned())),
-        (&schema::LOG_LEVEL, &arguments.log_level),
+        (&schema::DATA_DIR, &flags.data_dir),
+        (&schema::LISTEN_KAFKA, &flags.bind),
+        (&schema::ADVERTISE_KAFKA, &flags.advertise),
+        (&schema::security::INSECURE, &flags.insecure.then(|| "true".to_owned())),
+        (&schema::LOG_LEVEL, &flags.log_level),
     ] {
         if let Some(value) = value {
             set(&mut layer, key, value);
@@ -41,15 +62,13 @@ fn set(layer: &mut Layer, key: &'static Key, value: &str) {
     match key.kind.parse(value, true) {
         Ok(value) => layer.assignments.push(Assignment { key, value, origin: Origin::Flag(flag.to_owned()) }),
         Err(mismatch) => layer.problems.push(
-            Problem::error(file::code(mismatch.reason), format!("{flag}: {}", mismatch.what))
-                .at(place)
-                .fix(mismatch.fix),
+            Problem::error(mismatch.reason.code(), format!("{flag}: {}", mismatch.what)).at(place).fix(mismatch.fix),
         ),
     }
 }
 
 /// A flag or variable that is there and holds nothing.
-pub(super) fn empty(place: Place, key: Option<&Key>, otherwise: &str) -> Problem {
+pub(crate) fn empty(place: Place, key: Option<&Key>, otherwise: &str) -> Problem {
     if key.is_some_and(|key| key.path() == schema::ADVERTISE_KAFKA.path()) {
         return Problem::error(Code::AdvertisedAddress, "the advertised address is empty")
             .at(place)

@@ -2,51 +2,50 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::addresses::{self, Resolve};
-use super::cluster::port_conflict;
-use super::problem::{Code, Problem};
-use super::schema::{self, Key};
-use super::settings::{Origin, Settings};
-use super::value::{Address, Value};
+use crate::addresses::{self, Resolve, port_conflict};
+use crate::problem::{Code, Problem};
+use crate::schema::{self, Key};
+use crate::settings::{Origin, Settings};
+use crate::value::{Address, Value};
 
-/// Where, if anywhere.
+/// The addresses on which a node serves HTTP.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Http {
-    /// For everything.
-    pub(crate) whole: Option<SocketAddr>,
-    /// Somebody said so, and is to hear if it cannot be had.
-    pub(crate) is_asked_for: bool,
-    /// For metrics alone.
-    pub(crate) metrics: Option<SocketAddr>,
+pub struct HttpAddresses {
+    /// Serves all routes. `None` if HTTP is off.
+    pub main: Option<SocketAddr>,
+    /// Whether the user set `main`. A failure to bind it then stops the start.
+    pub is_explicit: bool,
+    /// Serves only `/metrics`.
+    pub metrics: Option<SocketAddr>,
 }
 
 /// Reads the settings; `others` are the ports of the node that it has besides.
-pub(super) fn config(
+pub(crate) fn config(
     settings: &mut Settings,
     others: &[(&'static str, SocketAddr)],
     problems: &mut Vec<Problem>,
     resolve: Resolve,
-) -> Http {
+) -> HttpAddresses {
     let is_enabled = settings.entry(&schema::HTTP_ENABLED).value == Some(Value::Boolean(true));
-    let is_asked_for = is_given(settings, &schema::LISTEN_HTTP);
+    let is_explicit = is_given(settings, &schema::LISTEN_HTTP);
     // An old name gives a port alone.
     let has_no_host = |key| settings.address(key).is_some_and(|address| address.host.is_none());
     for (key, stays) in [
-        (&schema::LISTEN_HTTP, !is_asked_for || has_no_host(&schema::LISTEN_HTTP)),
+        (&schema::LISTEN_HTTP, !is_explicit || has_no_host(&schema::LISTEN_HTTP)),
         (&schema::LISTEN_METRICS, has_no_host(&schema::LISTEN_METRICS)),
     ] {
         if stays {
             stay_within(others, settings, key);
         }
     }
-    let mut http = Http { is_asked_for, ..Http::default() };
+    let mut http = HttpAddresses { is_explicit, ..HttpAddresses::default() };
     let metrics = addresses::all(settings, &schema::LISTEN_METRICS, problems, resolve).first().copied();
     http.metrics = metrics.filter(|address| is_free(("metrics", *address), others, settings, problems));
     if is_enabled {
         let taken: Vec<_> = others.iter().copied().chain(metrics.map(|address| ("metrics", address))).collect();
         let whole = addresses::all(settings, &schema::LISTEN_HTTP, problems, resolve).first().copied();
-        http.whole = whole.filter(|address| is_free(("http", *address), &taken, settings, problems));
-        if whole.is_some() && http.whole.is_none() && !is_asked_for {
+        http.main = whole.filter(|address| is_free(("http", *address), &taken, settings, problems));
+        if whole.is_some() && http.main.is_none() && !is_explicit {
             // Written out and read again, the default would be somebody's wish.
             settings.replace_value(&schema::HTTP_ENABLED, Value::Boolean(false));
         }
@@ -89,15 +88,17 @@ fn is_free(
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Layer, file, lay, node};
+    use crate::load::lay;
+    use crate::layer::Layer;
+    use crate::{file, node};
     use super::*;
 
-    fn read(text: &str) -> (Http, Vec<String>) {
+    fn read(text: &str) -> (HttpAddresses, Vec<String>) {
         let layer: Layer = file::parse("chronik.toml", text);
         let (mut settings, mut problems) = lay(vec![layer]);
         let resolve: Resolve = |host, port| Ok(vec![SocketAddr::new(host.parse().expect("an address"), port)]);
         let broker = node::config(&mut settings, &mut problems, resolve);
-        let http = config(&mut settings, &node::listens(&broker), &mut problems, resolve);
+        let http = config(&mut settings, &addresses::listens(&broker), &mut problems, resolve);
         (http, problems.iter().map(Problem::to_string).collect())
     }
 
@@ -112,28 +113,28 @@ mod tests {
 
     #[test]
     fn a_node_listens_for_http_unless_it_is_told_not_to() {
-        assert_eq!(read("").0, Http { whole: by_default(), is_asked_for: false, metrics: None });
-        assert_eq!(read("[http]\nenabled = false\n").0.whole, None);
+        assert_eq!(read("").0, HttpAddresses { main: by_default(), is_explicit: false, metrics: None });
+        assert_eq!(read("[http]\nenabled = false\n").0.main, None);
         let (http, problems) = read("[node.addresses]\nhttp = \"0.0.0.0:7000\"\nmetrics = \"0.0.0.0:13092\"\n");
-        assert_eq!(http, Http { whole: at(7000), is_asked_for: true, metrics: at(13092) });
+        assert_eq!(http, HttpAddresses { main: at(7000), is_explicit: true, metrics: at(13092) });
         assert!(problems.is_empty(), "{problems:?}");
     }
 
     #[test]
     fn http_stays_on_the_interface_of_the_clients_unless_somebody_says_otherwise() {
-        assert_eq!(read("[node.addresses]\nkafka = \"0.0.0.0:9092\"\n").0.whole, at(6092));
+        assert_eq!(read("[node.addresses]\nkafka = \"0.0.0.0:9092\"\n").0.main, at(6092));
         let (http, problems) = read("[node.addresses]\nkafka = \"127.0.0.1:9092\"\n");
-        assert_eq!(http.whole, Some(SocketAddr::from(([127, 0, 0, 1], 6092))), "{problems:?}");
+        assert_eq!(http.main, Some(SocketAddr::from(([127, 0, 0, 1], 6092))), "{problems:?}");
         let (http, _) = read("[node.addresses]\nkafka = \"127.0.0.1:9092\"\nhttp = \"0.0.0.0:6092\"\n");
-        assert_eq!(http.whole, at(6092));
+        assert_eq!(http.main, at(6092));
         let (http, problems) = read("[node.addresses]\nkafka = \"[::1]:9092\"\n");
-        assert_eq!(http.whole.map(|address| address.to_string()).as_deref(), Some("[::1]:6092"), "{problems:?}");
+        assert_eq!(http.main.map(|address| address.to_string()).as_deref(), Some("[::1]:6092"), "{problems:?}");
     }
 
     #[test]
     fn two_services_on_one_port_are_refused_unless_it_is_the_default_that_is_in_the_way() {
         let (http, problems) = read("[node.addresses]\nkafka = \"0.0.0.0:6092\"\n");
-        assert_eq!(http.whole, None);
+        assert_eq!(http.main, None);
         for text in ["warning[CHK0205]: HTTP is off: `kafka` uses its port, 6092", "fix   set `http` in [node.addresses] to another port, or set"] {
             assert!(problems[0].contains(text), "{problems:?}");
         }

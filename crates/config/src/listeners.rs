@@ -2,19 +2,20 @@
 
 use std::net::SocketAddr;
 
-use chronik_node::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
+use chronik_runtime::config::security::{DEFAULT_LISTENER, ListenerConfig};
+use chronik_runtime::config::{Advertise, Config};
 
-use super::addresses::{Resolve, is_wildcard};
-use super::peers::Listed;
-use super::problem::{Code, Problem};
-use super::schema::security as keys;
-use super::settings::Settings;
-use super::value::{Address, Kind, Value};
-use super::{node, security};
+use crate::addresses::{self, Resolve, is_same_port, is_wildcard};
+use crate::problem::{Code, Problem};
+use crate::schema::security as keys;
+use crate::security;
+use crate::settings::{Listener, Settings};
+use crate::value::{Address, Kind, Value};
 
-pub(crate) const TABLE: &str = "listeners";
-pub(super) const REQUIRED: [&str; 3] = ["name", "address", "protocol"];
-pub(super) const FIELDS: [(&str, Kind); 14] = [
+/// The name of the list of listeners in the file.
+pub const LISTENERS_TABLE: &str = "listeners";
+pub(crate) const REQUIRED: [&str; 3] = ["name", "address", "protocol"];
+pub(crate) const FIELDS: [(&str, Kind); 14] = [
     ("name", Kind::Text),
     ("address", Kind::Address),
     ("advertise", Kind::Address),
@@ -33,21 +34,7 @@ pub(super) const FIELDS: [(&str, Kind); 14] = [
 /// The metadata has the other addresses of a node under these names.
 const RESERVED: [&str; 3] = [DEFAULT_LISTENER, "WAL", "RAFT"];
 
-/// An entry as the file has it, with all required fields.
-#[derive(Clone, Debug)]
-pub(crate) struct Listener {
-    pub(crate) fields: Vec<(&'static str, Listed<Value>)>,
-}
-
 impl Listener {
-    pub(crate) fn text(&self, field: &str) -> Option<String> {
-        self.field(field).map(|listed| listed.value.to_string())
-    }
-
-    fn field(&self, field: &str) -> Option<&Listed<Value>> {
-        self.fields.iter().find(|(name, _)| *name == field).map(|(_, listed)| listed)
-    }
-
     fn address(&self, field: &str) -> Option<(&str, u16)> {
         let Value::Address(Address { host, port }) = &self.field(field)?.value else { return None };
         host.as_deref().zip(*port)
@@ -81,7 +68,7 @@ impl Listener {
         let named =
             broker.security.listeners.iter().flat_map(|other| other.listen.iter().map(|at| (&*other.name, *at)));
         let mut taken = named.collect::<Vec<_>>();
-        taken.extend(node::listens(broker));
+        taken.extend(addresses::listens(broker));
         if let Some((other, _)) = taken.iter().find(|(_, at)| addresses.iter().any(|own| is_same_port(*own, *at))) {
             let problem = self.error(Code::PortConflict, "address", &format!("`{other}` already uses port {port}"));
             problems.push(
@@ -110,7 +97,7 @@ impl Listener {
 }
 
 /// Adds the listeners to `broker`. A missing TLS field has its value from `[tls]`.
-pub(super) fn add(broker: &mut Config, settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) {
+pub(crate) fn add(broker: &mut Config, settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) {
     for listener in &settings.listeners {
         let tls = security::TlsKeys { settings, listener: Some(listener) };
         let config = ListenerConfig {
@@ -127,16 +114,11 @@ pub(super) fn add(broker: &mut Config, settings: &Settings, problems: &mut Vec<P
     }
 }
 
-/// Returns the entries as one TOML value.
-pub(crate) fn written(listeners: &[Listener]) -> String {
+/// Returns the listeners as one TOML value.
+pub fn listeners_as_toml(listeners: &[Listener]) -> String {
     let entry = |listener: &Listener| {
         let fields = listener.fields.iter().map(|(name, listed)| format!("{name} = {}", listed.value.as_toml()));
         format!("{{ {} }}", fields.collect::<Vec<_>>().join(", "))
     };
     format!("[{}]", listeners.iter().map(entry).collect::<Vec<_>>().join(", "))
-}
-
-/// Tells whether two sockets cannot both be bound.
-pub(super) fn is_same_port(a: SocketAddr, b: SocketAddr) -> bool {
-    a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified())
 }

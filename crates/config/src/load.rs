@@ -1,141 +1,119 @@
-//! From flags, environment and file to the settings of a node: read in layers, checked as a whole, refused with all
-//! that is wrong at once.
-
-pub(crate) mod acl;
-mod addresses;
-pub(crate) mod audit;
-mod cluster;
-mod environment;
-pub(crate) mod file;
-mod flags;
-mod foreign;
-pub(crate) mod http;
-pub(crate) mod listeners;
-mod look_alike;
-mod members_note;
-mod node;
-mod node_security;
-mod old_names;
-mod one_leader;
-mod own_id;
-pub(crate) mod peers;
-pub(crate) mod problem;
-mod raft_peers;
-#[cfg(test)]
-mod proofs;
-#[cfg(test)]
-mod reference;
-pub(crate) mod schema;
-pub(crate) mod security;
-pub(crate) mod settings;
-pub(crate) mod shared;
-pub(crate) mod store;
-pub(crate) mod value;
+//! Merges the file, the environment and the flags, checks the result as a whole, and reports all problems at once.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use chronik_log::Identity;
 use chronik_log::disk::RealDisk;
+use chronik_runtime::config::Config;
+use chronik_tier::{Location, StoreConfig};
 
-use crate::arguments::{NodeArguments, OldFlags};
+use crate::flags::{self, Flags};
+use crate::layer::{Layer, given};
+use crate::problem::{Code, Place, Problem, Severity};
+use crate::schema::{self, KEYS};
+use crate::settings::{Assignment, Origin, Peer, Settings};
+use crate::value::{Address, Value, ValueError};
+use crate::{
+    addresses, environment, file, http, listeners, node, node_security, one_leader, own_id, peers, raft_peers,
+    security, store,
+};
 
-pub(crate) use environment::{names as variable_names, of_process as variables_of_process};
-pub(crate) use addresses::is_wildcard;
-pub(crate) use members_note::members_note;
-use problem::{Code, Place, Problem, Severity};
-use schema::KEYS;
-use settings::{Assignment, Origin, Settings};
-use value::{Address, Mismatch, Value};
-
-/// A configuration that a node can be started with.
+/// A valid configuration, with which a node can start.
 #[derive(Debug)]
-pub(crate) struct Loaded {
-    pub(crate) settings: Settings,
-    pub(crate) broker: chronik_node::Config,
-    pub(crate) http: http::Http,
-    /// Told before the start, and not in its way.
-    pub(crate) warnings: Vec<Problem>,
-    pub(crate) file: Option<PathBuf>,
+pub struct LoadedConfig {
+    /// The value and origin of each key.
+    pub settings: Settings,
+    /// The typed settings that the node is started with.
+    pub node: Config,
+    /// The addresses of the HTTP server.
+    pub http: http::HttpAddresses,
+    /// Problems that do not prevent the start.
+    pub warnings: Vec<Problem>,
+    /// The configuration file, if one was read.
+    pub file: Option<PathBuf>,
 }
 
-impl Loaded {
-    /// Says how the node found its ID, if `node_id` is not set in a cluster.
-    pub(crate) fn detected_id(&self) -> Option<String> {
+impl LoadedConfig {
+    /// Explains how the node found its ID, if `node_id` is not set in a cluster.
+    pub fn detected_id(&self) -> Option<String> {
         let Origin::Detected(reason) = &self.settings.entry(&schema::NODE_ID).origin else { return None };
-        Some(format!("`node_id` is not set, and this is node {}: {reason}", self.broker.node_id))
+        Some(format!("`node_id` is not set, and this is node {}: {reason}", self.node.node_id))
     }
 }
 
-/// Reads and checks everything. The error holds all problems, warnings among them, at least one of them an error.
-pub(crate) fn load(
-    arguments: &NodeArguments,
-    old: &OldFlags,
+/// Reads and checks the whole configuration of a node. `program_version` is the version that it reports to other nodes.
+///
+/// Blocks: it resolves host names, and reads certificates and the identity in the data directory.
+///
+/// # Errors
+/// All problems, including warnings, if at least one is an error.
+pub fn load(
+    flags: &Flags,
     variables: &[(String, String)],
-) -> Result<Loaded, Vec<Problem>> {
-    let (layers, file) = layers(arguments, old, variables);
+    program_version: String,
+) -> Result<LoadedConfig, Vec<Problem>> {
+    let (layers, file) = layers(flags, variables);
     let (mut settings, mut problems) = lay_on_this_machine(layers);
     developers_log_filter(&mut settings, variables);
     let mut broker = node::config(&mut settings, &mut problems, addresses::resolve);
+    broker.program = program_version;
     security::read_files(&mut broker, &settings, &mut problems);
     node_security::check_files(&broker, &mut problems);
-    let http = http::config(&mut settings, &node::listens(&broker), &mut problems, addresses::resolve);
+    let http = http::config(&mut settings, &addresses::listens(&broker), &mut problems, addresses::resolve);
     match problems.iter().any(|problem| problem.severity == Severity::Error) {
         true => Err(problems),
-        false => Ok(Loaded { settings, broker, http, warnings: problems, file }),
+        false => Ok(LoadedConfig { settings, node: broker, http, warnings: problems, file }),
     }
 }
 
-/// Where clients reach nodes.
-pub(crate) struct Whereabouts {
-    /// Their numbers, where known, and addresses.
-    pub(crate) nodes: Vec<(Option<i32>, Address)>,
-    pub(crate) settings: Settings,
-    pub(crate) warnings: Vec<Problem>,
+/// The Kafka addresses of the nodes that a configuration describes.
+pub struct ClientAddresses {
+    /// Each node's ID, if known, and its address.
+    pub nodes: Vec<(Option<i32>, Address)>,
+    /// The value and origin of each key.
+    pub settings: Settings,
+    /// Problems that do not prevent a connection.
+    pub warnings: Vec<Problem>,
 }
 
-/// Where clients reach the nodes: those that the configuration lists, by their numbers, or the one that it describes. Which
-/// of them this process would be is not asked. The error holds all problems.
-pub(crate) fn whereabouts(
-    arguments: &NodeArguments,
-    old: &OldFlags,
+/// Returns the Kafka addresses of the listed peers, or else of the single node. The caller need not run on a node.
+///
+/// # Errors
+/// All problems, including warnings, if at least one is an error.
+pub fn client_addresses(
+    flags: &Flags,
     variables: &[(String, String)],
-) -> Result<Whereabouts, Vec<Problem>> {
-    let (settings, mut problems) = lay(layers(arguments, old, variables).0);
+) -> Result<ClientAddresses, Vec<Problem>> {
+    let (settings, mut problems) = lay(layers(flags, variables).0);
     problems.extend(settings.peers.iter().flat_map(|listed| peers::check_list(listed)));
     if problems.iter().any(|problem| problem.severity == Severity::Error) {
         return Err(problems);
     }
     let nodes = match &settings.peers {
         Some(listed) => {
-            let node = |peer: &peers::Peer| Some((Some(peer.id.as_ref()?.value), peer.addresses[0].as_ref()?.value.clone()));
+            let node = |peer: &Peer| Some((Some(peer.id.as_ref()?.value), peer.addresses[0].as_ref()?.value.clone()));
             listed.iter().filter_map(node).collect()
         }
         None => vec![(None, addresses::from_here(&settings))],
     };
-    Ok(Whereabouts { nodes, settings, warnings: problems })
+    Ok(ClientAddresses { nodes, settings, warnings: problems })
 }
 
-/// A value of a flag that is none of its kind.
-pub(crate) fn flag_mismatch(flag: &str, value: &str, mismatch: Mismatch) -> Problem {
-    Problem::error(file::code(mismatch.reason), format!("{flag}: {}", mismatch.what))
+/// Returns the problem for a flag whose value could not be parsed.
+pub fn invalid_flag(flag: &str, value: &str, error: ValueError) -> Problem {
+    Problem::error(error.reason.code(), format!("{flag}: {}", error.what))
         .at(Place::flag(flag, value))
-        .fix(mismatch.fix)
+        .fix(error.fix)
 }
 
 /// What each layer says, lowest first, and the file among them.
-fn layers(arguments: &NodeArguments, old: &OldFlags, variables: &[(String, String)]) -> (Vec<Layer>, Option<PathBuf>) {
-    let flags = flags::read(arguments, old);
-    let environment = environment::read(variables, arguments.strict);
-    let file = flags.config.clone().or(environment.config.clone());
-    let from_file = file.as_deref().map(Layer::of_file).unwrap_or_default();
-    (vec![from_file, environment, flags], file)
-}
-
-/// Returns the values that the layers give to `key`, lowest first.
-fn given<'a>(layers: &'a [Layer], key: &schema::Key) -> Vec<&'a Value> {
-    let assignments = layers.iter().flat_map(|layer| &layer.assignments);
-    assignments.filter(|assignment| assignment.key.path() == key.path()).map(|assignment| &assignment.value).collect()
+fn layers(flags: &Flags, variables: &[(String, String)]) -> (Vec<Layer>, Option<PathBuf>) {
+    let from_flags = flags::read(flags);
+    let environment = environment::read(variables, flags.strict);
+    let file = from_flags.config.clone().or(environment.config.clone());
+    let from_file = file.as_deref().map(file::read).unwrap_or_default();
+    (vec![from_file, environment, from_flags], file)
 }
 
 /// Like [`lay`], and adds what the data directory and the addresses of this machine say about a node with peers.
@@ -162,7 +140,7 @@ fn lay_on_this_machine(mut layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
 }
 
 /// Lays them over the defaults, lowest first.
-fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
+pub(crate) fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
     let mut settings = Settings::defaults();
     let mut problems = Vec::new();
     settings.peers = layers.iter().rev().find_map(|layer| layer.peers.clone());
@@ -196,94 +174,40 @@ fn off_with_peers(place: Place) -> Problem {
         .fix("to run a single node, remove the list of peers; to run a cluster, remove the setting that disables it")
 }
 
-/// What [`check_text`] found.
+/// The result of [`check_text`].
 #[derive(Debug)]
-pub struct Checked {
-    /// Table, name and value of every key that has one, as they could stand in a file.
+pub struct CheckedText {
+    /// The table, name and TOML value of each key that has a value.
     pub values: Vec<(&'static str, &'static str, String)>,
-    /// What the user would be told, errors and warnings.
+    /// The errors and warnings, as they are printed.
     pub problems: Vec<String>,
-    /// A node could be started with it.
+    /// Whether a node could start with this configuration.
     pub is_valid: bool,
-    /// What the node would be given.
-    pub broker: chronik_node::Config,
+    /// The typed settings that the node would be started with.
+    pub node: Config,
 }
 
-/// Reads and checks `text` as a whole configuration file: what `config check` does, but for asking the system for the
-/// addresses of hosts. The way in for tests that try many texts.
-pub fn check_text(text: &str) -> Checked {
+/// Checks `text` as a configuration file, as `config check` does, but without DNS. For tests and fuzzers.
+pub fn check_text(text: &str) -> CheckedText {
     let (mut settings, mut problems) = lay(vec![file::parse("chronik.toml", text)]);
     let resolve: addresses::Resolve = |host, port| {
         let known = if host == "localhost" { Ok(IpAddr::from([127, 0, 0, 1])) } else { host.parse() };
         known.map(|ip| vec![SocketAddr::new(ip, port)]).map_err(|error| error.to_string())
     };
     let broker = node::config(&mut settings, &mut problems, resolve);
-    http::config(&mut settings, &node::listens(&broker), &mut problems, resolve);
+    http::config(&mut settings, &addresses::listens(&broker), &mut problems, resolve);
     let may_stand = |key: &&&schema::Key| settings.peers.is_some() || !key.only_in_cluster;
     let values = KEYS.iter().filter(may_stand).filter_map(|key| {
         let value = settings.entry(key).value.as_ref()?;
         Some((key.table, key.name, value.as_toml()))
     });
-    let peers = settings.peers.iter().map(|peers| ("", peers::TABLE, peers::written(peers)));
-    let listeners = (!settings.listeners.is_empty()).then(|| ("", listeners::TABLE, listeners::written(&settings.listeners)));
-    Checked {
+    let peers = settings.peers.iter().map(|peers| ("", peers::PEERS_TABLE, peers::peers_as_toml(peers)));
+    let listeners = (!settings.listeners.is_empty()).then(|| ("", listeners::LISTENERS_TABLE, listeners::listeners_as_toml(&settings.listeners)));
+    CheckedText {
         values: values.chain(peers).chain(listeners).collect(),
         is_valid: !problems.iter().any(|problem| problem.severity == Severity::Error),
         problems: problems.iter().map(Problem::to_string).collect(),
-        broker,
-    }
-}
-
-/// What one layer says.
-#[derive(Debug, Default)]
-struct Layer {
-    assignments: Vec<Assignment>,
-    /// The nodes of the cluster, if it lists them.
-    peers: Option<Vec<peers::Peer>>,
-    listeners: Vec<listeners::Listener>,
-    /// The same as earlier servers had it: others only, and of them what Raft needs.
-    raft_peers: Option<raft_peers::RaftPeers>,
-    /// Where it says that the node is in no cluster.
-    cluster_off: Option<Place>,
-    problems: Vec<Problem>,
-    /// The file it names, if it names one.
-    config: Option<PathBuf>,
-}
-
-impl Layer {
-    fn of_file(path: &Path) -> Layer {
-        file::read(path)
-    }
-
-    fn node_id(&self) -> Option<i64> {
-        self.assignments.iter().rev().find_map(|assignment| match assignment.value {
-            Value::Integer(id) if assignment.key.path() == schema::NODE_ID.path() => Some(id),
-            _ => None,
-        })
-    }
-
-    /// Two names that set one thing within a layer: nobody could tell which one was meant. `--kafka-port 9192` and
-    /// `--bind 127.0.0.1` go together, as each sets its part.
-    fn given_twice(&self) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        for (index, second) in self.assignments.iter().enumerate() {
-            let same =
-                |first: &&Assignment| first.key.path() == second.key.path() && first.value.overlaps(&second.value);
-            let Some(first) = self.assignments[..index].iter().find(same) else { continue };
-            // Scripts for several versions give both names of a key.
-            if second.key.former_name.is_some() && first.value == second.value {
-                continue;
-            }
-            let (a, b) = (first.origin.name(), second.origin.name());
-            let to_remove = if second.key.former_variable().is_some_and(|former| former == b) { &b } else { &a };
-            problems.push(
-                Problem::error(Code::GivenTwice, format!("{a} and {b} both set `{}`", second.key.toml_path()))
-                    .at(place_of(&first.origin, &first.value.to_string()))
-                    .at(place_of(&second.origin, &second.value.to_string()))
-                    .fix(format!("keep only one of them, for example remove {to_remove}")),
-            );
-        }
-        problems
+        node: broker,
     }
 }
 
@@ -299,30 +223,22 @@ fn developers_log_filter(settings: &mut Settings, variables: &[(String, String)]
     }
 }
 
-/// How the place of a setting is named in a problem about it.
-fn place_of(origin: &Origin, value: &str) -> Place {
-    match origin {
-        Origin::Default => Place::Given(format!("default: {value}")),
-        Origin::File { file, line } => Place::Given(format!("{file}:{line}: {value}")),
-        Origin::Variable(name) => Place::variable(name, value),
-        Origin::Flag(flag) => Place::flag(flag, value),
-        Origin::Detected(reason) => Place::Given(format!("{reason}: {value}")),
+/// Returns the object store at `location`, or else the one that `tier.url` names. The caller need not run on a node.
+///
+/// # Errors
+/// All problems, if one is an error or if no store is given.
+pub fn load_store(
+    flags: &Flags,
+    location: Option<Location>,
+) -> Result<StoreConfig, Vec<Problem>> {
+    let (settings, mut problems) = lay(layers(flags, &environment::process_variables()).0);
+    let config = store::config(&settings, location, &mut problems);
+    if problems.iter().any(|problem| problem.severity == Severity::Error) {
+        return Err(problems);
     }
-}
-
-/// Whether one number may not be above another.
-fn contradiction(low: &schema::Key, high: &schema::Key, settings: &Settings) -> Option<Problem> {
-    let (a, b) = (settings.integer(low), settings.integer(high));
-    let place = |key: &schema::Key| {
-        let entry = settings.entry(key);
-        let value = entry.value.as_ref().map(Value::to_string).unwrap_or_default();
-        place_of(&entry.origin, &format!("{} = {value}", key.toml_path()))
-    };
-    (a > b).then(|| {
-        Problem::error(Code::Contradiction, format!("`{}` is above `{}`", low.name, high.name))
-            .at(place(low))
-            .at(place(high))
-            .why("no value satisfies both limits")
-            .fix(format!("lower `{}` to at most {b}, or raise `{}`", low.name, high.name))
+    config.ok_or_else(|| {
+        let fix = "add --store s3://BUCKET/PREFIX or --store DIRECTORY, or a --config file that sets `tier.url`";
+        problems.push(Problem::error(Code::Missing, "no store is given").fix(fix));
+        problems
     })
 }

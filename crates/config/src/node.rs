@@ -1,23 +1,21 @@
 //! From settings to what the broker is given: the one place where keys are read.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use chronik_node::{Config, Detail, MetricsConfig, OneLeader, Part, SyncPolicy};
+use chronik_runtime::config::{Config, Detail, MetricsConfig, SyncPolicy};
 use chronik_state::metadata::configs::{GROUP_CONFIGS, HEARTBEATS_AND_SESSIONS};
 
-use super::addresses::Resolve;
-use super::problem::{Code, Problem};
-use super::schema::{self, KEYS};
-use super::settings::{Origin, Settings};
-use super::value::Value;
-use super::{addresses, cluster, contradiction, listeners, one_leader, security};
-use crate::version;
+use crate::addresses::{self, Resolve};
+use crate::problem::{Code, Problem};
+use crate::schema::{self, KEYS};
+use crate::settings::{Origin, Settings, place_of};
+use crate::value::Value;
+use crate::{cluster, listeners, one_leader, security};
 
 /// Reads the settings into the broker's form; what cannot be is added to `problems`.
 /// `resolve` knows the addresses of hosts.
-pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Config {
+pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Config {
     let listen = addresses::listen(settings, problems, resolve);
     let advertise = addresses::advertise(settings, problems, resolve);
     let session_bounds = ["kafka.group.min.session.timeout.ms", "kafka.group.max.session.timeout.ms"]
@@ -27,7 +25,7 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
     let cluster = cluster::config(settings, &listen, problems, resolve);
     let one_leader = one_leader::config(settings, &listen, problems, resolve);
     let mut config = Config {
-        program: version::program(),
+        program: Config::default().program,
         node_id: number(settings.integer(&schema::NODE_ID)),
         node_id_is_chosen: settings.entry(&schema::NODE_ID).origin != Origin::Default,
         data_dir: PathBuf::from(settings.text(&schema::DATA_DIR)),
@@ -49,11 +47,11 @@ pub(super) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         segment_descriptors_max: Config::default().segment_descriptors_max,
         request_memory_bytes: number(settings.bytes(&schema::REQUEST_MEMORY)),
         reactors: number(settings.integer(&schema::THREADS)),
-        acl: super::acl::config(settings, problems),
+        acl: crate::acl::acl_settings(settings, problems),
         cluster,
         one_leader,
         stops_on_hangup: false,
-        tier: super::store::of_node(settings, problems),
+        tier: crate::store::of_node(settings, problems),
         metrics: MetricsConfig {
             detail: match settings.text(&schema::METRICS_DETAIL) {
                 "node" => Detail::Node,
@@ -90,16 +88,6 @@ fn group_contradictions(settings: &Settings) -> Vec<Problem> {
     problems
 }
 
-/// Where the broker listens, and for what.
-pub(super) fn listens(broker: &Config) -> Vec<(&'static str, SocketAddr)> {
-    let nodes = broker.cluster.iter().flat_map(|cluster| [("wal", cluster.wal_listen), ("raft", cluster.raft_listen)]);
-    let follows = match &broker.one_leader {
-        Some(OneLeader { part: Part::Follows { listen }, .. }) => Some((one_leader::RECEIVER_SERVICE, *listen)),
-        _ => None,
-    };
-    broker.listen.iter().map(|address| ("kafka", *address)).chain(nodes).chain(follows).collect()
-}
-
 /// Kafka's settings that somebody set; the broker knows the defaults. Two have names of their own here.
 fn kafka(settings: &Settings) -> BTreeMap<String, String> {
     let set = KEYS.iter().filter(|key| key.is_kafka()).filter_map(|key| {
@@ -116,4 +104,21 @@ fn kafka(settings: &Settings) -> BTreeMap<String, String> {
 /// A number whose bounds the schema has checked.
 fn number<A, B: TryFrom<A>>(from: A) -> B {
     B::try_from(from).unwrap_or_else(|_| unreachable!("the schema keeps numbers within the bounds of their use"))
+}
+
+/// Whether one number may not be above another.
+fn contradiction(low: &schema::Key, high: &schema::Key, settings: &Settings) -> Option<Problem> {
+    let (a, b) = (settings.integer(low), settings.integer(high));
+    let place = |key: &schema::Key| {
+        let entry = settings.entry(key);
+        let value = entry.value.as_ref().map(Value::to_string).unwrap_or_default();
+        place_of(&entry.origin, &format!("{} = {value}", key.toml_path()))
+    };
+    (a > b).then(|| {
+        Problem::error(Code::Contradiction, format!("`{}` is above `{}`", low.name, high.name))
+            .at(place(low))
+            .at(place(high))
+            .why("no value satisfies both limits")
+            .fix(format!("lower `{}` to at most {b}, or raise `{}`", low.name, high.name))
+    })
 }

@@ -1,16 +1,17 @@
 //! Reads and checks the keys that secure the ports for nodes and for HTTP.
 
-use chronik_node::{Config, HttpSecurity};
+use chronik_runtime::config::Config;
+use chronik_runtime::config::http::HttpSecurity;
 use chronik_security::nodes::{ClusterSecrets, Mode, NodeSecurity};
 use chronik_security::tls::TlsFiles;
 
-use super::problem::{Code, Problem};
-use super::schema::{Key, nodes as keys};
-use super::security::{exposed, invalid, text, unusable};
-use super::settings::Settings;
-use super::value::Value;
+use crate::problem::{Code, Problem};
+use crate::schema::{Key, nodes as keys};
+use crate::secret_file::{exposed_secret, unusable_file};
+use crate::settings::{Settings, invalid, text};
+use crate::value::Value;
 
-pub(super) fn nodes(settings: &Settings, tls: Option<TlsFiles>, problems: &mut Vec<Problem>) -> Option<NodeSecurity> {
+pub(crate) fn nodes(settings: &Settings, tls: Option<TlsFiles>, problems: &mut Vec<Problem>) -> Option<NodeSecurity> {
     let secret_file = text(settings, &keys::CLUSTER_SECRET_FILE);
     let mode = match (text(settings, &keys::BETWEEN_NODES).as_deref(), &secret_file) {
         (Some("plain"), _) | (None, None) => return None,
@@ -32,7 +33,7 @@ pub(super) fn nodes(settings: &Settings, tls: Option<TlsFiles>, problems: &mut V
     None
 }
 
-pub(super) fn http(settings: &Settings) -> HttpSecurity {
+pub(crate) fn http(settings: &Settings) -> HttpSecurity {
     let flag = |key: &Key| settings.entry(key).value.as_ref().map(|value| *value == Value::Boolean(true));
     HttpSecurity {
         ports: Vec::new(),
@@ -43,10 +44,10 @@ pub(super) fn http(settings: &Settings) -> HttpSecurity {
 }
 
 /// Checks the secret file, and that HTTP has the certificate that it is told to use.
-pub(super) fn check_files(broker: &Config, problems: &mut Vec<Problem>) {
+pub(crate) fn check_files(broker: &Config, problems: &mut Vec<Problem>) {
     if let Some(nodes) = &broker.security.nodes {
-        problems.extend(ClusterSecrets::read(&nodes.secret_file).err().as_ref().map(unusable));
-        problems.extend(exposed(&nodes.secret_file));
+        problems.extend(ClusterSecrets::read(&nodes.secret_file).err().as_ref().map(unusable_file));
+        problems.extend(exposed_secret(&nodes.secret_file));
     }
     if broker.security.http.tls == Some(true) && broker.http_tls().is_none() {
         let problem = Problem::error(Code::Contradiction, "`http.tls` is true, but the node has no certificate");

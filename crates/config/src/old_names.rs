@@ -2,25 +2,26 @@
 
 use std::path::PathBuf;
 
-use super::foreign::{Fate, OldName, Part};
-use super::problem::{Code, Place, Problem};
-use super::schema::{self, Key};
-use super::settings::{Assignment, Origin};
-use super::value::{Address, Kind, Value};
-use super::{Layer, file, raft_peers};
+use crate::foreign::{Fate, OldName, Part};
+use crate::layer::Layer;
+use crate::problem::{Code, Place, Problem};
+use crate::raft_peers;
+use crate::schema::{self, Key};
+use crate::settings::{Assignment, Origin};
+use crate::value::{Address, Kind, Value};
 
 /// Where a warning about an old name sends its reader.
-pub(super) const READ_ON: &str = "this name comes from earlier versions; docs/operate/configuration.md, \"Old names\", lists all of them";
+pub(crate) const READ_ON: &str = "this name comes from earlier versions; docs/operate/configuration.md, \"Old names\", lists all of them";
 
 /// How an old name was given, and so how it is spoken of.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum By {
+pub(crate) enum By {
     Flag,
     Variable,
 }
 
 /// Carries out the fate of `old`.
-pub(super) fn apply(layer: &mut Layer, old: &OldName, by: By, value: &str) {
+pub(crate) fn apply(layer: &mut Layer, old: &OldName, by: By, value: &str) {
     let name = old.name;
     let place = by.place(name, value);
     match old.fate {
@@ -129,5 +130,5 @@ fn part_of(key: &Key, part: Part, text: &str) -> Result<Value, Problem> {
     }
     let port_optional = matches!(key.kind, Kind::Address);
     let parsed = key.kind.parse(text, port_optional);
-    parsed.map_err(|mismatch| Problem::error(file::code(mismatch.reason), mismatch.what))
+    parsed.map_err(|mismatch| Problem::error(mismatch.reason.code(), mismatch.what))
 }

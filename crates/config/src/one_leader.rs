@@ -2,23 +2,19 @@
 
 use std::net::SocketAddr;
 
-use chronik_node::{HostPort, OneLeader, Part};
+use chronik_runtime::config::{HostPort, OneLeader, Part};
 
-use super::addresses::{self, Resolve, is_wildcard};
-use super::cluster::port_conflict;
-use super::place_of;
-use super::problem::{Code, Place, Problem};
-use super::schema::{self, ADVERTISE_KAFKA, FOLLOWERS, Key, LISTEN_KAFKA, RECEIVER};
-use super::settings::{Assignment, Origin, Settings};
-use super::value::{Address, Value};
+use crate::addresses::{self, RECEIVER_SERVICE, Resolve, is_wildcard, port_conflict};
+use crate::problem::{Code, Place, Problem};
+use crate::schema::{self, ADVERTISE_KAFKA, FOLLOWERS, Key, LISTEN_KAFKA, RECEIVER};
+use crate::settings::{Assignment, Origin, Settings, place_of};
+use crate::value::{Address, Value};
 
-/// What listens at `replication.receiver`, among the services of a node.
-pub(super) const RECEIVER_SERVICE: &str = "receiver";
 /// Where a receiver listens of which only a part was said, as earlier servers did.
 const USUAL: (&str, u16) = ("0.0.0.0", 9291);
 
 /// Earlier servers had one name for where a node listens for records, whoever sends them: with peers it is `node.addresses.wal`.
-pub(super) fn of_a_cluster(assignment: &mut Assignment) {
+pub(crate) fn of_a_cluster(assignment: &mut Assignment) {
     let is_old = |name: &str| name.starts_with("CHRONIK_WAL_RECEIVER");
     if assignment.key.path() == RECEIVER.path() && matches!(&assignment.origin, Origin::Variable(name) if is_old(name))
     {
@@ -27,7 +23,7 @@ pub(super) fn of_a_cluster(assignment: &mut Assignment) {
 }
 
 /// Fills in what an old name left out.
-pub(super) fn complete(settings: &mut Settings) {
+pub(crate) fn complete(settings: &mut Settings) {
     if let Some(address) = settings.address(&RECEIVER).cloned() {
         let usual = Address { host: Some(USUAL.0.to_owned()), port: Some(USUAL.1) };
         settings.replace_value(&RECEIVER, Value::Address(address.over(&usual)));
@@ -35,12 +31,12 @@ pub(super) fn complete(settings: &mut Settings) {
 }
 
 /// Whether a node has any part in it.
-pub(super) fn is_configured(settings: &Settings) -> bool {
+pub(crate) fn is_configured(settings: &Settings) -> bool {
     settings.peers.is_none() && [&FOLLOWERS, &RECEIVER].into_iter().any(|key| settings.entry(key).value.is_some())
 }
 
 /// Those that copy this node.
-pub(super) fn followers(settings: &Settings) -> &[Address] {
+pub(crate) fn followers(settings: &Settings) -> &[Address] {
     match &settings.entry(&FOLLOWERS).value {
         Some(Value::Addresses(addresses)) => addresses,
         _ => &[],
@@ -48,7 +44,7 @@ pub(super) fn followers(settings: &Settings) -> &[Address] {
 }
 
 /// The node's part; none if it has none, or it is in error.
-pub(super) fn config(
+pub(crate) fn config(
     settings: &Settings,
     kafka_listen: &[SocketAddr],
     problems: &mut Vec<Problem>,

@@ -2,20 +2,20 @@
 
 use std::net::{IpAddr, UdpSocket};
 
-use super::addresses::{is_wildcard, resolve};
-use super::peers::{LISTEN, Peer};
-use super::problem::{Code, Problem};
-use super::schema::{Key, NODE_ID};
-use super::settings::{Assignment, Origin};
-use super::value::{Address, Value};
-use super::{Layer, given};
+use crate::addresses::{is_wildcard, resolve};
+use crate::layer::{Layer, given};
+use crate::peers::LISTEN;
+use crate::problem::{Code, Problem};
+use crate::schema::{Key, NODE_ID};
+use crate::settings::{Assignment, Origin, Peer};
+use crate::value::{Address, Value};
 
 /// The index of the address that identifies a peer. Its `kafka` address may be a load balancer or a mapped port.
 const RAFT: usize = 2;
 const SET_IT: &str = "write node_id = N at the top of the file, or set CHRONIK_NODE_ID=N";
 
 /// Returns the value for `node_id`. `stored` is the ID in the data directory.
-pub(super) fn detect(peers: &[Peer], stored: Option<i32>, layers: &[Layer]) -> Result<Assignment, Problem> {
+pub(crate) fn detect(peers: &[Peer], stored: Option<i32>, layers: &[Layer]) -> Result<Assignment, Problem> {
     let peers: Vec<&Peer> = peers.iter().collect();
     let listed = ids(&peers);
     let (id, reason) = match stored {

@@ -2,23 +2,24 @@
 
 use std::collections::BTreeMap;
 
-use super::addresses::is_wildcard;
-use super::place_of;
-use super::problem::{Code, Place, Problem};
-use super::schema::{self, Key};
-use super::settings::{Assignment, Entry, Origin, Settings};
-use super::value::{self, Address, Kind, Value};
+use crate::addresses::is_wildcard;
+use crate::problem::{Code, Place, Problem};
+use crate::schema::{self, Key};
+use crate::settings::{Assignment, Entry, Located, Origin, Peer, Settings, place_of};
+use crate::value::{self, Address, Kind, Value};
 
-/// The list's name in the file.
-pub(crate) const TABLE: &str = "peers";
-/// The variable that holds the whole list.
-pub(crate) const VARIABLE: &str = "CHRONIK_CLUSTER_PEERS";
+/// The name of the list of peers in the file.
+pub const PEERS_TABLE: &str = "peers";
+/// The variable that holds the whole list of peers.
+pub const PEERS_VARIABLE: &str = "CHRONIK_CLUSTER_PEERS";
+/// The name of the field that holds a peer's node ID.
+pub const PEER_ID_FIELD: &str = "id";
 /// The ID of a node.
-pub(crate) const ID: Field = Field { name: "id", kind: Kind::Integer { min: 0, max: i32::MAX as i64, unit: "" } };
-/// What a node listens for, in the order of the variable.
-pub(crate) const SERVICES: [&str; 3] = ["kafka", "wal", "raft"];
+pub(crate) const ID: Field = Field { name: PEER_ID_FIELD, kind: Kind::Integer { min: 0, max: i32::MAX as i64, unit: "" } };
+/// The names of a peer's three addresses, in the order of [`Peer::addresses`].
+pub const SERVICES: [&str; 3] = ["kafka", "wal", "raft"];
 /// Where the file says the same of the node itself, by [`SERVICES`].
-pub(super) const LISTEN: [&Key; 3] = [&schema::LISTEN_KAFKA, &schema::LISTEN_WAL, &schema::LISTEN_RAFT];
+pub(crate) const LISTEN: [&Key; 3] = [&schema::LISTEN_KAFKA, &schema::LISTEN_WAL, &schema::LISTEN_RAFT];
 const ADVERTISE: [&Key; 3] = [&schema::ADVERTISE_KAFKA, &schema::ADVERTISE_WAL, &schema::ADVERTISE_RAFT];
 /// Every address of this machine, by [`SERVICES`]: clients are heard on IPv6 too.
 const ALL_ADDRESSES: [&str; 3] = ["::", "0.0.0.0", "0.0.0.0"];
@@ -28,39 +29,21 @@ pub(crate) struct Field {
     pub(crate) kind: Kind,
 }
 
-/// A node of the list. What could not be read is none, and was told where it was read.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Peer {
-    pub(crate) id: Option<Listed<i32>>,
-    /// By [`SERVICES`].
-    pub(crate) addresses: [Option<Listed<Address>>; 3],
-    /// Further settings in the list, which hold for this node alone.
-    pub(crate) own: Vec<Assignment>,
-}
-
-/// A value, and where it is written.
-#[derive(Clone, Debug)]
-pub(crate) struct Listed<T> {
-    pub(crate) value: T,
-    pub(crate) place: Place,
-    pub(crate) origin: Origin,
-}
-
 /// Reads `host:kafka:wal:raft,…` and `id@host:…,…`; without an id, the place in the list is the number.
-pub(super) fn of_variable(text: &str) -> (Vec<Peer>, Vec<Problem>) {
-    let place = Place::variable(VARIABLE, text);
+pub(crate) fn of_variable(text: &str) -> (Vec<Peer>, Vec<Problem>) {
+    let place = Place::variable(PEERS_VARIABLE, text);
     let mut problems = Vec::new();
     let peers = value::listed(text).enumerate().map(|(index, node)| match of_node(node.trim(), index + 1) {
         Ok((id, addresses)) => {
-            let listed = |value| Listed { value, place: place.clone(), origin: Origin::Variable(VARIABLE.to_owned()) };
+            let listed = |value| Located { value, place: place.clone(), origin: Origin::Variable(PEERS_VARIABLE.to_owned()) };
             Peer {
-                id: Some(Listed { value: id, place: place.clone(), origin: Origin::Variable(VARIABLE.to_owned()) }),
+                id: Some(Located { value: id, place: place.clone(), origin: Origin::Variable(PEERS_VARIABLE.to_owned()) }),
                 addresses: addresses.map(|address| Some(listed(address))),
                 own: Vec::new(),
             }
         }
         Err(what) => {
-            let problem = Problem::error(Code::Malformed, format!("{VARIABLE}: {what}"))
+            let problem = Problem::error(Code::Malformed, format!("{PEERS_VARIABLE}: {what}"))
                 .at(place.clone())
                 .fix("write each node as host:kafka:wal:raft with three ports, for example node1:9092:9291:5001; a \
                       node ID may precede it, as in id@host:kafka:wal:raft");
@@ -96,12 +79,12 @@ fn of_node(node: &str, position: usize) -> Result<(i32, [Address; 3]), String> {
 }
 
 /// What the list says of the node itself, to be laid below all other layers: it listens where the others look for it.
-pub(super) fn of_itself(peers: &[Peer], node_id: Option<i64>) -> Vec<Assignment> {
+pub(crate) fn of_itself(peers: &[Peer], node_id: Option<i64>) -> Vec<Assignment> {
     let own = |peer: &&Peer| peer.id.as_ref().is_some_and(|id| Some(i64::from(id.value)) == node_id);
     let Some(peer) = peers.iter().find(own) else { return Vec::new() };
     let mut assignments = peer.own.clone();
     for (service, listed) in peer.addresses.iter().enumerate() {
-        let Some(Listed { value, origin, .. }) = listed else { continue };
+        let Some(Located { value, origin, .. }) = listed else { continue };
         let listen = Address { host: Some(ALL_ADDRESSES[service].to_owned()), port: value.port };
         for (key, address) in [(LISTEN[service], listen), (ADVERTISE[service], value.clone())] {
             assignments.push(Assignment { key, value: Value::Address(address), origin: origin.clone() });
@@ -110,8 +93,8 @@ pub(super) fn of_itself(peers: &[Peer], node_id: Option<i64>) -> Vec<Assignment>
     assignments
 }
 
-/// The list as a value of the file, as far as it could be read.
-pub(crate) fn written(peers: &[Peer]) -> String {
+/// Returns the peers as one TOML value, without the fields that could not be read.
+pub fn peers_as_toml(peers: &[Peer]) -> String {
     let entry = |peer: &Peer| {
         let id = peer.id.iter().map(|id| format!("{} = {}", ID.name, id.value));
         let addresses = SERVICES.iter().zip(&peer.addresses).filter_map(|(service, address)| {
@@ -124,7 +107,7 @@ pub(crate) fn written(peers: &[Peer]) -> String {
 }
 
 /// Everything that is wrong with the list as a whole, for the node that has this number.
-pub(super) fn check(peers: &[Peer], settings: &Settings) -> Vec<Problem> {
+pub(crate) fn check(peers: &[Peer], settings: &Settings) -> Vec<Problem> {
     let mut problems = check_list(peers);
     problems.extend(alone(peers).filter(|_| settings.member_of.is_none()));
     problems.extend(not_listed(peers, settings.entry(&schema::NODE_ID)).filter(|_| !settings.detects_node_id));
@@ -132,7 +115,7 @@ pub(super) fn check(peers: &[Peer], settings: &Settings) -> Vec<Problem> {
 }
 
 /// Everything that is wrong with the list, whoever reads it.
-pub(super) fn check_list(peers: &[Peer]) -> Vec<Problem> {
+pub(crate) fn check_list(peers: &[Peer]) -> Vec<Problem> {
     let mut problems = unreachable(peers);
     problems.extend(duplicates(peers));
     problems.extend(shared_addresses(peers));
@@ -187,7 +170,7 @@ fn shared_addresses(peers: &[Peer]) -> Vec<Problem> {
     let mut by_address: BTreeMap<String, Vec<User<'_>>> = BTreeMap::new();
     for (node, peer) in peers.iter().enumerate() {
         for (service, address) in SERVICES.into_iter().zip(&peer.addresses) {
-            let Some(Listed { value, place, origin }) = address else { continue };
+            let Some(Located { value, place, origin }) = address else { continue };
             if *origin == Origin::Default {
                 // Nobody wrote it: where that node really is, it says itself.
                 continue;

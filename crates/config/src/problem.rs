@@ -2,38 +2,45 @@
 
 use std::fmt;
 
-/// One thing that is wrong, or will be.
+/// An error or a warning for the user: what is wrong, where, why, and how to fix it.
 #[derive(Clone, Debug)]
-pub(crate) struct Problem {
-    pub(crate) code: Code,
-    pub(crate) severity: Severity,
-    /// What is wrong, one line, no full stop.
-    pub(crate) what: String,
-    pub(crate) places: Vec<Place>,
-    /// Why it is not let pass; empty where `what` says it all.
-    pub(crate) why: String,
-    pub(crate) fix: String,
+pub struct Problem {
+    /// Printed as `CHK0101`, for example.
+    pub code: Code,
+    /// Whether it is an error or a warning.
+    pub severity: Severity,
+    /// What is wrong, in one line without a full stop.
+    pub what: String,
+    /// Where the offending values were written.
+    pub places: Vec<Place>,
+    /// Why it matters; empty if `what` is enough.
+    pub why: String,
+    /// What the user can do; may be empty.
+    pub fix: String,
 }
 
+/// An error stops the command, and a warning does not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Severity {
+pub enum Severity {
     Warning,
     Error,
 }
 
-/// Where a problem was written.
+/// The place where an offending value was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub enum Place {
     File(FilePlace),
     /// A flag or a variable, as the user would write it.
     Given(String),
 }
 
+/// A span of one line in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FilePlace {
-    pub(crate) file: String,
+pub struct FilePlace {
+    /// The file's path, as the user gave it.
+    pub file: String,
     /// Counted from 1.
-    pub(crate) line: usize,
+    pub line: usize,
     /// In characters, counted from 1.
     pub(crate) column: usize,
     /// Characters of `source_line` before it.
@@ -48,7 +55,7 @@ pub(crate) struct FilePlace {
 
 /// Stable numbers in ascending order, one for each cause. `docs/operate/troubleshooting.md` has the causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Code {
+pub enum Code {
     Syntax = 101,
     Unreadable = 102,
     WrongType = 103,
@@ -168,7 +175,8 @@ impl Code {
 }
 
 impl Problem {
-    pub(crate) fn error(code: Code, what: impl Into<String>) -> Problem {
+    /// Creates an error.
+    pub fn error(code: Code, what: impl Into<String>) -> Problem {
         Problem {
             code,
             severity: Severity::Error,
@@ -179,21 +187,25 @@ impl Problem {
         }
     }
 
-    pub(crate) fn warning(code: Code, what: impl Into<String>) -> Problem {
+    /// Creates a warning.
+    pub fn warning(code: Code, what: impl Into<String>) -> Problem {
         Problem { severity: Severity::Warning, ..Problem::error(code, what) }
     }
 
-    pub(crate) fn at(mut self, place: Place) -> Problem {
+    /// Adds a place.
+    pub fn at(mut self, place: Place) -> Problem {
         self.places.push(place);
         self
     }
 
-    pub(crate) fn why(mut self, why: impl Into<String>) -> Problem {
+    /// Sets the reason.
+    pub fn why(mut self, why: impl Into<String>) -> Problem {
         self.why = why.into();
         self
     }
 
-    pub(crate) fn fix(mut self, fix: impl Into<String>) -> Problem {
+    /// Sets the remedy.
+    pub fn fix(mut self, fix: impl Into<String>) -> Problem {
         self.fix = fix.into();
         self
     }
@@ -205,15 +217,15 @@ impl Place {
         Place::Given(format!("environment: {}", without_secret(&format!("{name}={value}"))))
     }
 
-    /// A value from the command line.
-    pub(crate) fn flag(flag: &str, value: &str) -> Place {
+    /// Returns the place of a value on the command line.
+    pub fn flag(flag: &str, value: &str) -> Place {
         Place::Given(format!("command line: {flag} {value}").trim_end().to_owned())
     }
 }
 
 /// Cuts off a line or a variable after the `=` that follows the name of a secret. No setting takes a secret, but
 /// operators try such names, and copy them from Kafka's configuration.
-pub(super) fn without_secret(assignment: &str) -> String {
+pub(crate) fn without_secret(assignment: &str) -> String {
     const NAMES: [&str; 6] = ["password", "secret", "token", "jaas", "keystore.key", "keystore_key"];
     let lower = assignment.to_ascii_lowercase();
     let name = NAMES.iter().filter_map(|name| lower.find(name)).min();

@@ -3,9 +3,9 @@
 
 use std::path::Path;
 
-use super::foreign::{KAFKA_ELSEWHERE, OLD_FLAGS, OLD_VARIABLES};
-use super::problem::Code;
-use super::schema::KEYS;
+use crate::foreign::{KAFKA_ELSEWHERE, OLD_FLAGS, OLD_VARIABLES};
+use crate::problem::Code;
+use crate::schema::KEYS;
 
 const OPERATOR: &str = "tests/e2e/cases/cluster_operator.py";
 const CLUSTER: &str = "crates/cli/tests/cluster.rs";
@@ -66,7 +66,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("cluster.finalize_after", ("tests/e2e/cases/released_version.py", "finalize_after_raises_the_level_when_all_nodes_have_been_new_for_that_time")),
     ("cluster.discovery.mode", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_service", (MACHINES, "nodes_that_dns_knows")),
-    ("cluster.discovery.dns_server", ("crates/cli/src/config/cluster.rs", "dns_is_asked_where_it_is_wanted")),
+    ("cluster.discovery.dns_server", ("crates/config/src/cluster.rs", "dns_is_asked_where_it_is_wanted")),
     ("replication.followers", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("replication.receiver", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("storage.sync", (KEYS_TESTS, "sync_is_what_topics_inherit")),
@@ -142,7 +142,7 @@ fn every_key_has_a_test_that_it_does_something() {
 /// The tests of the program read what a user would: a new code or old name brings its text there.
 #[test]
 fn every_code_and_every_old_name_is_read_by_a_test() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cli/tests");
     let files = std::fs::read_dir(directory).expect("there are tests").map(|file| file.expect("a name").path());
     let texts: String = files
         .filter(|path| path.extension().is_some_and(|extension| extension == "rs"))

@@ -1,12 +1,11 @@
 //! The nodes of a cluster as earlier servers were told of them: `--peers "2@host:port,…"`, the others only, and of each the one
 //! address that Raft needs. Nodes tell each other the rest when they meet for the first time, so that much is enough to start.
 
-use super::addresses::is_wildcard;
-use super::peers::{self, Listed, Peer};
-use super::problem::{Code, Place, Problem};
-use super::schema;
-use super::settings::{Origin, Settings};
-use super::value::{self, Address, Value};
+use crate::addresses::is_wildcard;
+use crate::problem::{Code, Place, Problem};
+use crate::settings::{Located, Origin, Peer, Settings};
+use crate::value::{self, Address, Value};
+use crate::{peers, schema};
 
 /// Where a node listens unless it says so: the conventional ports, taken for granted of nodes that were not met yet.
 const KAFKA_PORT: u16 = 9092;
@@ -14,14 +13,14 @@ const WAL_PORT: u16 = 9291;
 
 /// The others, and who said so.
 #[derive(Clone, Debug)]
-pub(super) struct RaftPeers {
+pub(crate) struct RaftPeers {
     others: Vec<(i32, Address)>,
     place: Place,
     origin: Origin,
 }
 
 /// Reads `id@host:port,…`.
-pub(super) fn parse(text: &str, place: Place, origin: Origin) -> Result<RaftPeers, String> {
+pub(crate) fn parse(text: &str, place: Place, origin: Origin) -> Result<RaftPeers, String> {
     let peer = |peer: &str| {
         let (id, address) =
             peer.split_once('@').ok_or_else(|| format!("`{peer}` has no node ID: write id@host:port"))?;
@@ -37,7 +36,7 @@ pub(super) fn parse(text: &str, place: Place, origin: Origin) -> Result<RaftPeer
 }
 
 /// Makes a whole list of it: this node as its settings have it, of the others what is usual.
-pub(super) fn complete(settings: &mut Settings, listed: RaftPeers) -> Option<Problem> {
+pub(crate) fn complete(settings: &mut Settings, listed: RaftPeers) -> Option<Problem> {
     let RaftPeers { others, place, origin } = listed;
     if let Some(known) = settings.peers.as_ref().and_then(|peers| peers.iter().find_map(|peer| peer.id.as_ref())) {
         let (a, b) = (known.origin.name(), origin.name());
@@ -82,9 +81,9 @@ pub(super) fn complete(settings: &mut Settings, listed: RaftPeers) -> Option<Pro
 
 fn other(id: i32, raft: &Address, place: &Place, origin: &Origin) -> Peer {
     let usual = |port| Address { host: raft.host.clone(), port: Some(port) };
-    let listed = |value, origin: &Origin| Some(Listed { value, place: place.clone(), origin: origin.clone() });
+    let listed = |value, origin: &Origin| Some(Located { value, place: place.clone(), origin: origin.clone() });
     Peer {
-        id: Some(Listed { value: id, place: place.clone(), origin: origin.clone() }),
+        id: Some(Located { value: id, place: place.clone(), origin: origin.clone() }),
         addresses: [
             listed(usual(KAFKA_PORT), &Origin::Default),
             listed(usual(WAL_PORT), &Origin::Default),
@@ -119,11 +118,11 @@ fn own(settings: &Settings, id: i32, raft: Option<Address>, place: &Place, origi
     let kafka_port = advertise.and_then(|address| address.port).or(listen.port).unwrap_or(KAFKA_PORT);
     let at = |host: &str, port| {
         let value = Address { host: Some(host.to_owned()), port: Some(port) };
-        Some(Listed { value, place: place.clone(), origin: origin.clone() })
+        Some(Located { value, place: place.clone(), origin: origin.clone() })
     };
     let told = advertise.and_then(|address| address.host.clone()).unwrap_or_else(|| host.clone());
     Ok(Peer {
-        id: Some(Listed { value: id, place: place.clone(), origin: origin.clone() }),
+        id: Some(Located { value: id, place: place.clone(), origin: origin.clone() }),
         addresses: [at(&told, kafka_port), at(&host, wal_port), at(&host, raft_port)],
         own: Vec::new(),
     })

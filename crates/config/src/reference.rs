@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
-use super::foreign::{Fate, OLD_FLAGS, OLD_VARIABLES};
-use super::problem::Code;
-use super::schema::{KEYS, Key};
+use crate::foreign::{Fate, OLD_FLAGS, OLD_VARIABLES};
+use crate::problem::Code;
+use crate::schema::{KEYS, Key};
 
 #[test]
 fn the_reference_page_is_current() {
@@ -21,7 +21,7 @@ fn the_reference_page_is_current() {
     }
     assert!(
         page == current,
-        "docs/operate/configuration.md is behind the schema: UPDATE_DOCS=1 cargo test -p chronik-cli reference"
+        "docs/operate/configuration.md is behind the schema: UPDATE_DOCS=1 cargo test -p chronik-config reference"
     );
 }
 

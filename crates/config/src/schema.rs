@@ -1,36 +1,39 @@
 //! The one table of keys. It drives the reading of files and variables, `config show`, `config env` and the
 //! reference page; a key that is not here does not exist.
 
+pub(crate) mod acl;
+pub mod audit;
 pub(crate) mod nodes;
-pub(crate) mod security;
+pub mod security;
+pub(crate) mod tier;
 
 use chronik_state::metadata::configs::{ConfigType, Rule, known_broker_config};
 
-use super::acl;
-use super::value::Kind;
+use crate::value::Kind;
 
 /// A key of the configuration.
 #[derive(Debug)]
-pub(crate) struct Key {
+pub struct Key {
     /// The table it stands in; empty for the top level.
-    pub(crate) table: &'static str,
+    pub table: &'static str,
     /// Its name within the table. Kafka's own names hold dots and stand in quotes in the file.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// The key's name in earlier releases. It stays valid in files and variables, and in JSON output.
-    pub(crate) former_name: Option<&'static str>,
-    pub(crate) kind: Kind,
+    pub former_name: Option<&'static str>,
+    /// The type and bounds of its value.
+    pub kind: Kind,
     /// In the form of the file; `None` where being unset has a meaning, told by `unset`.
-    pub(crate) default: Option<&'static str>,
+    pub default: Option<&'static str>,
     /// What happens while the key has no value; empty when it always has one.
-    pub(crate) unset: &'static str,
+    pub unset: &'static str,
     /// The short variable of the design, where it differs from the generated name.
     pub(crate) short_variable: Option<&'static str>,
     /// The flag of `start`.
     pub(crate) flag: Option<&'static str>,
     /// Means nothing to a node without peers, and so may not be set there.
     pub(crate) only_in_cluster: bool,
-    /// What it does; sentences.
-    pub(crate) about: &'static str,
+    /// The description on the reference page.
+    pub about: &'static str,
 }
 
 /// The table of settings that carry Kafka's names.
@@ -58,7 +61,8 @@ pub(crate) const DATA_DIR: Key = Key {
     about: "Directory for all data of the node, created if it does not exist. Only one process can use it at a time.",
     ..key("", "data_dir")
 };
-pub(crate) const LOG_LEVEL: Key = Key {
+/// The key `log_level`.
+pub const LOG_LEVEL: Key = Key {
     kind: Kind::Choice(&["error", "warn", "info", "debug", "trace"]),
     default: Some("info"),
     flag: Some("--log-level"),
@@ -66,13 +70,15 @@ pub(crate) const LOG_LEVEL: Key = Key {
             applies (for developers).",
     ..key("", "log_level")
 };
-pub(crate) const LOG_FORMAT: Key = Key {
+/// The key `log_format`.
+pub const LOG_FORMAT: Key = Key {
     kind: Kind::Choice(&["human", "json"]),
     default: Some("human"),
     about: "Format of log lines: text for people, or one JSON object per line.",
     ..key("", "log_format")
 };
-pub(crate) const REPLICATION_FACTOR: Key = Key {
+/// The key `replication_factor`.
+pub const REPLICATION_FACTOR: Key = Key {
     kind: Kind::Integer { min: 1, max: i16::MAX as i64, unit: NO_UNIT },
     unset: "3, or the number of nodes if there are fewer",
     about: "Number of replicas of each partition, for topics that are created without a replication factor and for \
@@ -80,7 +86,8 @@ pub(crate) const REPLICATION_FACTOR: Key = Key {
             Kafka's `default.replication.factor`.",
     ..key("", "replication_factor")
 };
-pub(crate) const MIN_INSYNC_REPLICAS: Key = Key {
+/// The key `min_insync_replicas`.
+pub const MIN_INSYNC_REPLICAS: Key = Key {
     kind: Kind::Integer { min: 1, max: i16::MAX as i64, unit: NO_UNIT },
     unset: "2 with a `replication_factor` of 3 or more, else 1",
     about: "Number of in-sync replicas that a write with `acks=all` needs. With fewer in-sync replicas the write \
@@ -382,7 +389,8 @@ pub(crate) const SCRUB_RATE: Key = Key {
             disables the check. Each segment is checked about once a week, or as often as the rate allows.",
     ..key("storage", "scrub_rate")
 };
-pub(crate) const MAX_CONNECTIONS: Key = Key {
+/// The key `limits.max_connections`.
+pub const MAX_CONNECTIONS: Key = Key {
     kind: Kind::Integer { min: 1, max: 10_000_000, unit: NO_UNIT },
     default: Some("20000"),
     about: "Maximum number of open client connections. Further connections are closed immediately.",
@@ -402,7 +410,7 @@ pub(crate) const THREADS: Key = Key {
 };
 
 /// Every key, in the order in which a file is written and shown.
-pub(crate) static KEYS: &[&Key] = &[
+pub static KEYS: &[&Key] = &[
     &NODE_ID,
     &DATA_DIR,
     &LOG_LEVEL,
@@ -447,14 +455,14 @@ pub(crate) static KEYS: &[&Key] = &[
     &CHECKPOINT_DISTANCE,
     &DISK_RESERVE,
     &SCRUB_RATE,
-    &super::store::URL,
-    &super::store::ENDPOINT,
-    &super::store::REGION,
-    &super::store::CREDENTIALS_FILE,
-    &super::store::PROFILE,
-    &super::store::REQUEST_TIMEOUT,
-    &super::store::CONCURRENCY,
-    &super::store::CACHE_SIZE,
+    &tier::URL,
+    &tier::ENDPOINT,
+    &tier::REGION,
+    &tier::CREDENTIALS_FILE,
+    &tier::PROFILE,
+    &tier::REQUEST_TIMEOUT,
+    &tier::CONCURRENCY,
+    &tier::CACHE_SIZE,
     &MAX_CONNECTIONS,
     &REQUEST_MEMORY,
     &THREADS,
@@ -488,8 +496,8 @@ pub(crate) static KEYS: &[&Key] = &[
     &acl::SUPER_USERS,
     &acl::ALLOW_EVERYONE,
     &acl::LOG_ONLY,
-    &super::audit::ENABLED,
-    &super::audit::FILE,
+    &audit::ENABLED,
+    &audit::FILE,
     &METRICS_DETAIL,
     &METRICS_EXPORTERS,
     &METRICS_SERIES,
@@ -797,8 +805,8 @@ pub(crate) static KEYS: &[&Key] = &[
 ];
 
 impl Key {
-    /// Table and name in one word: how the key is spoken of in variables and errors.
-    pub(crate) fn path(&self) -> String {
+    /// Returns the table and the name, joined by a dot.
+    pub fn path(&self) -> String {
         match self.table {
             "" => self.name.to_owned(),
             table => format!("{table}.{}", self.name),
@@ -817,12 +825,12 @@ impl Key {
     }
 
     /// The key as it is written in a file, with quotes where TOML needs them.
-    pub(crate) fn toml_path(&self) -> String {
+    pub fn toml_path(&self) -> String {
         if self.is_kafka() { format!("{KAFKA}.\"{}\"", self.name) } else { self.path() }
     }
 
     /// The generated variable: every key has exactly one.
-    pub(crate) fn variable(&self) -> String {
+    pub fn variable(&self) -> String {
         variable(&self.path())
     }
 
@@ -832,10 +840,10 @@ impl Key {
     }
 
     /// Whether a running node takes over a change of the key on SIGHUP.
-    pub(crate) fn is_live(&self) -> bool {
+    pub fn is_live(&self) -> bool {
         let own = [&LOG_LEVEL, &METRICS_DETAIL, &METRICS_EXPORTERS, &METRICS_SERIES, &MAX_CONNECTIONS];
         let of_acls = [&acl::SUPER_USERS, &acl::ALLOW_EVERYONE, &acl::LOG_ONLY, &acl::KAFKA_SUPER_USERS, &acl::KAFKA_ALLOW_EVERYONE];
-        own.iter().chain(&of_acls).any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_node::is_live(self.name))
+        own.iter().chain(&of_acls).any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_runtime::live::is_live(self.name))
     }
 
     /// Whether the key carries Kafka's name and unit.
@@ -848,8 +856,8 @@ fn variable(path: &str) -> String {
     format!("CHRONIK_{}", path.replace('.', "__").to_ascii_uppercase())
 }
 
-/// The key with this path, if there is one.
-pub(crate) fn find(path: &str) -> Option<&'static Key> {
+/// Returns the key with this path, such as `tier.url`.
+pub fn find(path: &str) -> Option<&'static Key> {
     KEYS.iter().copied().find(|key| key.has_path(path))
 }
 
@@ -858,7 +866,7 @@ pub(crate) fn is_table(path: &str) -> bool {
     !path.is_empty() && KEYS.iter().any(|key| key.table == path || key.table.strip_prefix(path).is_some_and(|rest| rest.starts_with('.')))
 }
 
-pub(super) const fn key(table: &'static str, name: &'static str) -> Key {
+pub(crate) const fn key(table: &'static str, name: &'static str) -> Key {
     Key {
         table,
         name,
@@ -924,7 +932,7 @@ const fn kafka_integer(
 mod tests {
     use std::collections::BTreeSet;
 
-    use chronik_node::settings;
+    use chronik_runtime::settings;
     use chronik_state::metadata::configs::{TOPIC_CONFIGS, broker_config};
 
     use super::*;

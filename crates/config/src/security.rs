@@ -3,32 +3,33 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use chronik_node::{Config, DEFAULT_LISTENER, SecurityConfig};
+use chronik_runtime::config::Config;
+use chronik_runtime::config::security::{DEFAULT_LISTENER, SecurityConfig};
 use chronik_security::oauth::{KeySource, OauthConfig};
 use chronik_security::principal_rules::PrincipalRules;
 use chronik_security::sasl::Mechanism;
 use chronik_security::tls::{Certificates, ClientCertificates, TlsFiles};
-use chronik_security::{FileError, Protocol, Secret, is_readable_by_others};
+use chronik_security::{Protocol, Secret};
 
-use super::listeners::Listener;
-use super::problem::{Code, Problem};
-use super::schema::{Key, security as keys};
-use super::settings::Settings;
-use super::value::{Value, listed};
-use super::{node_security, place_of};
+use crate::node_security;
+use crate::problem::{Code, Problem};
+use crate::schema::{Key, security as keys};
+use crate::secret_file::{exposed_secret, unusable_file};
+use crate::settings::{Listener, Settings, invalid, text};
+use crate::value::{Value, listed};
 
 /// The keys that a named listener can override.
-pub(super) struct TlsKeys<'a> {
-    pub(super) settings: &'a Settings,
-    pub(super) listener: Option<&'a Listener>,
+pub(crate) struct TlsKeys<'a> {
+    pub(crate) settings: &'a Settings,
+    pub(crate) listener: Option<&'a Listener>,
 }
 
 impl TlsKeys<'_> {
-    pub(super) fn protocol(&self) -> Protocol {
+    pub(crate) fn protocol(&self) -> Protocol {
         self.text(&keys::PROTOCOL).and_then(|name| Protocol::from_name(&name)).expect("the schema has only these names")
     }
 
-    pub(super) fn files(&self) -> Option<TlsFiles> {
+    pub(crate) fn files(&self) -> Option<TlsFiles> {
         let path = |key| self.text(key).map(PathBuf::from);
         Some(TlsFiles {
             cert_file: path(&keys::CERT_FILE)?,
@@ -41,7 +42,7 @@ impl TlsKeys<'_> {
         })
     }
 
-    pub(super) fn client_certificates(&self) -> ClientCertificates {
+    pub(crate) fn client_certificates(&self) -> ClientCertificates {
         match self.text(&keys::CLIENT_CERTIFICATES).as_deref() {
             Some("none") => ClientCertificates::None,
             Some("requested") => ClientCertificates::Requested,
@@ -55,7 +56,7 @@ impl TlsKeys<'_> {
 }
 
 /// Returns the settings without the named listeners and without the contents of files.
-pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> SecurityConfig {
+pub(crate) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> SecurityConfig {
     let tls = TlsKeys { settings, listener: None };
     let is_true = |key| settings.entry(key).value == Some(Value::Boolean(true));
     let principal_rules = PrincipalRules::parse(settings.text(&keys::PRINCIPAL_RULES)).unwrap_or_else(|error| {
@@ -83,14 +84,14 @@ pub(super) fn config(settings: &Settings, problems: &mut Vec<Problem>) -> Securi
         client_certificates: tls.client_certificates(),
         listeners: Vec::new(),
         principal_rules,
-        reserved_user: super::acl::reserved_user(settings),
+        reserved_user: crate::acl::reserved_user(settings),
         mechanisms: mechanisms.unwrap_or_else(|| Mechanism::ALL.to_vec()),
         allows_plain_without_tls: is_true(&keys::PLAIN_WITHOUT_TLS),
         session_max_ms: settings.delay_ms(&keys::SESSION_MAX),
         admin: None,
         admin_password_file: None,
-        ignores_stored_acls: super::acl::is_disabled_explicitly(settings),
-        has_audit_trail: is_true(&super::audit::ENABLED),
+        ignores_stored_acls: crate::acl::is_disabled_explicitly(settings),
+        has_audit_trail: is_true(&crate::schema::audit::ENABLED),
         oauth: oauth(settings, problems),
         nodes: node_security::nodes(settings, tls.files(), problems),
         http: node_security::http(settings),
@@ -110,7 +111,7 @@ fn oauth(settings: &Settings, problems: &mut Vec<Problem>) -> Option<OauthConfig
 }
 
 /// Finds listeners that lack something for their protocol.
-pub(super) fn check_listeners(broker: &Config, problems: &mut Vec<Problem>) {
+pub(crate) fn check_listeners(broker: &Config, problems: &mut Vec<Problem>) {
     for listener in broker.listeners() {
         let (name, protocol) =
             (if listener.name == DEFAULT_LISTENER { "kafka" } else { &listener.name }, listener.protocol);
@@ -132,7 +133,7 @@ pub(super) fn check_listeners(broker: &Config, problems: &mut Vec<Problem>) {
 }
 
 /// Reads the administrator's password, and checks the other files.
-pub(super) fn read_files(broker: &mut Config, settings: &Settings, problems: &mut Vec<Problem>) {
+pub(crate) fn read_files(broker: &mut Config, settings: &Settings, problems: &mut Vec<Problem>) {
     let (mut errors, mut secrets) = (Vec::new(), BTreeSet::new());
     if let Some((user, path)) = text(settings, &keys::ADMIN_USER).zip(text(settings, &keys::ADMIN_PASSWORD_FILE)) {
         match Secret::read(Path::new(&path)) {
@@ -152,33 +153,6 @@ pub(super) fn read_files(broker: &mut Config, settings: &Settings, problems: &mu
     errors.extend(broker.security.oauth.as_ref().and_then(|oauth| oauth.jwks.read_local().err()));
     secrets.extend(broker.tier.store.as_ref().and_then(|store| store.credentials_file.clone()));
     errors.dedup();
-    problems.extend(errors.iter().map(unusable));
-    problems.extend(secrets.iter().filter_map(|path| exposed(path)));
-}
-
-/// Describes a file that cannot be used.
-pub(crate) fn unusable(error: &FileError) -> Problem {
-    if error.path.to_string_lossy().contains("-----BEGIN") {
-        return Problem::error(Code::Unreadable, "a TLS setting has PEM text in place of a path")
-            .fix("save the text in a file, and give the path of that file");
-    }
-    Problem::error(Code::Unreadable, format!("cannot use {}", error.path.display())).why(&error.why).fix(error.fix)
-}
-
-/// Returns a warning if all users of the machine can read this file with a secret.
-pub(crate) fn exposed(path: &Path) -> Option<Problem> {
-    is_readable_by_others(path).then(|| {
-        Problem::warning(Code::ExposedSecret, format!("every user of this machine can read {}", path.display()))
-            .why("the file holds a secret")
-            .fix(format!("chmod o-rwx {}", path.display()))
-    })
-}
-
-pub(super) fn text(settings: &Settings, key: &Key) -> Option<String> {
-    settings.entry(key).value.as_ref().map(Value::to_string)
-}
-
-/// Leaves the value out: a URL can hold a password.
-pub(super) fn invalid(settings: &Settings, key: &Key, what: &str) -> Problem {
-    Problem::error(Code::Malformed, format!("`{}`: {what}", key.path())).at(place_of(&settings.entry(key).origin, "…"))
+    problems.extend(errors.iter().map(unusable_file));
+    problems.extend(secrets.iter().filter_map(|path| exposed_secret(path)));
 }

@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::listeners::Listener;
-use super::peers::Peer;
-use super::schema::{self, KEYS, Key};
-use super::value::{Address, Value};
+use crate::problem::{Code, Place, Problem};
+use crate::schema::{self, KEYS, Key};
+use crate::value::{Address, Value};
 
 /// A value that some layer gives to a key.
 #[derive(Clone, Debug)]
@@ -16,9 +15,9 @@ pub(crate) struct Assignment {
     pub(crate) origin: Origin,
 }
 
-/// Where a value comes from.
+/// The source of a value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Origin {
+pub enum Origin {
     Default,
     File {
         file: String,
@@ -30,25 +29,28 @@ pub(crate) enum Origin {
     Detected(String),
 }
 
-/// The value of every key, and who is in the cluster.
+/// The value and origin of every key, and the lists of peers and listeners.
 #[derive(Clone, Debug)]
-pub(crate) struct Settings {
+pub struct Settings {
     /// By table and name.
     entries: BTreeMap<(&'static str, &'static str), Entry>,
-    /// The nodes of the cluster, this one among them; none for a single node.
-    pub(crate) peers: Option<Vec<Peer>>,
-    pub(crate) listeners: Vec<Listener>,
-    /// The ID of the cluster that the data directory has joined. Its members may differ from `peers` by now.
-    pub(crate) member_of: Option<String>,
+    /// The nodes of the cluster, including this one. `None` for a single node.
+    pub peers: Option<Vec<Peer>>,
+    /// The entries of `[[listeners]]`.
+    pub listeners: Vec<Listener>,
+    /// The ID of the cluster that the data directory has joined. Its members may differ from `peers`.
+    pub member_of: Option<String>,
     /// Whether `node_id` was left to detection, which reports its own errors.
     pub(crate) detects_node_id: bool,
 }
 
-/// A key's value and where it comes from. No value: see `unset` in the schema.
+/// A key's value and its origin.
 #[derive(Clone, Debug)]
-pub(crate) struct Entry {
-    pub(crate) value: Option<Value>,
-    pub(crate) origin: Origin,
+pub struct Entry {
+    /// `None` if the key is unset; [`Key::unset`] says what applies then.
+    pub value: Option<Value>,
+    /// The source of the value.
+    pub origin: Origin,
 }
 
 impl Settings {
@@ -94,12 +96,13 @@ impl Settings {
         }
     }
 
-    /// Takes the value of `key` from `other`.
-    pub(crate) fn take(&mut self, key: &Key, other: &Settings) {
+    /// Copies the value and origin of `key` from `other`.
+    pub fn copy_key(&mut self, key: &Key, other: &Settings) {
         self.entries.insert((key.table, key.name), other.entry(key).clone());
     }
 
-    pub(crate) fn entry(&self, key: &Key) -> &Entry {
+    /// Returns the value and origin of `key`.
+    pub fn entry(&self, key: &Key) -> &Entry {
         &self.entries[&(key.table, key.name)]
     }
 
@@ -114,14 +117,16 @@ impl Settings {
         self.peers.iter().flatten().find(own)
     }
 
-    pub(crate) fn text(&self, key: &Key) -> &str {
+    /// Returns the value of a text key. Panics if the key is unset or of another kind.
+    pub fn text(&self, key: &Key) -> &str {
         match &self.entry(key).value {
             Some(Value::Text(text)) => text,
             other => unreachable!("{} holds text, not {other:?}", key.path()),
         }
     }
 
-    pub(crate) fn integer(&self, key: &Key) -> i64 {
+    /// Returns the value of an integer key. Panics if the key is unset or of another kind.
+    pub fn integer(&self, key: &Key) -> i64 {
         match self.entry(key).value {
             Some(Value::Integer(number)) => number,
             ref other => unreachable!("{} holds a number, not {other:?}", key.path()),
@@ -179,4 +184,62 @@ impl fmt::Display for Origin {
             Origin::Detected(reason) => write!(f, "detected: {reason}"),
         }
     }
+}
+
+/// How the place of a setting is named in a problem about it.
+pub(crate) fn place_of(origin: &Origin, value: &str) -> Place {
+    match origin {
+        Origin::Default => Place::Given(format!("default: {value}")),
+        Origin::File { file, line } => Place::Given(format!("{file}:{line}: {value}")),
+        Origin::Variable(name) => Place::variable(name, value),
+        Origin::Flag(flag) => Place::flag(flag, value),
+        Origin::Detected(reason) => Place::Given(format!("{reason}: {value}")),
+    }
+}
+
+/// An entry of `[[peers]]`. A field that could not be read is `None`, and has been reported as a problem.
+#[derive(Clone, Debug, Default)]
+pub struct Peer {
+    /// The node's ID.
+    pub id: Option<Located<i32>>,
+    /// In the order of [`SERVICES`](crate::SERVICES).
+    pub addresses: [Option<Located<Address>>; 3],
+    /// Further settings in the list, which hold for this node alone.
+    pub(crate) own: Vec<Assignment>,
+}
+
+/// A value and the place where it was written.
+#[derive(Clone, Debug)]
+pub struct Located<T> {
+    pub value: T,
+    pub(crate) place: Place,
+    /// The source of the value.
+    pub origin: Origin,
+}
+
+/// An entry of `[[listeners]]` that has all required fields.
+#[derive(Clone, Debug)]
+pub struct Listener {
+    /// The name and value of each field that is set.
+    pub fields: Vec<(&'static str, Located<Value>)>,
+}
+
+impl Listener {
+    /// Returns the value of `field` as text, if it is set.
+    pub fn text(&self, field: &str) -> Option<String> {
+        self.field(field).map(|listed| listed.value.to_string())
+    }
+
+    pub(crate) fn field(&self, field: &str) -> Option<&Located<Value>> {
+        self.fields.iter().find(|(name, _)| *name == field).map(|(_, listed)| listed)
+    }
+}
+
+pub(crate) fn text(settings: &Settings, key: &Key) -> Option<String> {
+    settings.entry(key).value.as_ref().map(Value::to_string)
+}
+
+/// Leaves the value out: a URL can hold a password.
+pub(crate) fn invalid(settings: &Settings, key: &Key, what: &str) -> Problem {
+    Problem::error(Code::Malformed, format!("`{}`: {what}", key.path())).at(place_of(&settings.entry(key).origin, "…"))
 }

@@ -2,23 +2,23 @@
 
 use std::net::IpAddr;
 
-use super::listeners::{self, Listener};
-use super::schema::{self, KEYS, Key};
-use super::settings::{Origin, Settings};
-use super::value::{Address, Value};
+use crate::listeners;
+use crate::schema::{self, KEYS, Key};
+use crate::settings::{Listener, Origin, Settings};
+use crate::value::{Address, Value};
 
 /// Tables whose keys should be the same on all nodes.
 const TABLES: [&str; 7] = ["audit", "raft", "replication", "cluster", "cluster.discovery", "tier", schema::KAFKA];
 /// Their secrets are in files, so only paths are shared.
 const SECURITY_TABLES: [&str; 6] = ["security", "tls", "sasl", "oauth", "acl", "http"];
-/// Stands for the host of the new node's `kafka` address.
-pub(crate) const OWN_HOST: &str = "this-node.invalid";
+/// The placeholder for a new node's own host, in the settings that it takes over from the cluster.
+pub const OWN_HOST: &str = "this-node.invalid";
 /// Such keys in other tables. The rest of `[storage]` depends on the machine's disk.
 const SINGLE_KEYS: [&Key; 4] =
     [&schema::REPLICATION_FACTOR, &schema::MIN_INSYNC_REPLICAS, &schema::SYNC, &schema::SYNC_INTERVAL];
 
 /// Returns the shared keys that are set explicitly, as dotted TOML lines for the top of a file.
-pub(super) fn as_toml(settings: &Settings) -> String {
+pub(crate) fn as_toml(settings: &Settings) -> String {
     let mut lines = String::new();
     for key in KEYS {
         let entry = settings.entry(key);
@@ -32,7 +32,7 @@ pub(super) fn as_toml(settings: &Settings) -> String {
             Some(format!("# Set `advertise` of listener {name} for this node. Another node has {address}.\n"))
         }));
         let portable: Vec<_> = settings.listeners.iter().cloned().map(without_hosts).collect();
-        lines += &format!("{} = {}\n", listeners::TABLE, listeners::written(&portable));
+        lines += &format!("{} = {}\n", listeners::LISTENERS_TABLE, listeners::listeners_as_toml(&portable));
     }
     lines
 }

@@ -3,16 +3,19 @@
 use std::fmt;
 use std::num::IntErrorKind;
 
-use super::look_alike;
+use chronik_state::access::acl::ALL_PRINCIPALS;
+
+use crate::look_alike;
+use crate::problem::Code;
 
 /// The value of a [`Kind::Delay`] that disables its action.
 const NEVER: &str = "never";
 /// The other values of a [`Kind::Delay`].
 const DELAY: Kind = Kind::Duration { min_ms: 1000, max_ms: 365 * 86_400_000 };
 
-/// What a key accepts. The text form is the same in the file, in a variable and in a flag.
+/// The type and bounds of a value. Its text form is the same in the file, in a variable and in a flag.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Kind {
+pub enum Kind {
     Path,
     Text,
     Boolean,
@@ -50,9 +53,9 @@ pub(crate) enum Kind {
     Addresses,
 }
 
-/// A value that has been read and is within its bounds.
+/// A parsed value that is within its bounds.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Value {
+pub enum Value {
     Text(String),
     Boolean(bool),
     Integer(i64),
@@ -62,21 +65,21 @@ pub(crate) enum Value {
     Addresses(Vec<Address>),
 }
 
-/// A host, a port, or both: parts left out are filled from the layer below.
+/// A host, a port, or both. A missing part comes from the source with the next lower precedence.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Address {
-    pub(crate) host: Option<String>,
-    pub(crate) port: Option<u16>,
+pub struct Address {
+    pub host: Option<String>,
+    pub port: Option<u16>,
 }
 
-/// Why a text is not a value of its kind.
+/// The error for a text that is not a value of its [`Kind`].
 #[derive(Debug, PartialEq)]
-pub(crate) struct Mismatch {
+pub struct ValueError {
     pub(crate) reason: Reason,
     /// What was expected and what was found, as one sentence.
-    pub(crate) what: String,
+    pub what: String,
     /// What to write instead.
-    pub(crate) fix: String,
+    pub fix: String,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,9 +90,20 @@ pub(crate) enum Reason {
     Syntax,
 }
 
+impl Reason {
+    pub(crate) fn code(self) -> Code {
+        match self {
+            Reason::Type => Code::WrongType,
+            Reason::Unit => Code::MissingUnit,
+            Reason::Range => Code::OutOfRange,
+            Reason::Syntax => Code::Malformed,
+        }
+    }
+}
+
 impl Kind {
     /// Reads `text`. `port_optional` is for flags and short variables, where `host` alone will do.
-    pub(crate) fn parse(self, text: &str, port_optional: bool) -> Result<Value, Mismatch> {
+    pub fn parse(self, text: &str, port_optional: bool) -> Result<Value, ValueError> {
         let is_path = matches!(self, Kind::Path | Kind::Text);
         // Inside of a path anything may stand; at its ends such a character would make it another path that looks the same.
         let ends = || text.chars().next().into_iter().chain(text.chars().next_back()).find_map(look_alike::of);
@@ -101,7 +115,7 @@ impl Kind {
         }
     }
 
-    fn parse_plain(self, text: &str, port_optional: bool) -> Result<Value, Mismatch> {
+    fn parse_plain(self, text: &str, port_optional: bool) -> Result<Value, ValueError> {
         match self {
             Kind::Path if text.contains('\0') => Err(mismatch(
                 Reason::Syntax,
@@ -126,7 +140,7 @@ impl Kind {
             Kind::Delay if text == NEVER => Ok(Value::Text(NEVER.to_owned())),
             Kind::Delay => DELAY
                 .parse_plain(text, false)
-                .map_err(|wrong| Mismatch { fix: format!("{}\nto disable it, write \"{NEVER}\"", wrong.fix), ..wrong }),
+                .map_err(|wrong| ValueError { fix: format!("{}\nto disable it, write \"{NEVER}\"", wrong.fix), ..wrong }),
             Kind::Choice(choices) => parse_choice(text, choices),
             Kind::Choices(choices) => {
                 text.split(',').try_for_each(|item| parse_choice(item.trim(), choices).map(drop))?;
@@ -141,18 +155,18 @@ impl Kind {
                 )),
             },
             Kind::Address => Address::parse(text, port_optional).map(Value::Address),
-            Kind::Principals => super::acl::principals(text),
+            Kind::Principals => principals(text),
             Kind::Addresses => Kind::addresses(listed(text)),
         }
     }
 
     /// Reads each of `texts` as an address.
-    pub(crate) fn addresses<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Value, Mismatch> {
+    pub(crate) fn addresses<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Value, ValueError> {
         texts.map(|text| Address::parse(text, false)).collect::<Result<_, _>>().map(Value::Addresses)
     }
 
     /// Accepts `number` when it is within the bounds of an integer key.
-    pub(crate) fn integer(self, number: i64) -> Result<Value, Mismatch> {
+    pub(crate) fn integer(self, number: i64) -> Result<Value, ValueError> {
         match self {
             Kind::Integer { min, max, .. } if (min..=max).contains(&number) => Ok(Value::Integer(number)),
             _ => Err(self.outside(&number.to_string())),
@@ -160,7 +174,7 @@ impl Kind {
     }
 
     /// What is wrong with a number that an integer key does not accept, however large it is.
-    pub(crate) fn outside(self, number: &str) -> Mismatch {
+    pub(crate) fn outside(self, number: &str) -> ValueError {
         let Kind::Integer { min, max, .. } = self else { unreachable!("only integer keys hold whole numbers") };
         mismatch(
             Reason::Range,
@@ -169,8 +183,8 @@ impl Kind {
         )
     }
 
-    /// The kind in words, for errors and for the reference page.
-    pub(crate) fn describe(self) -> String {
+    /// Describes the kind in words, for errors and for the reference page.
+    pub fn describe(self) -> String {
         match self {
             Kind::Path => "path".to_owned(),
             Kind::Text => "text".to_owned(),
@@ -218,7 +232,7 @@ pub(crate) fn listed(text: &str) -> impl Iterator<Item = &str> {
 
 impl Value {
     /// Returns the value as it is written in a file.
-    pub(crate) fn as_toml(&self) -> String {
+    pub fn as_toml(&self) -> String {
         match self {
             Value::Boolean(_) | Value::Integer(_) => self.to_string(),
             Value::Addresses(addresses) => {
@@ -242,7 +256,7 @@ impl Value {
 
 impl Address {
     /// Reads `host:port`, `[v6]:port`, or a host alone where `port_optional`.
-    pub(crate) fn parse(text: &str, port_optional: bool) -> Result<Address, Mismatch> {
+    pub fn parse(text: &str, port_optional: bool) -> Result<Address, ValueError> {
         let form = if port_optional { "host or host:port" } else { "host:port" };
         let complain = |what: String| {
             Err(mismatch(Reason::Syntax, what, format!("write it as {form}, for example `broker.example.com:9092`")))
@@ -309,7 +323,7 @@ fn split_host(text: &str) -> Result<(&str, Option<&str>), String> {
     }
 }
 
-fn parse_boolean(text: &str) -> Result<Value, Mismatch> {
+fn parse_boolean(text: &str) -> Result<Value, ValueError> {
     match text {
         "true" => Ok(Value::Boolean(true)),
         "false" => Ok(Value::Boolean(false)),
@@ -321,7 +335,7 @@ fn parse_boolean(text: &str) -> Result<Value, Mismatch> {
     }
 }
 
-fn parse_choice(text: &str, choices: &[&str]) -> Result<Value, Mismatch> {
+fn parse_choice(text: &str, choices: &[&str]) -> Result<Value, ValueError> {
     if choices.contains(&text) {
         return Ok(Value::Text(text.to_owned()));
     }
@@ -338,7 +352,7 @@ fn parse_choice(text: &str, choices: &[&str]) -> Result<Value, Mismatch> {
 const SIZE_UNITS: &[(&str, u64)] = &[("B", 1), ("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30), ("TiB", 1 << 40)];
 const TIME_UNITS: &[(&str, u64)] = &[("ms", 1), ("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", 86_400_000)];
 
-fn parse_bytes(text: &str, min: u64, max: u64) -> Result<Value, Mismatch> {
+fn parse_bytes(text: &str, min: u64, max: u64) -> Result<Value, ValueError> {
     let bytes = parse_unit(text, SIZE_UNITS, "size", "64MiB")?;
     if (min..=max).contains(&bytes) {
         return Ok(Value::Bytes(bytes));
@@ -346,7 +360,7 @@ fn parse_bytes(text: &str, min: u64, max: u64) -> Result<Value, Mismatch> {
     Err(out_of_range(text, &bytes_text(min), &bytes_text(max)))
 }
 
-fn parse_duration(text: &str, min_ms: u64, max_ms: u64) -> Result<Value, Mismatch> {
+fn parse_duration(text: &str, min_ms: u64, max_ms: u64) -> Result<Value, ValueError> {
     let ms = parse_unit(text, TIME_UNITS, "time", "10s")?;
     if (min_ms..=max_ms).contains(&ms) {
         return Ok(Value::Duration { ms });
@@ -354,7 +368,7 @@ fn parse_duration(text: &str, min_ms: u64, max_ms: u64) -> Result<Value, Mismatc
     Err(out_of_range(text, &duration_text(min_ms), &duration_text(max_ms)))
 }
 
-fn out_of_range(text: &str, min: &str, max: &str) -> Mismatch {
+fn out_of_range(text: &str, min: &str, max: &str) -> ValueError {
     mismatch(
         Reason::Range,
         format!("{text} is outside the range of this key"),
@@ -362,7 +376,7 @@ fn out_of_range(text: &str, min: &str, max: &str) -> Mismatch {
     )
 }
 
-fn parse_unit(text: &str, units: &[(&str, u64)], noun: &str, example: &str) -> Result<u64, Mismatch> {
+fn parse_unit(text: &str, units: &[(&str, u64)], noun: &str, example: &str) -> Result<u64, ValueError> {
     let digits_end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (digits, unit) = text.split_at(digits_end);
     let unit = unit.trim_start();
@@ -410,17 +424,17 @@ fn similar_unit<'a>(unit: &str, units: &[(&'a str, u64)]) -> Option<&'a str> {
     units.iter().map(|(name, _)| *name).find(|name| name.eq_ignore_ascii_case(spelled))
 }
 
-fn mismatch(reason: Reason, what: String, fix: String) -> Mismatch {
-    Mismatch { reason, what, fix }
+fn mismatch(reason: Reason, what: String, fix: String) -> ValueError {
+    ValueError { reason, what, fix }
 }
 
-/// A size in the largest unit that holds it exactly.
-pub(crate) fn bytes_text(bytes: u64) -> String {
+/// Formats a size in the largest unit that holds it exactly.
+pub fn bytes_text(bytes: u64) -> String {
     in_largest_unit(bytes, SIZE_UNITS)
 }
 
-/// A time in the largest unit that holds it exactly.
-pub(crate) fn duration_text(ms: u64) -> String {
+/// Formats a duration in the largest unit that holds it exactly.
+pub fn duration_text(ms: u64) -> String {
     in_largest_unit(ms, TIME_UNITS)
 }
 
@@ -457,6 +471,23 @@ impl fmt::Display for Address {
             Some(port) => write!(f, ":{port}"),
             None => Ok(()),
         }
+    }
+}
+
+/// Reads principals with `;` between them. The name from a certificate can contain commas.
+fn principals(text: &str) -> Result<Value, ValueError> {
+    let listed: Vec<&str> = text.split(';').map(str::trim).filter(|principal| !principal.is_empty()).collect();
+    let is_one_user = |principal: &str| {
+        principal != ALL_PRINCIPALS
+            && principal.strip_prefix("User:").is_some_and(|name| !name.is_empty() && !name.contains("User:"))
+    };
+    match listed.iter().find(|principal| !is_one_user(principal)) {
+        None => Ok(Value::Text(listed.join(";"))),
+        Some(invalid) => Err(ValueError {
+            reason: Reason::Syntax,
+            what: format!("`{invalid}` is not the principal of one user"),
+            fix: "write User:NAME; give several as a list, or with `;` between them".to_owned(),
+        }),
     }
 }
 

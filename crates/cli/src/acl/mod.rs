@@ -6,18 +6,18 @@ mod selection;
 
 use std::collections::BTreeSet;
 
-use arguments::{AclCommand, AddArguments, CommonArguments, RemoveArguments};
 use chronik_client::Cluster;
+use chronik_config::{Code, Problem};
 use chronik_state::access::acl::Acl;
 use serde_json::Value as Json;
 
 use crate::arguments::{OldFlags, Output};
-use crate::config::problem::{Code, Problem};
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::{self, Column};
 use crate::text::{counted, escaped};
+use arguments::{AclCommand, AddArguments, CommonArguments, RemoveArguments};
 
 /// The headers of the table, and in lower case the keys of a document. `list` has no result.
 const HEADERS: [&str; 8] = ["PRINCIPAL", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME", "HOST", "RESULT"];

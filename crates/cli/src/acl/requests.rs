@@ -12,8 +12,8 @@ use chronik_client::messages::{
 use chronik_client::{Cluster, To, Versions, message};
 use chronik_state::access::acl::{Acl, AclFilter, CHANGES_MAX, Operation, PatternType, Permission, ResourceType};
 
+use crate::broker_error::refusal;
 use crate::connection::Failure;
-use crate::topic::select::refusal;
 
 const VERSIONS: Versions = Versions::new(1, 3);
 

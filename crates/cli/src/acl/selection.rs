@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use chronik_config::{Code, Problem};
 use chronik_state::access::acl::{
     ALL_PRINCIPALS, Acl, AclFilter, NameMatch, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD,
 };
 
 use super::arguments::Selection;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;

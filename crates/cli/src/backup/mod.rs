@@ -20,18 +20,18 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use chronik_config::{Code, Problem};
 use chronik_tier::backup::{BackupError, LEASE_DURATION, Lease, Purpose, Repository};
 use chronik_tier::{Location, Store};
 use futures_util::future::LocalBoxFuture;
 
-use crate::arguments::OldFlags;
-use crate::config::problem::{Code, Problem};
+use crate::arguments::{NodeArguments, OldFlags};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::interrupt::interrupted;
+use crate::print;
 use crate::store::block_on;
 use crate::text::escaped;
-use crate::{config, print};
 use arguments::{BackupCommand, CommonArguments, OfflineArguments, Part, TransferArguments};
 
 /// The default of `--timeout`, which also applies to an outage of the store.
@@ -84,7 +84,8 @@ fn open(
     patience: Duration,
     old: &OldFlags,
 ) -> Result<Repository, Exit> {
-    let config = config::store::of_command(file.clone(), common.store.clone(), old).map_err(|problems| {
+    let flags = NodeArguments { config: file.clone(), ..NodeArguments::default() }.to_flags(old);
+    let config = chronik_config::load_store(&flags, common.store.clone()).map_err(|problems| {
         print::problems(&problems);
         Exit::Configuration
     })?;

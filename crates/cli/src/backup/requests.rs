@@ -7,10 +7,10 @@ use chronik_client::{Cluster, ErrorCode, OffsetQuery, Topic, Topics};
 use futures_util::future::LocalBoxFuture;
 
 use super::failure;
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;
-use crate::topic::select::refusal;
 
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);

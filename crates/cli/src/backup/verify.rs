@@ -1,5 +1,6 @@
 //! `backup verify`: reads every chunk, and compares it with the checksum in the manifest.
 
+use chronik_config::Place;
 use chronik_tier::Operation;
 use chronik_tier::backup::{BackupError, Repository};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -9,7 +10,6 @@ use super::budget::Budget;
 use super::catalogue;
 use super::progress::Progress;
 use super::report::Report;
-use crate::config::problem::Place;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use chronik_client::producer::Acks;
+use chronik_config::{Address, Kind, Value};
 use chronik_load::{BatchShape, Compression, ConsumeLoad, ProduceLoad, Rhythm, Until};
 use clap::{Args, Subcommand};
 
 use crate::arguments::{NodeArguments, OutputArgument};
-use crate::config::value::{Address, Kind, Value};
 use crate::connection::{ConnectionArguments, Failure, Properties};
 use crate::produce::arguments::{AcksArgument, Codec};
 

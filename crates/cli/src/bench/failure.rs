@@ -1,9 +1,9 @@
 //! Why a run has no result: the three parts of every problem, and the exit code.
 
 use chronik_client::{ApiKey, ErrorCode};
+use chronik_config::{Code, Problem};
 use chronik_load::LoadError;
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::connection::failure::exit_of;
 use crate::exit::Exit;

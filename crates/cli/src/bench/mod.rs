@@ -6,15 +6,15 @@ mod failure;
 mod report;
 mod topics;
 
-use arguments::{At, BenchCommand, filling};
 use chronik_client::Settings;
+use chronik_config::Problem;
 use chronik_load::{BatchShape, CLIENT_ID, ConsumeLoad, ProduceLoad};
 
 use crate::arguments::{OldFlags, Output};
-use crate::config::problem::Problem;
 use crate::connection::{BrokerArguments, Failure, Properties};
 use crate::exit::Exit;
 use crate::print;
+use arguments::{At, BenchCommand, filling};
 
 /// The load of a run.
 pub(super) enum Load {

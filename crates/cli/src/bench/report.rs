@@ -1,12 +1,12 @@
 //! The results as a table, or as one JSON document.
 
+use chronik_config::{bytes_text, duration_text};
 use chronik_load::{Latencies, Rhythm, Until};
 use serde_json::{Map, Value as Json, json};
 
 use super::Load;
 use super::arguments::At;
 use super::contest::{Contest, Round, Side};
-use crate::config::value::{bytes_text, duration_text};
 use crate::text::counted;
 
 const PERCENTILES: &[(&str, f64)] = &[("p50", 50.0), ("p90", 90.0), ("p99", 99.0), ("p99.9", 99.9), ("p99.99", 99.99)];

@@ -5,11 +5,11 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use chronik_config::{Code, Problem};
 use chronik_security::authority::{
     self, Authority, AuthorityError, Description, Issued, Revocation, Role, Subject, Validity,
 };
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::{Failure, properties};
 use crate::exit::Exit;
 use crate::files::{self, Mode};

@@ -6,17 +6,18 @@ mod report;
 
 use std::path::{Path, PathBuf};
 
+use chronik_config::{Code, Problem};
 use chronik_security::authority::{Description, Revocation, Role, Subject, now};
 
 use crate::arguments::Output;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::counted;
 use crate::{confirm, print};
 use arguments::{CertsArguments, CertsCommand, Named, Subjects};
-pub(crate) use directory::Directory;
 use directory::History;
+
+pub(crate) use directory::Directory;
 
 pub(crate) fn run(CertsArguments { command, dir }: &CertsArguments) -> Exit {
     let done = match command {

@@ -15,10 +15,12 @@ const HIDDEN: &str = "SECRET";
 /// The connection options of the running command, as the shell reads them.
 pub(super) struct Advice {
     options: String,
+    /// Builds the command line of the whole program, which shows the commands that take these options.
+    program: fn() -> Command,
 }
 
 impl Advice {
-    pub(super) fn of(connection: &ConnectionArguments) -> Advice {
+    pub(super) fn of(connection: &ConnectionArguments, program: fn() -> Command) -> Advice {
         let brokers = &connection.brokers;
         let path = |path: &Path| path.to_string_lossy().into_owned();
         let addresses = Some(brokers.bootstrap_server.join(",")).filter(|addresses| !addresses.is_empty());
@@ -32,7 +34,7 @@ impl Advice {
             .into_iter()
             .chain(properties)
             .filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
-        Advice { options: options.collect() }
+        Advice { options: options.collect(), program }
     }
 
     /// Returns `text` with the options behind each command that connects to a cluster.
@@ -40,7 +42,7 @@ impl Advice {
         if self.options.is_empty() || !text.contains(PROGRAM) {
             return text.to_owned();
         }
-        let (program, mut parts) = (crate::arguments::command(), text.split(PROGRAM));
+        let (program, mut parts) = ((self.program)(), text.split(PROGRAM));
         let mut completed = parts.next().unwrap_or_default().to_owned();
         for part in parts {
             let (command, length) = parse(&program, part);
@@ -98,10 +100,11 @@ fn quoted(word: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::command_line::command;
 
     #[test]
     fn the_options_follow_each_command_that_connects() {
-        let advice = Advice { options: " -b a:1".to_owned() };
+        let advice = Advice { options: " -b a:1".to_owned(), program: command };
         for marked in [
             "if lost: chronik-server cluster replace-node 3§. If gone: chronik-server cluster remove-node 3 --force§",
             "chronik-server cluster list-nodes§ shows it, or chronik-server cluster remove-node ID --cancel§ keeps it",
@@ -121,6 +124,6 @@ mod tests {
         connection.brokers.property = vec!["sasl.username=ann".to_owned(), "sasl.password=hunter2".to_owned()];
         let expected =
             r" -b a:1,b:2 --client-config 'my files/admin'\''s' -X sasl.username=ann -X sasl.password=SECRET";
-        assert_eq!(Advice::of(&connection).options, expected);
+        assert_eq!(Advice::of(&connection, command).options, expected);
     }
 }

@@ -1,10 +1,10 @@
 //! What may stand behind `cluster`.
 
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 
 use super::level::{DOWNGRADE_EXAMPLES, LevelArguments, UPGRADE_EXAMPLES};
 use super::members::arguments::{AddArguments, ListArguments, RebalanceArguments, RemoveArguments, ReplaceArguments};
-use crate::arguments::{NodeArguments, Output};
+use crate::arguments::{NodeArguments, StatusOutput};
 use crate::connection::ConnectionArguments;
 
 #[derive(Debug, Args)]
@@ -73,24 +73,4 @@ pub(crate) struct StatusArguments {
     /// Output format
     #[arg(short, long, value_enum, default_value_t = StatusOutput::Table)]
     pub(crate) output: StatusOutput,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum StatusOutput {
-    Table,
-    /// A table with more columns, and with all partitions that lack replicas
-    Wide,
-    Json,
-    Yaml,
-}
-
-impl StatusOutput {
-    /// The form of a document; none for a table.
-    pub(crate) fn document(self) -> Option<Output> {
-        match self {
-            StatusOutput::Table | StatusOutput::Wide => None,
-            StatusOutput::Json => Some(Output::Json),
-            StatusOutput::Yaml => Some(Output::Yaml),
-        }
-    }
 }

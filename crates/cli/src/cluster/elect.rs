@@ -6,17 +6,17 @@ use std::time::Duration;
 use chronik_client::messages::ElectLeadersRequest;
 use chronik_client::messages::elect_leaders_request::TopicPartitions;
 use chronik_client::{Cluster, ErrorCode, Partition, To, Versions, message};
+use chronik_config::{Code, Problem};
 use clap::{ArgGroup, Args};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::arguments::{OldFlags, OutputArgument};
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::confirm::confirm;
 use crate::connection::{ConnectionArguments, Failure};
 use crate::exit::Exit;
 use crate::partitions::{self, PartitionArguments, PartitionId};
-use crate::topic::select::refusal;
 use crate::{listing, print};
 
 const ELECT: Versions = Versions::new(1, 2);

@@ -5,17 +5,17 @@ use std::ops::RangeInclusive;
 use chronik_client::messages::update_features_request::FeatureUpdateKey;
 use chronik_client::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_config::{Code, Problem};
 use chronik_state::metadata::CHRONIK_VERSION;
 use clap::Args;
 use serde_json::json;
 
 use crate::arguments::{OldFlags, OutputArgument};
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::connection::{ConnectionArguments, Failure};
 use crate::exit::Exit;
 use crate::listing;
 use crate::text::escaped;
-use crate::topic::select::refusal;
 
 pub(super) const UPGRADE_EXAMPLES: &str = "Examples:
   chronik-server cluster upgrade --dry-run      show the levels, and whether all nodes support the new one

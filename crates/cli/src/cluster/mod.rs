@@ -18,10 +18,10 @@ mod time_limit;
 mod versions;
 
 use chronik_client::Settings;
+use chronik_config::{Code, Place, Problem};
 use chronik_state::health::{NodeState, Verdict};
 
 use crate::arguments::OldFlags;
-use crate::config::problem::{Code, Place, Problem};
 use crate::connection::Failure;
 use crate::connection::targets::Target;
 use crate::exit::Exit;
@@ -31,7 +31,7 @@ use arguments::StatusArguments;
 use speaker::Silence;
 
 /// Asks the nodes how they are, prints the verdict, and ends with it.
-pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags) -> Exit {
+pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags, program: fn() -> clap::Command) -> Exit {
     let (targets, settings) = match arguments.connection.brokers.targets(arguments.connection.config.as_ref(), old) {
         Ok((targets, settings, _)) => (targets, settings),
         Err(problems) => {
@@ -59,7 +59,7 @@ pub(crate) fn status(arguments: &StatusArguments, old: &OldFlags) -> Exit {
     };
     match gathered {
         Ok(found) => {
-            let (mut health, advice) = (examine::examine(&found), Advice::of(&arguments.connection));
+            let (mut health, advice) = (examine::examine(&found), Advice::of(&arguments.connection, program));
             health.problems.iter_mut().for_each(|problem| problem.fix = advice.complete(&problem.fix));
             for (target, silence) in &found.silent {
                 print::remark(&format!("{}{} {silence}", target.address, of_node(target)));

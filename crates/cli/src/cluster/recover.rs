@@ -4,12 +4,12 @@ mod report;
 
 use std::path::PathBuf;
 
+use chronik_config::{Code, Problem};
 use chronik_node::{PreparedRecovery, RecoverError};
 use clap::Args;
 
 use crate::arguments::{Output, OutputArgument};
 use crate::compact::foreign_owner;
-use crate::config::problem::{Code, Problem};
 use crate::confirm::{ask, has_terminal};
 use crate::connection::Failure;
 use crate::exit::Exit;

@@ -5,11 +5,11 @@ use chronik_state::metadata::CHRONIK_VERSION;
 use serde_json::{Value as Json, json};
 
 use super::advice::Advice;
-use super::arguments::StatusOutput;
 use super::examine::lags;
 use super::gather::{Found, Own, address};
 use super::open_ports::{self, OpenPorts};
 use super::versions;
+use crate::arguments::StatusOutput;
 use crate::print::{Column, aligned, bytes, harmless};
 
 /// Partitions that a table names, unless all are asked for.

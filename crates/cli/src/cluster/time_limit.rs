@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use chronik_client::Settings;
+use chronik_config::{Code, Problem};
 
 use super::gather::Found;
 use super::speaker::Silence;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::connection::targets::Target;
 use crate::exit::Exit;

@@ -118,7 +118,7 @@ mod tests {
 
     #[test]
     fn names_are_offered_where_an_argument_takes_them() {
-        let program = crate::arguments::command();
+        let program = crate::command_line::command();
         for (text, expected) in [
             ("chronik-server topic describe ", Some(Names::Topics)),
             ("chronik-server topic describe a b", Some(Names::Topics)),

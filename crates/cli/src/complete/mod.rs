@@ -11,7 +11,7 @@ use std::time::Duration;
 use chronik_client::{Cluster, Topics};
 use clap::{Args, Command};
 
-use crate::arguments::{self, OldFlags};
+use crate::arguments::OldFlags;
 use crate::exit::Exit;
 use crate::print;
 use line::{Line, Names};
@@ -28,9 +28,9 @@ pub(crate) struct NamesArguments {
 }
 
 /// Prints the script of a shell.
-pub(crate) fn script(shell: clap_complete::Shell) -> Exit {
+pub(crate) fn script(shell: clap_complete::Shell, program: &Command) -> Exit {
     let mut written = Vec::new();
-    clap_complete::generate(shell, &mut visible(&arguments::command()), "chronik-server", &mut written);
+    clap_complete::generate(shell, &mut visible(program), "chronik-server", &mut written);
     print::out(&script::with_names(shell, &String::from_utf8_lossy(&written)));
     Exit::Done
 }
@@ -48,9 +48,9 @@ fn visible(command: &Command) -> Command {
 }
 
 /// Prints the names that fit the last word, one a line. Prints nothing where there is no cluster, or no such argument.
-pub(crate) fn names(arguments: &NamesArguments, old: &OldFlags) -> Exit {
+pub(crate) fn names(arguments: &NamesArguments, old: &OldFlags, program: &Command) -> Exit {
     let line = Line::of(&arguments.words);
-    let Some(wanted) = line.wanted(&arguments::command()) else { return Exit::Done };
+    let Some(wanted) = line.wanted(program) else { return Exit::Done };
     let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return Exit::Done };
     let found = runtime.block_on(async { tokio::time::timeout(PATIENCE, ask(&line, wanted, old)).await });
     let is_plain = |name: &String| !name.chars().any(char::is_control);

@@ -64,7 +64,7 @@ mod tests {
     fn claps_function_is_wrapped() {
         for (shell, function) in [(Shell::Bash, "_chronik__server"), (Shell::Zsh, "_chronik-server")] {
             let mut written = Vec::new();
-            clap_complete::generate(shell, &mut crate::arguments::command(), "chronik-server", &mut written);
+            clap_complete::generate(shell, &mut crate::command_line::command(), "chronik-server", &mut written);
             let script = with_names(shell, &String::from_utf8(written).expect("text"));
             for defined in [format!("\n{function}() {{"), format!("\n{function}_static() {{")] {
                 assert_eq!(format!("\n{script}").matches(&defined).count(), 1, "{shell} {defined}");

@@ -1,10 +1,10 @@
 //! Explains failed TLS handshakes and logins.
 
 use chronik_client::AccessError;
+use chronik_config::{Code, Problem};
 use chronik_security::rustls::{AlertDescription as Alert, CertificateError as Certificate, Error};
 
 use super::Failure;
-use crate::config::problem::{Code, Problem};
 use crate::exit::Exit;
 use crate::print;
 

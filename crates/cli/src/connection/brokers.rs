@@ -1,12 +1,11 @@
 //! The brokers that client properties name. Properties that seem to name brokers in another way are an error, because
 //! the command would otherwise work on the default cluster.
 
+use chronik_config::{Address, Code, Problem};
 use chronik_security::Protocol;
 
 use super::security::PROTOCOL;
 use super::{Properties, spelling};
-use crate::config::problem::{Code, Problem};
-use crate::config::value::Address;
 
 pub(super) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 /// Names of the same setting in other programs.

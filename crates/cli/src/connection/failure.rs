@@ -3,8 +3,8 @@
 use std::io;
 
 use chronik_client::{ClientError, ClusterError, ErrorCode};
+use chronik_config::{Code, Problem};
 
-use crate::config::problem::{Code, Problem};
 use crate::exit::Exit;
 use crate::print;
 

@@ -22,18 +22,16 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use chronik_client::{Cluster, Settings};
+use chronik_config::{CLIENT_CONFIG_VARIABLE, Problem};
 use clap::Args;
 
 use crate::arguments::{NodeArguments, OldFlags};
-use crate::config::problem::Problem;
 use crate::exit::Exit;
 use crate::print;
-pub(crate) use failure::Failure;
-pub(crate) use properties::Properties;
 use targets::Target;
 
-/// The default of `--client-config`.
-pub(crate) const CLIENT_CONFIG: &str = "CHRONIK_CLIENT_CONFIG";
+pub(crate) use failure::Failure;
+pub(crate) use properties::Properties;
 
 /// The connection options of a command, flattened into its arguments.
 #[derive(Clone, Debug, Default, Args)]
@@ -138,7 +136,8 @@ impl BrokerArguments {
         config: Option<&PathBuf>,
         old: &OldFlags,
     ) -> Result<(Vec<Target>, Settings, Properties), Vec<Problem>> {
-        let from_environment = std::env::var_os(CLIENT_CONFIG).filter(|path| !path.is_empty()).map(PathBuf::from);
+        let from_environment =
+            std::env::var_os(CLIENT_CONFIG_VARIABLE).filter(|path| !path.is_empty()).map(PathBuf::from);
         let file = self.client_config.clone().or(from_environment);
         let mut properties = Properties::read(file.as_deref(), &self.property)?;
         print::problems(&security::warnings(&properties, file.as_deref()));

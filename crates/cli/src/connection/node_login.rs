@@ -2,16 +2,13 @@
 
 use std::path::Path;
 
+use chronik_config::schema::{Key, security as keys};
+use chronik_config::{Code, Place, Problem, Settings, Value, unusable_file};
 use chronik_security::sasl::Mechanism;
 use chronik_security::{Protocol, Secret};
 
 use super::Properties;
 use super::security::{MECHANISM, PROTOCOL};
-use crate::config::problem::{Code, Place, Problem};
-use crate::config::schema::{Key, security as keys};
-use crate::config::security::unusable;
-use crate::config::settings::Settings;
-use crate::config::value::Value;
 
 /// Adds the properties for the node's `kafka` listener.
 pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(), Problem> {
@@ -34,7 +31,7 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
         ("ssl.key.password", &keys::KEY_PASSWORD_FILE, shows_certificate),
     ] {
         if let Some(file) = text(key).filter(|_| is_needed) {
-            let password = Secret::read(Path::new(&file)).map_err(|error| unusable(&error))?;
+            let password = Secret::read(Path::new(&file)).map_err(|error| unusable_file(&error))?;
             set(name, key, Some(password.expose().to_owned()));
         }
     }
@@ -48,7 +45,7 @@ pub(super) fn complete(properties: &mut Properties, node: &Settings) -> Result<(
         Problem::error(Code::Missing, "the node requires a login, and its configuration has no password for one")
             .fix("give --client-config FILE, or set `admin_user` and `admin_password_file` in [sasl]")
     })?;
-    let password = Secret::read(Path::new(&file)).map_err(|error| unusable(&error))?;
+    let password = Secret::read(Path::new(&file)).map_err(|error| unusable_file(&error))?;
     set(MECHANISM, &keys::MECHANISMS, Some(mechanism.name().to_owned()));
     set("sasl.username", &keys::ADMIN_USER, text(&keys::ADMIN_USER));
     set("sasl.password", &keys::ADMIN_PASSWORD_FILE, Some(password.expose().to_owned()));

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use chronik_config::{Code, Place, Problem, decode_text};
 use clap::ValueEnum;
 
 use super::{Failure, spelling};
-use crate::config::file::encoding;
-use crate::config::problem::{Code, Place, Problem};
 use crate::exit::Exit;
 
 /// Properties by name. Each knows where it was given. No `Debug`, since values may be passwords.
@@ -115,7 +114,7 @@ impl Properties {
             Problem::error(Code::Unreadable, what).why(why).fix(fix)
         };
         let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string(), "check the path"))?;
-        let text = encoding::decode(bytes).map_err(|error| unreadable(error.why, error.fix))?;
+        let text = decode_text(bytes).map_err(|error| unreadable(error.why, error.fix))?;
         Ok(Properties::of_text(&text, path))
     }
 

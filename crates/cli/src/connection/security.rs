@@ -6,14 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use chronik_client::{Sasl, Security};
+use chronik_config::{Code, Problem, exposed_secret};
 use chronik_lines::suggest::closest;
 use chronik_security::oauth::{ClientCredentials, TokenSource};
 use chronik_security::sasl::Mechanism;
 use chronik_security::{Protocol, Secret};
 
 use super::{Properties, jaas, tls};
-use crate::config::problem::{Code, Problem};
-use crate::config::security::exposed;
 
 pub(crate) const PROTOCOL: &str = "security.protocol";
 pub(crate) const MECHANISM: &str = "sasl.mechanism";
@@ -48,7 +47,7 @@ pub(super) fn warnings(properties: &Properties, file: Option<&Path>) -> Vec<Prob
         Problem::warning(Code::Contradiction, format!("ssl.* and sasl.* properties have no effect without {PROTOCOL}"))
             .fix(format!("set {PROTOCOL} to SSL, SASL_SSL or SASL_PLAINTEXT"))
     });
-    files.filter_map(exposed).chain(listed).chain(unused).collect()
+    files.filter_map(exposed_secret).chain(listed).chain(unused).collect()
 }
 
 fn is_secret(name: &str, value: &str) -> bool {

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use chronik_client::Settings;
+use chronik_config::{Code, Kind, Problem, Value};
 
 use super::{Properties, security};
-use crate::config::problem::{Code, Problem};
-use crate::config::value::{Kind, Value};
 
 const TIMEOUT_MAX_MS: u64 = 24 * 3600 * 1000;
 

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
+use chronik_config::{Code, Problem};
 use chronik_lines::suggest::distance;
 
 use super::Properties;
 use super::brokers::BOOTSTRAP_SERVERS;
 use super::security::PROTOCOL;
-use crate::config::problem::{Code, Problem};
 use crate::text::escaped;
 
 /// The properties that commands read, beside those that begin with one of [`PREFIXES`].

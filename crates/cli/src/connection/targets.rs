@@ -2,11 +2,10 @@
 
 use std::path::PathBuf;
 
-use crate::arguments::{NodeArguments, OldFlags};
-use crate::config::problem::{Code, Place, Problem};
-use crate::config::{self, Whereabouts, value::Address};
+use chronik_config::{Address, ClientAddresses, Code, Place, Problem};
 
 use super::dev;
+use crate::arguments::{NodeArguments, OldFlags};
 
 /// A node to ask.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,7 +24,7 @@ pub(crate) fn of(
     given: &[String],
     config: Option<&PathBuf>,
     old: &OldFlags,
-) -> Result<(Vec<Target>, Option<Whereabouts>), Vec<Problem>> {
+) -> Result<(Vec<Target>, Option<ClientAddresses>), Vec<Problem>> {
     let is_given = !given.is_empty();
     let given: Vec<&str> = given.iter().map(|address| address.trim()).filter(|address| !address.is_empty()).collect();
     if is_given && given.is_empty() {
@@ -44,9 +43,9 @@ pub(crate) fn of(
     Ok((found.unwrap_or(targets), node))
 }
 
-fn configured(file: Option<PathBuf>, old: &OldFlags) -> Result<(Vec<Target>, Option<Whereabouts>), Vec<Problem>> {
+fn configured(file: Option<PathBuf>, old: &OldFlags) -> Result<(Vec<Target>, Option<ClientAddresses>), Vec<Problem>> {
     let node = NodeArguments { config: file, ..NodeArguments::default() };
-    let found = config::whereabouts(&node, old, &config::variables_of_process())?;
+    let found = chronik_config::client_addresses(&node.to_flags(old), &chronik_config::process_variables())?;
     let targets = found.nodes.iter().map(|(id, address)| Target { id: *id, address: address.to_string() }).collect();
     Ok((targets, Some(found)))
 }
@@ -66,7 +65,7 @@ fn of_dev<I: Iterator<Item = Vec<Target>>>(targets: &[Target], clusters: impl Fn
 fn named(text: &str) -> Result<Target, Vec<Problem>> {
     match Address::parse(text, false) {
         Ok(address) => Ok(Target { id: None, address: address.to_string() }),
-        Err(mismatch) => Err(vec![config::flag_mismatch("--bootstrap-server", text, mismatch)]),
+        Err(mismatch) => Err(vec![chronik_config::invalid_flag("--bootstrap-server", text, mismatch)]),
     }
 }
 

@@ -3,13 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use chronik_config::{Code, Problem, unusable_file};
 use chronik_security::rustls::ClientConfig;
 use chronik_security::tls::{ClientTls, ClientTlsError, Passwords, Revocations, Store, Trust};
 use chronik_security::{FileError, Secret};
 
 use super::Properties;
-use crate::config::problem::{Code, Problem};
-use crate::config::security::unusable;
 
 /// Names that end with `location` name a file; the others hold the text.
 const TRUST: &[&str] = &["ssl.truststore.certificates", "ssl.truststore.location", "ssl.ca.pem", "ssl.ca.location"];
@@ -92,7 +91,7 @@ fn read<T>(
     // `probe` is librdkafka's word for the authorities of the system.
     let Some((name, value)) = properties.first(names).filter(|(_, value)| *value != "probe") else { return Ok(None) };
     let store = if is_file(name, value) { Store::read(Path::new(value)) } else { Ok(Store::of_text(name, value)) };
-    store.and_then(|store| parse(&store)).map(Some).map_err(|error| properties.at(name, unusable(&error)))
+    store.and_then(|store| parse(&store)).map(Some).map_err(|error| properties.at(name, unusable_file(&error)))
 }
 
 /// A key in the place of a path must not appear in an error about a missing file.

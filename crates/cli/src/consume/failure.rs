@@ -3,9 +3,9 @@
 use std::io;
 
 use chronik_client::records::BatchError;
+use chronik_config::{Code, Problem};
 use chronik_lines::consume::printer::Ended;
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::harmless;

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, Topic, Topics};
+use chronik_config::{Code, Problem};
 
 use super::range::Partition;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::nearest;

@@ -4,10 +4,9 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use crate::arguments::{NodeArguments, OutputArgument};
+use crate::arguments::{NodeArguments, OutputArgument, WideOutputArgument};
 use crate::connection::ConnectionArguments;
 use crate::position::{self, Position};
-use crate::topic::arguments::WideOutputArgument;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use chronik_client::messages::{DescribeGroupsRequest, ListGroupsRequest};
 use chronik_client::{Cluster, ClusterError, ErrorCode, To, Topics, Versions, message};
+use chronik_config::{Code, Problem};
 use chronik_lines::suggest::closest;
 use tokio::task::JoinSet;
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::{Patterns, SUGGESTIONS_MAX, is_pattern};
@@ -62,7 +62,7 @@ impl Catalogue {
                 Ok(response) if response.error_code == 0 => response,
                 Ok(response) => {
                     let what = format!("broker {coordinator} does not list its groups");
-                    return Err(crate::topic::select::refusal(what, response.error_code, None));
+                    return Err(crate::broker_error::refusal(what, response.error_code, None));
                 }
                 Err(error) => {
                     catalogue.silent.push((coordinator, error));
@@ -109,7 +109,7 @@ impl Catalogue {
             let request = message!(DescribeGroupsRequest { groups: vec![name.as_str().into()] });
             let response = cluster.ask(To::Any, &request, Versions::new(0, 5), |_| 0).await?;
             if response.groups.iter().any(|group| group.error_code == denied) {
-                *failure = crate::topic::select::refusal(
+                *failure = crate::broker_error::refusal(
                     format!("group `{}` cannot be described", escaped(name)),
                     denied,
                     None,

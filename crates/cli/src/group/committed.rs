@@ -7,9 +7,9 @@ use chronik_client::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
 
 use super::catalogue::Listed;
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::text::escaped;
-use crate::topic::select::refusal;
 
 /// From version 8 on a request names many groups (KIP-709); from 10 on topics go by their ids.
 const MANY: Versions = Versions::new(8, 9);

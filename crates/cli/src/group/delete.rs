@@ -7,12 +7,12 @@ use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 
 use super::arguments::DeleteArguments;
 use super::catalogue::{Catalogue, Listed};
+use crate::broker_error::refusal;
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::outcome::{self, Outcome};
 use crate::text::{escaped, listed};
-use crate::topic::select::refusal;
 
 const DELETE: Versions = Versions::new(0, 2);
 

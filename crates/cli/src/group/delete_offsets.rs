@@ -6,6 +6,7 @@ use chronik_client::messages::delete_share_group_offsets_request::DeleteShareGro
 use chronik_client::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use chronik_client::messages::{DeleteShareGroupOffsetsRequest, OffsetDeleteRequest};
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_config::{Code, Problem};
 use serde_json::json;
 
 use super::arguments::DeleteArguments;
@@ -13,13 +14,12 @@ use super::catalogue::Listed;
 use super::committed::{self, Offsets};
 use super::scope::{self, Partitions};
 use super::share;
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::partitions::{self, PartitionId};
 use crate::text::{escaped, listed};
-use crate::topic::select::refusal;
 use crate::{listing, print};
 
 const VERSIONS: Versions = Versions::new(0, 0);

@@ -7,7 +7,7 @@ use super::arguments::DescribeArguments;
 use super::catalogue::Catalogue;
 use super::gather::{Group, Partition, gather};
 use super::members::Member;
-use crate::cluster::arguments::StatusOutput;
+use crate::arguments::StatusOutput;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::{self, Column};

@@ -2,12 +2,11 @@
 
 use std::path::Path;
 
+use chronik_config::{Code, Place, Problem, decode_text};
 use serde_json::Value as Json;
 
 use super::committed::Offsets;
 use super::table;
-use crate::config::file::encoding;
-use crate::config::problem::{Code, Place, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 
@@ -20,7 +19,7 @@ pub(super) fn read(path: &Path, group: &str) -> Result<Offsets, Failure> {
     };
     let unreadable = |why, fix| fail(Code::Argument, "the file of offsets cannot be read".to_owned(), why, fix);
     let bytes = std::fs::read(path).map_err(|error| unreadable(error.to_string(), "check the path"))?;
-    let text = encoding::decode(bytes).map_err(|error| unreadable(error.why, error.fix))?;
+    let text = decode_text(bytes).map_err(|error| unreadable(error.why, error.fix))?;
     let offsets = parse(&text, group).map_err(|what| {
         let fix = "use the output of `group describe -o json`, or lines of TOPIC,PARTITION,OFFSET";
         fail(Code::Argument, crate::text::escaped(&what), String::new(), fix)

@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 
 use super::arguments::ListArguments;
 use super::catalogue::{Catalogue, Listed};
-use crate::cluster::arguments::StatusOutput;
+use crate::arguments::StatusOutput;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::{self, Column};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, ClusterError, ListedOffset, OffsetQuery};
+use chronik_config::{Code, Problem};
 
 use super::committed::Offsets;
 use super::scope::Partitions;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::position::{Position, is_like_time};

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use chronik_client::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use chronik_client::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use chronik_client::{Cluster, ErrorCode, To, Versions, code_text, message};
+use chronik_config::{Code, Problem};
 use serde_json::{Value as Json, json};
 
 use super::arguments::ResetArguments;
@@ -14,7 +15,6 @@ use super::gather::{Group, gather};
 use super::plan::{Step, Target, plan};
 use super::{file, scope, share};
 use crate::arguments::Output;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::{self, Column};

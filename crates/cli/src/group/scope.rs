@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, Topic};
+use chronik_config::{Code, Place, Problem};
 
 use super::committed::Offsets;
-use crate::config::problem::{Code, Place, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::named_topics::{Selected, select};
 use crate::print;
 use crate::text::escaped;
-use crate::topic::select::{Selected, select};
 
 pub(super) type Partitions = BTreeSet<(String, i32)>;
 

@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 
 use chronik_client::ErrorCode;
 use chronik_client::producer::ProduceError;
+use chronik_config::{Code, Problem};
 use chronik_lines::produce::input::InputError;
 use chronik_lines::produce::place::Place;
 use chronik_lines::produce::reader::ReadError;
 
 use super::summary::{Stopped, Summary};
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print::harmless;

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use chronik_client::Topic;
 use chronik_client::producer::Acks;
 use chronik_client::records::Compression;
+use chronik_config::{Code, Problem};
 use chronik_lines::produce::input::{self, Split};
 use chronik_lines::produce::reader::{Format, Source};
 use chronik_lines::produce::text::Shape;
 
 use super::arguments::{AcksArgument, Codec, Partition, ProduceArguments};
-use crate::config::problem::{Code, Problem};
 use crate::connection::{Failure, Properties};
 use crate::exit::Exit;
 use crate::text::{counted, escaped};

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use chronik_client::messages::{
-    DescribeConfigsRequest, MetadataRequest, describe_configs_request::DescribeConfigsResource, metadata_request,
-};
+use chronik_client::messages::describe_configs_request::DescribeConfigsResource;
+use chronik_client::messages::{DescribeConfigsRequest, MetadataRequest, metadata_request};
 use chronik_client::{Cluster, ClusterError, ErrorCode, To, Topic, Versions, message};
 use tokio::time::{Instant, sleep};
 
+use crate::broker_error::refusal;
 use crate::connection::Failure;
-use crate::nearest;
-use crate::print;
 use crate::text::counted;
-use crate::topic::select::refusal;
+use crate::{nearest, print};
 
 /// How long brokers may take to create a topic. They answer the same while they do and if they never will.
 const CREATION: Duration = Duration::from_secs(5);

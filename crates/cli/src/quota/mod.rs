@@ -8,14 +8,14 @@ use chronik_client::messages::alter_client_quotas_request::{EntityData, EntryDat
 use chronik_client::messages::describe_client_quotas_request::ComponentData;
 use chronik_client::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 use chronik_client::{Cluster, To, Versions, message};
+use chronik_config::{Code, Problem};
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::listing;
-use crate::topic::select::refusal;
 use arguments::{Common, QuotaCommand};
 
 const VERSIONS: Versions = Versions::new(0, 1);

@@ -6,11 +6,11 @@ pub(crate) mod requests;
 use std::collections::BTreeMap;
 
 use chronik_client::Cluster;
+use chronik_config::{Code, Problem};
 use chronik_lines::suggest::closest;
 use serde_json::json;
 
 use crate::arguments::OldFlags;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::listing;

@@ -7,9 +7,9 @@ use chronik_client::messages::incremental_alter_configs_request::{AlterConfigsRe
 use chronik_client::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 use chronik_client::{Cluster, To, Versions, message};
 
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::text::escaped;
-use crate::topic::select::refusal;
 
 const DESCRIBE: Versions = Versions::new(1, 4);
 const ALTER: Versions = Versions::new(0, 1);

@@ -1,10 +1,9 @@
 //! The lines of the start card that say which clients may connect.
 
+use chronik_config::Address;
 use chronik_node::{Advertise, Config, DEFAULT_LISTENER, ListenerConfig};
 use chronik_security::nodes::Mode;
 use chronik_security::tls::ClientCertificates;
-
-use crate::config::value::Address;
 
 /// Returns one line for each listener, and a last one if other machines need no authentication.
 pub(super) fn lines(config: &Config) -> Vec<String> {

@@ -4,9 +4,9 @@ use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
+use chronik_config::Address;
 use chronik_node::{Advertise, Config, HostPort, OneLeader, Part, SyncPolicy};
 
-use crate::config::value::Address;
 use crate::version::VERSION;
 
 /// Facts about a node that is ready.

@@ -2,9 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use chronik_config::{Code, Problem};
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
-use crate::config::problem::{Code, Problem};
 use crate::exit::Exit;
 use crate::print;
 

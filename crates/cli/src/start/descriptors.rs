@@ -1,10 +1,9 @@
 //! File descriptors: a process begins with as many as shells think good (1024), and may take as many as the system lets it.
 
+use chronik_config::schema::MAX_CONNECTIONS;
+use chronik_config::{Origin, Settings};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::warn;
-
-use crate::config::schema::MAX_CONNECTIONS;
-use crate::config::settings::{Origin, Settings};
 
 /// Descriptors beside those of connections: segments in use, write-ahead log, event queues.
 const FOR_FILES: u64 = 2_048;

@@ -1,12 +1,9 @@
 //! The HTTP ports: taken before the node begins, served once it is up.
 
 use chronik_admin::{Access, Port, Surface};
+use chronik_config::{Code, HttpAddresses, Problem, unusable_file};
 use chronik_node::{Config, Observer};
 use tracing::warn;
-
-use crate::config::http::Http;
-use crate::config::problem::{Code, Problem};
-use crate::config::security::unusable;
 
 /// Ports that are taken.
 pub(crate) struct Ports {
@@ -20,10 +17,10 @@ impl Ports {
     ///
     /// # Errors
     /// What cannot be had that somebody asked for.
-    pub(crate) fn take(http: &Http, config: &mut Config) -> Result<Ports, Problem> {
+    pub(crate) fn take(http: &HttpAddresses, config: &mut Config) -> Result<Ports, Problem> {
         let mut ports = Ports { taken: Vec::new(), told: "off".to_owned() };
-        if let Some(address) = http.whole {
-            let access = Access::of(config, address).map_err(|error| unusable(&error))?;
+        if let Some(address) = http.main {
+            let access = Access::of(config, address).map_err(|error| unusable_file(&error))?;
             let summary = access.summary();
             match Port::bind(address, Surface::Whole, access) {
                 Ok(port) => {
@@ -32,7 +29,7 @@ impl Ports {
                     ports.told = format!("{bound}{summary}");
                     ports.taken.push(port);
                 }
-                Err(error) if http.is_asked_for => return Err(refused(address, &error, "http")),
+                Err(error) if http.is_explicit => return Err(refused(address, &error, "http")),
                 Err(error) => {
                     warn!("HTTP is off: cannot listen on {address} ({error}); set `http` in [node.addresses] to another port");
                     ports.told = format!("off: cannot listen on {address}");
@@ -40,7 +37,7 @@ impl Ports {
             }
         }
         if let Some(address) = http.metrics {
-            let access = Access::of(config, address).map_err(|error| unusable(&error))?;
+            let access = Access::of(config, address).map_err(|error| unusable_file(&error))?;
             let summary = access.summary();
             let port = Port::bind(address, Surface::Metrics, access).map_err(|error| refused(address, &error, "metrics"))?;
             let told = port.address().unwrap_or(address);

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use chronik_config::schema::{LOG_FORMAT, LOG_LEVEL, audit};
+use chronik_config::{Code, Problem, Settings, Value};
 use chronik_node::AUDIT_TARGET;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -14,11 +16,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 
 use super::audit_file::AuditFile;
 use super::escape::{EscapedFields, EscapedJson};
-use crate::config::audit;
-use crate::config::problem::{Code, Problem};
-use crate::config::schema::{LOG_FORMAT, LOG_LEVEL};
-use crate::config::settings::Settings;
-use crate::config::value::Value;
 use crate::print;
 
 /// The level of a log that has begun.

@@ -7,8 +7,6 @@ pub(crate) mod child;
 mod descriptors;
 pub(crate) mod dev;
 mod escape;
-pub(crate) mod failure;
-pub(crate) mod hangup;
 mod http;
 mod logging;
 mod notify;
@@ -19,17 +17,16 @@ mod reload;
 use std::io::{self, Write};
 use std::sync::Arc;
 
+use chronik_config::LoadedConfig;
 use chronik_node::{Config, Observer, Ready};
 use tracing::{info, warn};
 
 use crate::arguments::{NodeArguments, OldFlags};
-use crate::config::Loaded;
 use crate::exit::Exit;
-use crate::print;
-use crate::refuse;
+use crate::hangup::Hangup;
 use crate::version::VERSION;
+use crate::{print, refuse};
 use card::Card;
-use hangup::Hangup;
 use reload::{ConfigFile, Reload};
 
 /// What the command says of the node.
@@ -43,17 +40,17 @@ pub(crate) enum Mode {
 
 /// Runs a node until it is told to stop.
 pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
-    let loaded = match crate::load(node, old) {
+    let loaded = match crate::configuration::load(node, old) {
         Ok(loaded) => loaded,
         Err(exit) => return exit,
     };
     if let Mode::OldCluster(command) = mode {
-        if loaded.broker.cluster.is_none() {
+        if loaded.node.cluster.is_none() {
             return refuse::no_peers(command);
         }
         refuse::warn_old_cluster(command);
     }
-    let mut config = loaded.broker.clone();
+    let mut config = loaded.node.clone();
     crate::private::restrict_new_files();
     let log_level = match logging::begin(&loaded.settings) {
         Ok(log_level) => log_level,
@@ -108,13 +105,13 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
             Exit::Done
         }
         Err(error) => {
-            print::problems(&[failure::explain(&error, &config)]);
+            print::problems(&[crate::start_failure::explain(&error, &config)]);
             Exit::Failed
         }
     }
 }
 
-fn tell_ready(loaded: &Loaded, config: &Config, ready: &Ready, http: &str) {
+fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, http: &str) {
     let config = &Config { node_id: ready.node_id, ..config.clone() };
     let card = Card { http: http.to_owned(), ..Card::new(config, &ready.listening, &ready.cluster_id, print::source(loaded)) };
     if logging::is_json(&loaded.settings) || child::is_one() {

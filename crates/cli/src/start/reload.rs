@@ -1,12 +1,12 @@
 //! Reads the configuration again on SIGHUP: takes over what a running node can change, and names what needs a restart.
 
-use std::fs;
-use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{fs, io, thread};
 
+use chronik_config::schema::{KEYS, Key, LOG_LEVEL};
+use chronik_config::{LoadedConfig, Place, Problem, Settings, Severity};
 use chronik_node::Observer;
 use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
@@ -15,11 +15,6 @@ use tracing::{error, info, warn};
 use super::descriptors;
 use super::logging::LogLevel;
 use crate::arguments::{NodeArguments, OldFlags};
-use crate::config::{listeners, peers};
-use crate::config::problem::{Place, Problem, Severity};
-use crate::config::schema::{KEYS, Key, LOG_LEVEL};
-use crate::config::settings::Settings;
-use crate::config::{self, Loaded};
 
 /// Between looks whether the node is up, which takes over nothing before.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -84,7 +79,7 @@ impl Reload {
             error!("SIGHUP: the configuration file {} is empty; the settings stay unchanged", file.path.display());
             return;
         }
-        let loaded = match config::load(&self.node, &self.old, &config::variables_of_process()) {
+        let loaded = match crate::configuration::read(&self.node, &self.old, &chronik_config::process_variables()) {
             Ok(loaded) => loaded,
             Err(problems) => {
                 for problem in problems.iter().filter(|problem| problem.severity == Severity::Error) {
@@ -103,7 +98,7 @@ impl Reload {
     }
 
     /// True if something changed that the node reads only at its start.
-    async fn take_over(&mut self, loaded: &Loaded) -> bool {
+    async fn take_over(&mut self, loaded: &LoadedConfig) -> bool {
         let is_changed = |key: &&&Key| self.running.entry(key).value != loaded.settings.entry(key).value;
         let changed: Vec<&'static Key> = KEYS.iter().filter(is_changed).copied().collect();
         let (live, fixed): (Vec<&Key>, Vec<&Key>) = changed.into_iter().partition(|key| key.is_live());
@@ -112,9 +107,9 @@ impl Reload {
         if says_more {
             self.log_level.change(&loaded.settings);
         }
-        let peers = |settings: &Settings| settings.peers.as_deref().map(peers::written);
+        let peers = |settings: &Settings| settings.peers.as_deref().map(chronik_config::peers_as_toml);
         let has_other_peers = peers(&self.running) != peers(&loaded.settings);
-        let has_other_listeners = listeners::written(&self.running.listeners) != listeners::written(&loaded.settings.listeners);
+        let has_other_listeners = chronik_config::listeners_as_toml(&self.running.listeners) != chronik_config::listeners_as_toml(&loaded.settings.listeners);
         if live.is_empty() && fixed.is_empty() && !has_other_peers && !has_other_listeners {
             info!("SIGHUP: configuration reloaded, no changes");
         }
@@ -142,11 +137,11 @@ impl Reload {
         if !says_more {
             self.log_level.change(&loaded.settings);
         }
-        live.iter().for_each(|key| self.running.take(key, &loaded.settings));
-        let mut config = loaded.broker.clone();
+        live.iter().for_each(|key| self.running.copy_key(key, &loaded.settings));
+        let mut config = loaded.node.clone();
         // `sasl.admin_user` stays a super user until the restart that replaces it.
-        config.acl = config::acl::config(&self.running, &mut Vec::new());
-        config.security.reserved_user = config::acl::reserved_user(&self.running);
+        config.acl = chronik_config::acl_settings(&self.running, &mut Vec::new());
+        config.security.reserved_user = chronik_config::reserved_user(&self.running);
         config.connections_max = descriptors::raise_limit(&loaded.settings).connections;
         while !self.observer.reconfigure(&config).await {
             tokio::time::sleep(LOOK_EVERY).await;

@@ -2,8 +2,7 @@
 
 use clap::{Args, Subcommand};
 
-use crate::arguments::{NodeArguments, OutputArgument};
-use crate::cluster::arguments::StatusOutput;
+use crate::arguments::{NodeArguments, OutputArgument, WideOutputArgument};
 use crate::connection::{BrokerArguments, ConnectionArguments};
 
 #[derive(Debug, Subcommand)]
@@ -132,11 +131,4 @@ pub(crate) struct SetArguments {
     pub(crate) output: OutputArgument,
     #[command(flatten)]
     pub(crate) brokers: BrokerArguments,
-}
-
-#[derive(Clone, Copy, Debug, Args)]
-pub(crate) struct WideOutputArgument {
-    /// How to print
-    #[arg(short, long, value_enum, default_value_t = StatusOutput::Table)]
-    pub(crate) output: StatusOutput,
 }

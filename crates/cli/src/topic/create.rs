@@ -7,8 +7,8 @@ use chronik_client::{Cluster, ErrorCode, To, Versions, message};
 use serde_json::{Value as Json, json};
 
 use super::arguments::CreateArguments;
-use super::select::refusal;
 use super::words::TopicConfig;
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::outcome::{self, Outcome};

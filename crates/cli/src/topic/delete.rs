@@ -6,10 +6,11 @@ use chronik_client::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use chronik_client::{Cluster, To, Topic, Versions, message};
 
 use super::arguments::DeleteArguments;
-use super::select::{refusal, select};
+use crate::broker_error::refusal;
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::named_topics::select;
 use crate::outcome::{self, Outcome};
 use crate::text::{escaped, listed};
 

@@ -9,10 +9,10 @@ use tokio::time::Duration;
 
 use super::arguments::DescribeArguments;
 use super::configs::{self, Config, Source};
-use super::select::select;
-use crate::cluster::arguments::StatusOutput;
+use crate::arguments::StatusOutput;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::named_topics::select;
 use crate::print::{self, Column};
 use crate::text::{counted, escaped};
 

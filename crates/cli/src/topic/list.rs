@@ -4,7 +4,7 @@ use chronik_client::{Cluster, Topic, Topics};
 use serde_json::{Value as Json, json};
 
 use super::arguments::ListArguments;
-use crate::cluster::arguments::StatusOutput;
+use crate::arguments::StatusOutput;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::Patterns;

@@ -7,7 +7,6 @@ mod delete;
 mod describe;
 mod list;
 mod ready;
-pub(crate) mod select;
 mod set;
 mod tier_cost;
 mod words;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use chronik_client::{Cluster, Metadata, OffsetQuery, Topics};
+use chronik_config::{Code, Problem};
 use tokio::time::{Duration, Instant, sleep};
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 

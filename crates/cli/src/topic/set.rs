@@ -8,15 +8,16 @@ use chronik_client::messages::{
     CreatePartitionsRequest, CreatePartitionsResponse, IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse,
 };
 use chronik_client::{Cluster, To, Topic, Versions, message};
+use chronik_config::{Code, Problem};
 
 use super::arguments::SetArguments;
 use super::configs::TOPIC;
-use super::select::{refusal, select};
 use super::tier_cost;
 use super::words::TopicConfig;
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::named_topics::select;
 use crate::outcome::{self, Outcome};
 use crate::text::escaped;
 

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use crate::config::problem::{Code, Place, Problem};
+use chronik_config::{Code, Place, Problem};
+
 use crate::connection::Failure;
 use crate::exit::Exit;
 

@@ -5,18 +5,18 @@ use std::time::Duration;
 use chronik_client::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use chronik_client::messages::{InitProducerIdRequest, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_config::{Code, Problem};
 use tokio::time::{Instant, sleep};
 
 use super::arguments::AbortArguments;
 use super::coordinators::{self, Catalogue, Transaction};
 use super::producers::{self, Producer};
 use super::{HANGING_COLUMNS, ID_COLUMNS, producer_row, transaction_row};
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::{escaped, listed};
-use crate::topic::select::refusal;
 use crate::{listing, partitions, print};
 
 const INIT_PRODUCER_ID: Versions = Versions::new(0, 4);

@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::messages::{DescribeTransactionsRequest, ListTransactionsRequest};
 use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
+use chronik_config::{Code, Problem};
 use chronik_lines::suggest::closest;
 use chronik_state::metadata::topic_name::TRANSACTION_STATE;
 use futures_util::future::join_all;
 
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::partitions::PartitionId;
 use crate::patterns::Patterns;
 use crate::text::escaped;
-use crate::topic::select::refusal;
 
 const VERSIONS: Versions = Versions::new(0, 0);
 /// An id for the question whether the user may describe ids in general.

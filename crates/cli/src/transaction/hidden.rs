@@ -2,12 +2,12 @@
 
 use chronik_client::messages::{DescribeAclsRequest, DescribeTransactionsRequest};
 use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_config::{Code, Problem};
 
-use crate::config::problem::{Code, Problem};
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;
-use crate::topic::select::refusal;
 
 const DESCRIBE_ACLS: Versions = Versions::new(1, 3);
 const DESCRIBE_TRANSACTIONS: Versions = Versions::new(0, 0);

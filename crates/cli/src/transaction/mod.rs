@@ -9,11 +9,11 @@ mod producers;
 use std::collections::BTreeMap;
 
 use chronik_client::Cluster;
+use chronik_config::{Code, Problem};
 use chronik_lines::timestamp::rfc3339;
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::patterns::Patterns;

@@ -8,10 +8,10 @@ use chronik_client::messages::describe_producers_response::ProducerState;
 use chronik_client::{Cluster, Partition, To, Versions, message};
 
 use super::coordinators::{self, Catalogue, Transaction};
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::partitions::{self, PartitionArguments, PartitionId};
 use crate::print;
-use crate::topic::select::refusal;
 
 const DESCRIBE: Versions = Versions::new(0, 0);
 

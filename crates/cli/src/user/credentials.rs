@@ -16,9 +16,9 @@ use chronik_security::sasl::Mechanism;
 use chronik_security::scram::{Hash, new_salt};
 use tokio::time::{sleep, timeout};
 
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::text::escaped;
-use crate::topic::select::refusal;
 
 const VERSIONS: Versions = Versions::new(0, 0);
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,13 +8,13 @@ mod password;
 use std::collections::BTreeSet;
 
 use chronik_client::{Cluster, To};
+use chronik_config::{Code, Problem};
 use chronik_security::Secret;
 use chronik_security::sasl::Mechanism;
 use chronik_security::scram::{Hash, ITERATIONS};
 use serde_json::json;
 
 use crate::arguments::{OldFlags, Output};
-use crate::config::problem::{Code, Problem};
 use crate::confirm::confirm;
 use crate::connection::{Failure, Session};
 use crate::exit::Exit;

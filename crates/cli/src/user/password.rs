@@ -2,10 +2,10 @@
 
 use std::io::{self, IsTerminal, Read, Write, stderr, stdin};
 
+use chronik_config::{Code, Problem};
 use chronik_security::Secret;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
 
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::print;

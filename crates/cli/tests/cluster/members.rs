@@ -1,6 +1,6 @@
 //! The configuration of a cluster whose members change: its keys, the detected node ID, and a list that has shrunk.
 
-use chronik_cli::check_text;
+use chronik_config::check_text;
 use chronik_log::Identity;
 use chronik_log::disk::RealDisk;
 
@@ -29,7 +29,7 @@ fn keys_of_membership_reach_the_broker() {
     let values = |keys: &str| {
         let checked = check_text(&three(&format!("node_id = 1\n{keys}")));
         assert_eq!(checked.problems, [""; 0]);
-        let cluster = checked.broker.cluster.expect("peers are listed");
+        let cluster = checked.node.cluster.expect("peers are listed");
         (cluster.voters_max, cluster.restore_copies_after_ms, cluster.move_bytes_per_second, cluster.finalize_after_ms)
     };
     assert_eq!(values(""), (5, Some(1_800_000), 64 << 20, None));
@@ -54,7 +54,7 @@ fn a_new_node_gets_only_the_settings_that_all_nodes_share() {
                node.addresses.raft = \"127.0.0.1:1\"\n";
     let checked = check_text(&three(&format!("{own}{shared}")));
     assert_eq!(checked.problems, [""; 0]);
-    assert_eq!(checked.broker.cluster.expect("peers are listed").shared_settings, shared);
+    assert_eq!(checked.node.cluster.expect("peers are listed").shared_settings, shared);
 }
 
 #[test]

@@ -1,16 +1,18 @@
 //! Files as editors, web pages and spreadsheets leave them: in another encoding, or with characters that look like those of TOML.
 
-use super::super::look_alike::{self, LookAlike};
+use crate::look_alike::{self, LookAlike};
 
-/// Why the bytes of a file are no text, and what to do about it.
+/// The error for a file that is not UTF-8 text.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct NotUtf8 {
-    pub(crate) why: String,
-    pub(crate) fix: &'static str,
+pub struct NotUtf8 {
+    /// What the file contains instead.
+    pub why: String,
+    /// How to convert the file.
+    pub fix: &'static str,
 }
 
-/// The text of a file. Lines that end in a carriage return alone, as old Macs wrote them, end in a line feed.
-pub(crate) fn decode(bytes: Vec<u8>) -> Result<String, NotUtf8> {
+/// Decodes a text file. A carriage return that ends a line by itself becomes a line feed.
+pub fn decode_text(bytes: Vec<u8>) -> Result<String, NotUtf8> {
     // Every ASCII character has a zero byte beside it in UTF-16, and no TOML file holds one.
     if bytes.starts_with(&[0xFF, 0xFE]) || bytes.starts_with(&[0xFE, 0xFF]) || bytes.contains(&0) {
         return Err(NotUtf8 {
@@ -60,16 +62,16 @@ mod tests {
     fn another_encoding_is_named() {
         let utf16: Vec<u8> = "node_id = 1".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [utf16.clone(), [vec![0xFF, 0xFE], utf16].concat()] {
-            assert!(decode(bytes).unwrap_err().why.starts_with("the file is UTF-16 text"));
+            assert!(decode_text(bytes).unwrap_err().why.starts_with("the file is UTF-16 text"));
         }
-        let error = decode(b"node_id = 1\n# Z\xFCrich\n".to_vec()).unwrap_err();
+        let error = decode_text(b"node_id = 1\n# Z\xFCrich\n".to_vec()).unwrap_err();
         assert!(error.why.starts_with("line 2 contains the byte 0xFC"), "{error:?}");
     }
 
     #[test]
     fn line_ends_of_old_macs_are_line_ends() {
-        assert_eq!(decode(b"a = 1\rb = 2\r".to_vec()).unwrap(), "a = 1\nb = 2\n");
-        assert_eq!(decode(b"a = 1\r\n".to_vec()).unwrap(), "a = 1\r\n");
+        assert_eq!(decode_text(b"a = 1\rb = 2\r".to_vec()).unwrap(), "a = 1\nb = 2\n");
+        assert_eq!(decode_text(b"a = 1\r\n".to_vec()).unwrap(), "a = 1\r\n");
     }
 
     #[test]

@@ -6,9 +6,10 @@ use chronik_lines::suggest::closest;
 use toml::Spanned;
 use toml::de::DeValue;
 
-use super::super::listeners::{FIELDS, Listener, REQUIRED, TABLE};
-use super::super::problem::{Code, Problem};
 use super::{NOT_READ, Reader, type_name};
+use crate::listeners::{FIELDS, LISTENERS_TABLE, REQUIRED};
+use crate::problem::{Code, Problem};
+use crate::settings::Listener;
 
 const ENTRY: &str = "write one entry for each listener:\n\
                      [[listeners]]\n\
@@ -23,7 +24,10 @@ impl Reader<'_> {
                 self.listeners = entries.iter().filter_map(|entry| self.listener(entry)).collect()
             }
             other => {
-                self.broken_listener(&value.span(), format!("`{TABLE}` must be a list, not {}", type_name(other)));
+                self.broken_listener(
+                    &value.span(),
+                    format!("`{LISTENERS_TABLE}` must be a list, not {}", type_name(other)),
+                );
             }
         }
     }
@@ -42,7 +46,8 @@ impl Reader<'_> {
                 Some(near) => format!("rename it to `{near}`"),
                 None => format!("remove it: a listener has {}", names.join(", ")),
             };
-            let problem = Problem::error(Code::UnknownKey, format!("unknown key `{TABLE}.{}`", name.get_ref()));
+            let problem =
+                Problem::error(Code::UnknownKey, format!("unknown key `{LISTENERS_TABLE}.{}`", name.get_ref()));
             self.problems.push((name.span().start, problem.at(self.place(&name.span(), "")).why(NOT_READ).fix(fix)));
         }
         for missing in REQUIRED.iter().filter(|name| fields.iter().all(|(field, _)| field.get_ref() != *name)) {

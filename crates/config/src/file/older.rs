@@ -5,14 +5,14 @@ use chronik_lines::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
-use super::super::foreign;
-use super::super::old_names::READ_ON;
-use super::super::peers::{ID, Listed, Peer, SERVICES};
-use super::super::problem::{Code, Problem};
-use super::super::schema::{self, Key};
-use super::super::settings::Assignment;
-use super::super::value::{Address, Kind, Value};
-use super::{NOT_READ, Reader, code, convert, type_name};
+use super::{NOT_READ, Reader, convert, type_name};
+use crate::foreign;
+use crate::old_names::READ_ON;
+use crate::peers::{ID, SERVICES};
+use crate::problem::{Code, Problem};
+use crate::schema::{self, Key};
+use crate::settings::{Assignment, Located, Peer};
+use crate::value::{Address, Kind, Value};
 
 /// The table that all of it stood in.
 pub(super) const TABLE: &str = "cluster";
@@ -37,7 +37,7 @@ impl Reader<'_> {
         let find = |wanted: &str| entries.iter().find(|(name, _)| name.get_ref() == wanted).map(|(_, value)| value);
         let is_on = match find(ENABLED).map(|value| (value.span(), convert(Kind::Boolean, value.get_ref()))) {
             Some((span, Err(mismatch))) => {
-                let problem = Problem::error(code(mismatch.reason), format!("`{TABLE}.{ENABLED}`: {}", mismatch.what));
+                let problem = Problem::error(mismatch.reason.code(), format!("`{TABLE}.{ENABLED}`: {}", mismatch.what));
                 self.problems.push((span.start, problem.at(self.place(&span, "")).fix(mismatch.fix)));
                 true
             }
@@ -102,18 +102,18 @@ impl Reader<'_> {
     fn older_node(&mut self, fields: &DeTable<'_>) -> Peer {
         let id = self.field(fields, ID.name, ID.kind).and_then(|listed| {
             let Value::Integer(id) = listed.value else { return None };
-            Some(Listed { value: i32::try_from(id).ok()?, place: listed.place, origin: listed.origin })
+            Some(Located { value: i32::try_from(id).ok()?, place: listed.place, origin: listed.origin })
         });
         let mut addresses = ADDRESSES.map(|name| {
             let listed = self.field(fields, name, Kind::Address)?;
             let Value::Address(value) = listed.value else { return None };
-            Some(Listed { value, place: listed.place, origin: listed.origin })
+            Some(Located { value, place: listed.place, origin: listed.origin })
         });
         let port = Kind::Integer { min: 1, max: i64::from(u16::MAX), unit: "" };
         if let (None, Some(port), Some(beside)) = (&addresses[2], self.field(fields, RAFT_PORT, port), &addresses[0]) {
             let Value::Integer(number) = port.value else { unreachable!("a port is a number") };
             let value = Address { host: beside.value.host.clone(), port: u16::try_from(number).ok() };
-            addresses[2] = Some(Listed { value, place: port.place, origin: port.origin });
+            addresses[2] = Some(Located { value, place: port.place, origin: port.origin });
         }
         let own = OWN_PORTS.iter().filter_map(|(name, key)| {
             let listed = self.field(fields, name, port)?;

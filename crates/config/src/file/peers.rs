@@ -6,12 +6,12 @@ use chronik_lines::suggest::closest;
 use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
-use super::super::foreign;
-use super::super::peers::{ID, Listed, Peer, SERVICES, TABLE};
-use super::super::problem::{Code, Problem};
-use super::super::settings::Origin;
-use super::super::value::{Kind, Mismatch, Value};
-use super::{NOT_READ, Reader, code, convert, type_name};
+use super::{NOT_READ, Reader, convert, type_name};
+use crate::foreign;
+use crate::peers::{ID, PEERS_TABLE, SERVICES};
+use crate::problem::{Code, Problem};
+use crate::settings::{Located, Origin, Peer};
+use crate::value::{Kind, Value, ValueError};
 
 /// What to write for a node.
 const ENTRY: &str = "write one entry for each node, including this one:\n\
@@ -27,7 +27,7 @@ impl Reader<'_> {
             DeValue::Array(entries) if !entries.is_empty() => entries,
             other => {
                 let found = if matches!(other, DeValue::Array(_)) { "an empty list" } else { type_name(other) };
-                let what = format!("`{TABLE}` must be a list of the cluster's nodes, not {found}");
+                let what = format!("`{PEERS_TABLE}` must be a list of the cluster's nodes, not {found}");
                 self.peers = Some(Vec::new());
                 return self.broken(&name.span(), what, ENTRY);
             }
@@ -42,7 +42,7 @@ impl Reader<'_> {
             let problem = Problem::error(Code::GivenTwice, "the nodes of the cluster are listed twice")
                 .at(self.place(span, ""))
                 .why("the two lists may differ, and the server cannot know which one is right")
-                .fix(format!("keep [[{TABLE}]], and remove the list in [cluster]"));
+                .fix(format!("keep [[{PEERS_TABLE}]], and remove the list in [cluster]"));
             self.problems.push((span.start, problem));
         }
         self.peers = Some(peers);
@@ -50,19 +50,19 @@ impl Reader<'_> {
 
     fn peer(&mut self, entry: &Spanned<DeValue<'_>>) -> Peer {
         let DeValue::Table(fields) = entry.get_ref() else {
-            let what = format!("a node in `{TABLE}` must be a table, not {}", type_name(entry.get_ref()));
+            let what = format!("a node in `{PEERS_TABLE}` must be a table, not {}", type_name(entry.get_ref()));
             self.broken(&entry.span(), what, ENTRY);
             return Peer::default();
         };
         let peer = Peer {
             id: self.field(fields, ID.name, ID.kind).and_then(|listed| {
                 let Value::Integer(id) = listed.value else { return None };
-                Some(Listed { value: i32::try_from(id).ok()?, place: listed.place, origin: listed.origin })
+                Some(Located { value: i32::try_from(id).ok()?, place: listed.place, origin: listed.origin })
             }),
             addresses: SERVICES.map(|service| {
                 let listed = self.field(fields, service, Kind::Address)?;
                 let Value::Address(value) = listed.value else { return None };
-                Some(Listed { value, place: listed.place, origin: listed.origin })
+                Some(Located { value, place: listed.place, origin: listed.origin })
             }),
             own: Vec::new(),
         };
@@ -71,7 +71,7 @@ impl Reader<'_> {
         peer
     }
 
-    pub(super) fn field(&mut self, fields: &DeTable<'_>, name: &str, kind: Kind) -> Option<Listed<Value>> {
+    pub(super) fn field(&mut self, fields: &DeTable<'_>, name: &str, kind: Kind) -> Option<Located<Value>> {
         self.field_of("peer", fields, name, kind)
     }
 
@@ -81,17 +81,17 @@ impl Reader<'_> {
         fields: &DeTable<'_>,
         name: &str,
         kind: Kind,
-    ) -> Option<Listed<Value>> {
+    ) -> Option<Located<Value>> {
         let (_, value) = fields.iter().find(|(field, _)| field.get_ref() == name)?;
         let span = value.span();
         match convert(kind, value.get_ref()) {
             Ok(value) => {
                 let (line, _) = self.position(span.start);
                 let origin = Origin::File { file: self.name.to_owned(), line };
-                Some(Listed { value, place: self.place(&span, ""), origin })
+                Some(Located { value, place: self.place(&span, ""), origin })
             }
-            Err(Mismatch { reason, what, fix }) => {
-                let problem = Problem::error(code(reason), format!("`{name}` of a {entry}: {what}"))
+            Err(ValueError { reason, what, fix }) => {
+                let problem = Problem::error(reason.code(), format!("`{name}` of a {entry}: {what}"))
                     .at(self.place(&span, ""))
                     .fix(fix);
                 self.problems.push((span.start, problem));
@@ -109,7 +109,7 @@ impl Reader<'_> {
                 (None, Some(near)) => (format!("did you mean `{near}`?"), format!("rename it to `{near}`")),
                 (None, None) => (String::new(), "remove it: a peer has id, kafka, wal and raft".to_owned()),
             };
-            let problem = Problem::error(Code::UnknownKey, format!("unknown key `{TABLE}.{written}`"))
+            let problem = Problem::error(Code::UnknownKey, format!("unknown key `{PEERS_TABLE}.{written}`"))
                 .at(self.place(&name.span(), &label))
                 .why(NOT_READ)
                 .fix(fix);

@@ -5,7 +5,8 @@ use chronik_security::sasl::Mechanism;
 
 use super::{Key, Kind, key};
 
-pub(crate) const PROTOCOL: Key = Key {
+/// The key `security.protocol`.
+pub const PROTOCOL: Key = Key {
     kind: Kind::Choice(&Protocol::NAMES),
     default: Some("PLAINTEXT"),
     about: "Protocol of the listener at `node.addresses.kafka`. Further listeners are entries of `[[listeners]]`.",
@@ -18,20 +19,23 @@ pub(crate) const INSECURE: Key = Key {
             about that, and opens nothing.",
     ..key("security", "insecure")
 };
-pub(crate) const CERT_FILE: Key = Key {
+/// The key `tls.cert_file`.
+pub const CERT_FILE: Key = Key {
     kind: Kind::Path,
     unset: "the node has no TLS",
     about: "PEM file with the certificate of this node, followed by intermediate certificates; or a PKCS12 or JKS store, \
             which also has the key. The node reads its TLS files again when they change.",
     ..key("tls", "cert_file")
 };
-pub(crate) const KEY_FILE: Key = Key {
+/// The key `tls.key_file`.
+pub const KEY_FILE: Key = Key {
     kind: Kind::Path,
     unset: "the key is in `cert_file`",
     about: "PEM or DER file with the private key of the certificate.",
     ..key("tls", "key_file")
 };
-pub(crate) const CA_FILE: Key = Key {
+/// The key `tls.ca_file`.
+pub const CA_FILE: Key = Key {
     kind: Kind::Path,
     unset: "the node accepts no certificates",
     about: "PEM file, PKCS12 store or JKS store with the authorities that sign the certificates of clients and nodes, \
@@ -44,25 +48,29 @@ pub(crate) const CRL_FILE: Key = Key {
     about: "PEM or DER file with revocation lists of these authorities and of intermediate ones.",
     ..key("tls", "crl_file")
 };
-pub(crate) const KEY_PASSWORD_FILE: Key = Key {
+/// The key `tls.key_password_file`.
+pub const KEY_PASSWORD_FILE: Key = Key {
     kind: Kind::Path,
     unset: "`keystore_password_file` applies",
     about: "File with the password of an encrypted private key. Kafka's `ssl.key.password`.",
     ..key("tls", "key_password_file")
 };
-pub(crate) const KEYSTORE_PASSWORD_FILE: Key = Key {
+/// The key `tls.keystore_password_file`.
+pub const KEYSTORE_PASSWORD_FILE: Key = Key {
     kind: Kind::Path,
     unset: "`key_password_file` applies",
     about: "File with the password of a PKCS12 or JKS store in `cert_file`. Kafka's `ssl.keystore.password`.",
     ..key("tls", "keystore_password_file")
 };
-pub(crate) const TRUSTSTORE_PASSWORD_FILE: Key = Key {
+/// The key `tls.truststore_password_file`.
+pub const TRUSTSTORE_PASSWORD_FILE: Key = Key {
     kind: Kind::Path,
     unset: "`ca_file` needs no password",
     about: "File with the password of a PKCS12 or JKS store in `ca_file`. Kafka's `ssl.truststore.password`.",
     ..key("tls", "truststore_password_file")
 };
-pub(crate) const CLIENT_CERTIFICATES: Key = Key {
+/// The key `tls.client_certificates`.
+pub const CLIENT_CERTIFICATES: Key = Key {
     kind: Kind::Choice(&["none", "requested", "required"]),
     default: Some("none"),
     about: "Whether listeners with TLS ask clients for a certificate. Kafka's `ssl.client.auth`.",
@@ -75,7 +83,8 @@ pub(crate) const PRINCIPAL_RULES: Key = Key {
             `ssl.principal.mapping.rules`.",
     ..key("tls", "principal_mapping_rules")
 };
-pub(crate) const MECHANISMS: Key = Key {
+/// The key `sasl.mechanisms`.
+pub const MECHANISMS: Key = Key {
     kind: Kind::Choices(&Mechanism::NAMES),
     unset: "all mechanisms",
     about: "Mechanisms of the listeners with SASL. PLAIN also needs TLS, and OAUTHBEARER needs `oauth.jwks`. Kafka's \
@@ -94,13 +103,15 @@ pub(crate) const SESSION_MAX: Key = Key {
             connections too. Kafka's `connections.max.reauth.ms`.",
     ..key("sasl", "session_max")
 };
-pub(crate) const ADMIN_USER: Key = Key {
+/// The key `sasl.admin_user`.
+pub const ADMIN_USER: Key = Key {
     kind: Kind::Text,
     unset: "only stored users can log in",
     about: "Name of a super user that can log in from the first start on.",
     ..key("sasl", "admin_user")
 };
-pub(crate) const ADMIN_PASSWORD_FILE: Key = Key {
+/// The key `sasl.admin_password_file`.
+pub const ADMIN_PASSWORD_FILE: Key = Key {
     kind: Kind::Path,
     unset: "required with `admin_user`",
     about: "File with the password of `admin_user`. It applies while the cluster stores no password for that name. \

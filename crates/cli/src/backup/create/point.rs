@@ -17,8 +17,8 @@ use crate::backup::requests::{ask_coordinators, check, not_yet, offsets, patient
 use crate::backup::{access, configs, failure, groups, skippable};
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::named_topics::select;
 use crate::position::now_ms;
-use crate::topic::select::select;
 
 pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Result<Manifest, Failure> {
     if is_read_only_follower(cluster).await? {

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use chronik_client::members::{Action, Address, Addresses, MemberCommand};
+use chronik_config::{Kind, Value, ValueError};
 use clap::Args;
 
 use crate::arguments::OutputArgument;
-use crate::config::value::{self, Kind, Mismatch, Value};
 use crate::connection::ConnectionArguments;
 
 pub(crate) const TIMEOUT_HELP: &str = "Stop waiting after this time, with exit code 9; the cluster continues the work \
@@ -195,7 +195,7 @@ fn node_id(text: &str) -> Result<i32, String> {
 }
 
 fn address(text: &str) -> Result<Address, String> {
-    let parsed = value::Address::parse(text.trim(), false).map_err(explain)?;
+    let parsed = chronik_config::Address::parse(text.trim(), false).map_err(explain)?;
     let (host, port) = (parsed.host.unwrap_or_default(), parsed.port.unwrap_or_default());
     if port == 0 || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
         return Err("other nodes cannot connect to it: give the host name of the machine and a fixed port".to_owned());
@@ -211,6 +211,6 @@ pub(crate) fn rate(text: &str) -> Result<u64, String> {
     }
 }
 
-fn explain(mismatch: Mismatch) -> String {
+fn explain(mismatch: ValueError) -> String {
     format!("{}: {}", mismatch.what, mismatch.fix)
 }

@@ -7,11 +7,11 @@ use chronik_client::members::{Action, Cause, MemberCommand, MemberRefusal, Membe
 use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_client::messages::{AlterPartitionReassignmentsRequest, DescribeQuorumRequest};
 use chronik_client::{ApiKey, Cluster, ClusterError, ErrorCode, NodeClient, Settings, To, Versions, message};
+use chronik_config::{Code, Place, Problem};
 
 use super::nodes::address_text;
 use crate::cluster::advice::Advice;
 use crate::cluster::speaker::GREET_WITHIN;
-use crate::config::problem::{Code, Place, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::text::escaped;

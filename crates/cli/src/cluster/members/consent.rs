@@ -2,10 +2,10 @@
 
 use chronik_client::Cluster;
 use chronik_client::members::{Action, Cause, MemberCommand};
+use chronik_config::{Problem, Severity};
 
 use super::arguments::Change;
 use super::client::{MemberClient, accepted, problem};
-use crate::config::problem::{Problem, Severity};
 use crate::confirm::{confirm, confirm_by_word, has_terminal};
 use crate::connection::Failure;
 use crate::print;

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use chronik_client::members::{Action, MemberCommand, MemberNode, MemberReport, RaftRole, Stage};
+use chronik_config::{Code, Problem};
 use tokio::time::sleep;
 
 use super::client::MemberClient;
 use super::nodes::{find, stage};
 use super::progress::Progress;
-use crate::config::problem::{Code, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::interrupt::interrupted;

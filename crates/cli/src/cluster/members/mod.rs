@@ -19,11 +19,11 @@ mod summary;
 
 use chronik_client::Cluster;
 use chronik_client::members::{Action, Cause, MemberReport, Stage};
+use chronik_config::{Code, Problem};
 use serde_json::Value as Json;
 
 use super::advice::Advice;
 use crate::arguments::{OldFlags, Output};
-use crate::config::problem::{Code, Problem};
 use crate::connection::{ConnectionArguments, Failure};
 use crate::exit::Exit;
 use crate::print;
@@ -31,8 +31,8 @@ use arguments::{Change, ListArguments};
 use bundle::Bundle;
 use client::{MemberClient, accepted, cause};
 
-pub(crate) fn list(arguments: &ListArguments, old: &OldFlags) -> Exit {
-    connected(&arguments.connection, old, async |_, mut client| {
+pub(crate) fn list(arguments: &ListArguments, old: &OldFlags, program: fn() -> clap::Command) -> Exit {
+    connected(&arguments.connection, old, program, async |_, mut client| {
         let report = client.describe().await?;
         match arguments.output.output {
             Output::Table => print::out(&(nodes::table(&report) + &summary::work(&report))),
@@ -42,20 +42,21 @@ pub(crate) fn list(arguments: &ListArguments, old: &OldFlags) -> Exit {
     })
 }
 
-pub(crate) fn change(change: &Change<'_>, old: &OldFlags) -> Exit {
-    connected(&change.options.connection, old, async |cluster, client| run(change, cluster, client).await)
+pub(crate) fn change(change: &Change<'_>, old: &OldFlags, program: fn() -> clap::Command) -> Exit {
+    connected(&change.options.connection, old, program, async |cluster, client| run(change, cluster, client).await)
 }
 
 /// Runs `work`, and adds the connection options to the commands that its failure advises.
 fn connected(
     connection: &ConnectionArguments,
     old: &OldFlags,
+    program: fn() -> clap::Command,
     work: impl AsyncFnOnce(&Cluster, MemberClient) -> Result<Exit, Failure>,
 ) -> Exit {
     connection.run(old, async |session| {
-        let client = MemberClient::new(&session.cluster, Advice::of(connection)).await?;
+        let client = MemberClient::new(&session.cluster, Advice::of(connection, program)).await?;
         work(&session.cluster, client).await.map_err(|mut failure| {
-            failure.problem.fix = Advice::of(connection).complete(&failure.problem.fix);
+            failure.problem.fix = Advice::of(connection, program).complete(&failure.problem.fix);
             failure
         })
     })

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use chronik_client::members::{Address, Addresses, MemberCommand, MemberReport};
+use chronik_config::OWN_HOST;
+use chronik_config::schema::{MIN_INSYNC_REPLICAS, REPLICATION_FACTOR};
 
 use super::nodes::{address_text, find};
-use crate::config::schema::{MIN_INSYNC_REPLICAS, REPLICATION_FACTOR};
-use crate::config::shared::OWN_HOST;
 use crate::text::escaped;
 
 /// Returns the file for the node that `command` adds or replaces. After a dry run, the report does not list that node.

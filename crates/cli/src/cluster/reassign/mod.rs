@@ -14,15 +14,15 @@ mod throttle;
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_client::Cluster;
+use chronik_config::{Code, Problem, Severity};
 use serde_json::{Value as Json, json};
 
 use crate::arguments::OldFlags;
-use crate::config::problem::{Code, Problem, Severity};
 use crate::confirm::confirm;
 use crate::connection::Failure;
 use crate::exit::Exit;
+use crate::named_topics::{Selected, select};
 use crate::partitions::{self, PartitionId, named};
-use crate::topic::select::{Selected, select};
 use crate::{listing, print};
 use arguments::MoveArguments;
 use follow::End;

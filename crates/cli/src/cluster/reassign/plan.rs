@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::Path;
 
+use chronik_config::{Code, Place, Problem, decode_text};
 use serde_json::Value as Json;
 
-use crate::config::file::encoding;
-use crate::config::problem::{Code, Place, Problem};
 use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::partitions::{PartitionId, named};
@@ -34,7 +33,7 @@ pub(super) fn read(path: &Path) -> Result<Plan, Failure> {
         false => std::fs::File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)),
     };
     read.map_err(|error| fail(error.to_string(), "check the path"))?;
-    let text = encoding::decode(bytes).map_err(|error| fail(error.why, error.fix))?;
+    let text = decode_text(bytes).map_err(|error| fail(error.why, error.fix))?;
     parse(&text).map_err(|why| fail(why, &format!("write it as {FORM}")))
 }
 

@@ -12,9 +12,9 @@ use chronik_client::messages::{
 use chronik_client::{Cluster, ClusterError, To, Versions, message};
 use futures_util::future::join_all;
 
+use crate::broker_error::refusal;
 use crate::connection::Failure;
 use crate::partitions::{self, PartitionId};
-use crate::topic::select::refusal;
 
 const REASSIGNMENTS: Versions = Versions::new(0, 0);
 const DESCRIBE_LOG_DIRS: Versions = Versions::new(1, 4);

@@ -7,17 +7,16 @@ mod plan;
 
 use std::time::Duration;
 
+use chronik_config::{Code, Problem};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::arguments::{NodeArguments, OldFlags, StartArguments};
 use crate::cluster::{self, Look};
-use crate::config;
-use crate::config::problem::{Code, Problem};
 use crate::exit::Exit;
+use crate::hangup;
 use crate::print::{self, Column, aligned};
 use crate::version::VERSION;
 use nodes::Nodes;
-use super::hangup;
 use place::{NoPlace, Place};
 use plan::Plan;
 
@@ -45,7 +44,7 @@ pub(crate) fn run(arguments: &StartArguments, old: &OldFlags) -> Exit {
     // What is wrong with the file is said once, not by every node.
     let first = NodeArguments { config: Some(place.file()), ..NodeArguments::default() };
     let node_id = [("CHRONIK_NODE_ID".to_owned(), "1".to_owned())];
-    let exit = match config::load(&first, &OldFlags::default(), &node_id) {
+    let exit = match crate::configuration::read(&first, &OldFlags::default(), &node_id) {
         Err(problems) => refuse(problems, Exit::Configuration),
         Ok(_) => match (plan.taken(), tokio::runtime::Builder::new_current_thread().enable_all().build()) {
             (Some(problem), _) => refuse(vec![problem], Exit::Failed),

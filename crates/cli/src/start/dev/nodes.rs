@@ -7,12 +7,12 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 
+use chronik_config::process_variables;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use super::place::Place;
 use super::plan::{NodePlan, Plan};
-use crate::config::variables_of_process;
 use crate::print;
 
 /// This program, also after its file was replaced.
@@ -91,7 +91,7 @@ fn command(plan: &Plan, place: &Place, node: &NodePlan, log_level: Option<&str>)
         command.args(["--log-level", level]);
     }
     // The file says it all: what was meant for a node that is alone would hold for each of them.
-    for (name, _) in variables_of_process().iter().filter(|(name, _)| name.starts_with("CHRONIK_")) {
+    for (name, _) in process_variables().iter().filter(|(name, _)| name.starts_with("CHRONIK_")) {
         command.env_remove(name);
     }
     command.envs(plan.variables(node));

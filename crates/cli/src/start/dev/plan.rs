@@ -2,12 +2,10 @@
 
 use std::net::TcpListener;
 
-use crate::arguments::{OldFlags, StartArguments};
-use crate::config::problem::{Code, Place as Given, Problem};
-use crate::config::schema;
-use crate::config::value::Address;
+use chronik_config::{Address, Code, Place as Given, Problem, schema};
 
 use super::place::Place;
+use crate::arguments::{OldFlags, StartArguments};
 
 /// Each node next to the one before it; Kafka, WAL, Raft, HTTP.
 const FIRST_PORTS: [u16; 4] = [9092, 9291, 5001, 6092];
@@ -125,7 +123,7 @@ fn host_of(bind: &str) -> Result<String, Problem> {
             )
     };
     match Address::parse(bind, true) {
-        Ok(Address { host: Some(host), port: None }) if !crate::config::is_wildcard(&host) => Ok(host),
+        Ok(Address { host: Some(host), port: None }) if !chronik_config::is_wildcard(&host) => Ok(host),
         Ok(Address { port: Some(_), .. }) => Err(wrong(format!("--bind {bind} has a port"))),
         Ok(_) => Err(wrong(format!("--bind {bind} is a wildcard"))),
         Err(mismatch) => Err(wrong(format!("--bind: {}", mismatch.what))),

@@ -1,0 +1,234 @@
+//! Joins the arguments of all commands into one command line, and parses it.
+
+use std::ffi::OsString;
+
+use clap::error::ErrorKind;
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+
+use crate::acl::arguments::AclCommand;
+use crate::arguments::{NodeArguments, OldFlags, OutputArgument, StartArguments, take};
+use crate::backup::arguments::BackupCommand;
+use crate::bench::arguments::BenchCommand;
+use crate::certs::arguments::CertsArguments;
+use crate::cluster::arguments::ClusterArguments;
+use crate::compact::CompactArguments;
+use crate::complete::NamesArguments;
+use crate::consume::arguments::ConsumeArguments;
+use crate::exit;
+use crate::group::arguments::GroupCommand;
+use crate::produce::arguments::ProduceArguments;
+use crate::quota::arguments::QuotaCommand;
+use crate::repair::RepairArguments;
+use crate::setting::arguments::SettingCommand;
+use crate::topic::arguments::TopicCommand;
+use crate::transaction::arguments::TransactionCommand;
+use crate::user::arguments::UserCommand;
+
+/// A Kafka-compatible event-streaming server.
+#[derive(Debug, Parser)]
+#[command(name = "chronik-server", version, arg_required_else_help = true)]
+#[command(subcommand_help_heading = "Commands")]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    pub(crate) command: Command,
+    /// Options of the command that stand before it, where earlier servers took them. [`parse`] hands them to the command.
+    #[command(flatten)]
+    before: NodeArguments,
+    #[command(flatten)]
+    pub(crate) old: OldFlags,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Command {
+    /// Start a single node, or a node of a cluster. Without arguments: a single node on port 9092 with its data in
+    /// ./data
+    Start(StartArguments),
+    /// Show the status of a cluster or single node; add, remove and replace nodes; move partitions, elect leaders,
+    /// finalize upgrades
+    Cluster(ClusterArguments),
+    /// List topics, describe, create, change and delete them
+    #[command(subcommand, visible_alias = "topics")]
+    Topic(TopicCommand),
+    /// List consumer groups, describe, reset and delete them
+    #[command(subcommand, visible_alias = "groups")]
+    Group(GroupCommand),
+    /// List, add and remove ACLs: the operations that users may perform
+    #[command(subcommand, visible_alias = "acls")]
+    Acl(AclCommand),
+    /// List, set and delete the quotas of users, client ids and addresses
+    #[command(subcommand, visible_alias = "quotas")]
+    Quota(QuotaCommand),
+    /// List and change the settings of the running cluster, of a node or of a group
+    #[command(subcommand, visible_alias = "settings")]
+    Setting(SettingCommand),
+    /// List, describe and abort transactions, also hanging ones
+    #[command(subcommand, visible_alias = "transactions")]
+    Transaction(TransactionCommand),
+    /// Write records to a topic: lines, files or JSON, from files or standard input
+    Produce(Box<ProduceArguments>),
+    /// Read records of topics, from any position, alone or as a member of a group
+    Consume(Box<ConsumeArguments>),
+    /// Create, list and delete users, and change their passwords
+    #[command(subcommand, visible_alias = "users")]
+    User(UserCommand),
+    /// Create, renew and revoke TLS certificates for nodes and clients, with a private authority
+    Certs(CertsArguments),
+    /// Check or show the configuration, or list its environment variables
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Move the write-ahead log of a node into segments now, write a checkpoint, and free its files. A running node does this while it
+    /// serves clients, and then compacts its replicas of topics with cleanup.policy=compact
+    Compact(CompactArguments),
+    /// List the damaged and missing records of a stopped node, and give them up if no replica and no backup has them
+    Repair(RepairArguments),
+    /// Back up a cluster to an object store or a directory, and restore it
+    #[command(subcommand)]
+    Backup(Box<BackupCommand>),
+    /// Measure the performance of a Kafka-compatible broker
+    #[command(subcommand)]
+    Bench(BenchCommand),
+    /// Show version information
+    Version {
+        #[command(flatten)]
+        output: OutputArgument,
+    },
+    /// Print the completion script for a shell. It also offers the names of topics and groups
+    Completions { shell: clap_complete::Shell },
+    /// Names that may stand at the end of a line, for completions
+    #[command(hide = true)]
+    CompleteNames(NamesArguments),
+    /// Old name of `start`
+    #[command(hide = true)]
+    Standalone(NodeArguments),
+    /// Old name of `start` with peers
+    #[command(hide = true)]
+    RaftCluster(NodeArguments),
+    /// Removed; use `start`
+    #[command(hide = true, disable_help_flag = true)]
+    Ingest(Rest),
+    /// Removed; use `start`
+    #[command(hide = true, disable_help_flag = true)]
+    All(Rest),
+}
+
+impl Command {
+    /// Takes those options that it has from `before`, and leaves the others.
+    fn complete(&mut self, before: &mut NodeArguments) {
+        match self {
+            // They would not have been accepted behind it.
+            Command::Start(arguments)
+                if arguments.dev.dev && (before.config.is_some() || before.advertise.is_some()) => {}
+            Command::Start(StartArguments { node, .. })
+            | Command::Standalone(node)
+            | Command::RaftCluster(node)
+            | Command::Cluster(ClusterArguments { command: None, node })
+            | Command::Config(ConfigCommand::Check { node, .. } | ConfigCommand::Show { node, .. }) => {
+                node.complete(before)
+            }
+            Command::Cluster(ClusterArguments { command: Some(command), .. }) => command.complete(before),
+            Command::Produce(arguments) => arguments.connection.complete(before),
+            Command::Consume(arguments) => arguments.connection.complete(before),
+            Command::User(command) => command.complete(before),
+            Command::Acl(command) => command.complete(before),
+            Command::Topic(command) => command.complete(before),
+            Command::Group(command) => command.complete(before),
+            Command::Quota(command) => command.complete(before),
+            Command::Setting(command) => command.complete(before),
+            Command::Transaction(command) => command.complete(before),
+            Command::Bench(command) => command.complete(before),
+            Command::Backup(command) => command.complete(before),
+            Command::Compact(CompactArguments { config, data_dir, .. })
+            | Command::Repair(RepairArguments { config, data_dir, .. }) => {
+                take(config, &mut before.config);
+                take(data_dir, &mut before.data_dir);
+            }
+            _ => {}
+        }
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Check the configuration as `start` does, without starting the server
+    Check {
+        /// Also try the object store: put, conditional put, range, list and delete
+        #[arg(long)]
+        online: bool,
+        #[command(flatten)]
+        node: NodeArguments,
+    },
+    /// Show the value of every key
+    Show {
+        /// Also show the source of each value: flag, environment, file or default
+        #[arg(long)]
+        origin: bool,
+        #[command(flatten)]
+        output: OutputArgument,
+        #[command(flatten)]
+        node: NodeArguments,
+    },
+    /// List all environment variables of the server
+    Env {
+        #[command(flatten)]
+        output: OutputArgument,
+    },
+}
+
+/// Whatever follows an old command.
+#[derive(Debug, Args)]
+pub(crate) struct Rest {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true, hide = true)]
+    pub(crate) rest: Vec<OsString>,
+}
+
+/// Reads the process's arguments. Wrong usage and `--help` end the process here, in clap's way (exit 2 and 0).
+pub(crate) fn parse() -> Arguments {
+    let matches = command().get_matches();
+    let mut arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    arguments.command.complete(&mut arguments.before);
+    if let Some(flag) = arguments.before.first_set() {
+        command()
+            .error(ErrorKind::ArgumentConflict, format!("the option {flag} does not apply to this command"))
+            .exit();
+    }
+    arguments
+}
+
+/// The command as it is parsed. The help of every level ends with the exit codes of its commands.
+pub(crate) fn command() -> clap::Command {
+    // Options before the command are shown in the command's own help.
+    with_exit_codes(Arguments::command().mut_args(|argument| argument.hide(true)), "")
+}
+
+/// `path` names the command below the program, such as `topic create`.
+fn with_exit_codes(command: clap::Command, path: &str) -> clap::Command {
+    let examples = command.get_after_help().map(ToString::to_string);
+    let parts: Vec<String> = examples.into_iter().chain([exit::table(path)]).filter(|part| !part.is_empty()).collect();
+    command.after_help(parts.join("\n\n")).mut_subcommands(|command| {
+        let path = format!("{path} {}", command.get_name());
+        with_exit_codes(command, path.trim_start())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The visible commands that have no subcommands, by their paths.
+    fn leaves(command: &clap::Command, path: &str, found: &mut Vec<String>) {
+        let below: Vec<_> = command.get_subcommands().filter(|command| !command.is_hide_set()).collect();
+        if below.is_empty() {
+            found.push(path.to_owned());
+        }
+        below.iter().for_each(|command| leaves(command, format!("{path} {}", command.get_name()).trim_start(), found));
+    }
+
+    #[test]
+    fn every_command_has_its_exit_codes() {
+        let mut found = Vec::new();
+        leaves(&Arguments::command(), "", &mut found);
+        assert!(found.contains(&"topic create".to_owned()));
+        let lacking: Vec<_> = found.iter().filter(|path| exit::table(path).is_empty()).collect();
+        assert!(lacking.is_empty(), "{lacking:?}");
+    }
+}

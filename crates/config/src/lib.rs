@@ -1,0 +1,69 @@
+//! Turns files and variables into typed settings.
+//!
+//! [`load`] reads the configuration file, the environment and the [`Flags`], in rising precedence, and checks the result
+//! as a whole. It returns a node's [`Config`](chronik_runtime::config::Config), or every [`Problem`] at once.
+//! [`schema`] defines the keys.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `foreign`, `look_alike`, `problem`
+//! - `secret_file`, `value`
+//! - `schema`
+//! - `settings`
+//! - `acl`, `addresses`, `node_security`, `store`
+//! - `http`, `one_leader`, `peers`, `security`
+//! - `listeners`, `raft_peers`
+//! - `layer`, `shared`
+//! - `cluster`, `old_names`, `own_id`
+//! - `file`, `flags`, `node`
+//! - `environment`
+//! - `load`
+
+mod acl;
+mod addresses;
+mod cluster;
+mod environment;
+mod file;
+mod flags;
+mod foreign;
+mod http;
+mod layer;
+mod listeners;
+mod load;
+mod look_alike;
+mod node;
+mod node_security;
+mod old_names;
+mod one_leader;
+mod own_id;
+mod peers;
+mod problem;
+#[cfg(test)]
+mod proofs;
+mod raft_peers;
+#[cfg(test)]
+mod reference;
+pub mod schema;
+mod secret_file;
+mod security;
+mod settings;
+mod shared;
+mod store;
+mod value;
+
+pub use acl::{acl_settings, reserved_user};
+pub use addresses::is_wildcard;
+pub use environment::{CLIENT_CONFIG_VARIABLE, process_variables, variable_names};
+pub use file::encoding::{NotUtf8, decode_text};
+pub use flags::Flags;
+pub use http::HttpAddresses;
+pub use listeners::{LISTENERS_TABLE, listeners_as_toml};
+pub use load::{
+    CheckedText, ClientAddresses, LoadedConfig, check_text, client_addresses, invalid_flag, load, load_store,
+};
+pub use peers::{PEER_ID_FIELD, PEERS_TABLE, PEERS_VARIABLE, SERVICES, peers_as_toml};
+pub use problem::{Code, FilePlace, Place, Problem, Severity};
+pub use secret_file::{exposed_secret, unusable_file};
+pub use settings::{Entry, Listener, Located, Origin, Peer, Settings};
+pub use shared::OWN_HOST;
+pub use value::{Address, Kind, Value, ValueError, bytes_text, duration_text};
