@@ -6,8 +6,8 @@ use std::io::{IsTerminal, Write};
 
 use chronik_config::schema::{KEYS, Key};
 use chronik_config::{
-    self, Address, LISTENERS_TABLE, Listener, LoadedConfig, Located, Origin, PEER_ID_FIELD, PEERS_TABLE,
-    PEERS_VARIABLE, Peer, Problem, SERVICES, Settings, Severity, Value, variable_names,
+    Address, LISTENERS_TABLE, Listener, LoadedConfig, Located, Origin, PEER_ID_FIELD, PEERS_TABLE, PEERS_VARIABLE,
+    Peer, Problem, SERVICES, Settings, Severity, Value, variable_names,
 };
 use serde_json::{Map, Value as Json, json};
 

@@ -2,11 +2,11 @@
 //!
 //! [`load`] reads the configuration file, the environment and the [`Flags`], in rising precedence, and checks the result
 //! as a whole. It returns a node's [`Config`](chronik_runtime::config::Config), or every [`Problem`] at once.
-//! [`schema`] defines the keys.
+//! [`schema`] defines the keys. [`properties`] and [`jaas`] read and write the settings of Kafka's clients.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `foreign`, `look_alike`, `problem`
+//! - `foreign`, `jaas`, `look_alike`, `problem`, `properties`
 //! - `secret_file`, `value`
 //! - `schema`
 //! - `settings`
@@ -27,6 +27,7 @@ mod file;
 mod flags;
 mod foreign;
 mod http;
+pub mod jaas;
 mod layer;
 mod listeners;
 mod load;
@@ -40,6 +41,7 @@ mod peers;
 mod problem;
 #[cfg(test)]
 mod proofs;
+pub mod properties;
 mod raft_peers;
 #[cfg(test)]
 mod reference;

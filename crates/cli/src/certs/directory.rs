@@ -5,12 +5,12 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use chronik_config::{Code, Problem};
+use chronik_config::{Code, Problem, properties};
 use chronik_security::authority::{
     self, Authority, AuthorityError, Description, Issued, Revocation, Role, Subject, Validity,
 };
 
-use crate::connection::{Failure, properties};
+use crate::connection::Failure;
 use crate::exit::Exit;
 use crate::files::{self, Mode};
 

@@ -6,13 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use chronik_client::{Sasl, Security};
-use chronik_config::{Code, Problem, exposed_secret};
+use chronik_config::{Code, Problem, exposed_secret, jaas};
 use chronik_lines::suggest::closest;
 use chronik_security::oauth::{ClientCredentials, TokenSource};
 use chronik_security::sasl::Mechanism;
 use chronik_security::{Protocol, Secret};
 
-use super::{Properties, jaas, tls};
+use super::{Properties, tls};
 
 pub(crate) const PROTOCOL: &str = "security.protocol";
 pub(crate) const MECHANISM: &str = "sasl.mechanism";

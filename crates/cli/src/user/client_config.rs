@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use chronik_config::{jaas, properties};
 use chronik_security::sasl::Mechanism;
 use chronik_security::scram::Hash;
 use chronik_security::{Protocol, Secret};
 
 use crate::connection::security::{MECHANISM, PROTOCOL};
-use crate::connection::{Failure, Session, jaas, properties, tls};
+use crate::connection::{Failure, Session, tls};
 use crate::exit::Exit;
 use crate::files::{self, Mode};
 use crate::print;

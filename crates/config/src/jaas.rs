@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-pub(super) const PROPERTY: &str = "sasl.jaas.config";
+/// The name of the client property.
+pub const PROPERTY: &str = "sasl.jaas.config";
 
 /// Returns the options of the login module; none if the syntax is wrong. Unlike Java, it needs no final semicolon.
-pub(super) fn options(text: &str) -> Option<BTreeMap<String, String>> {
+pub fn options(text: &str) -> Option<BTreeMap<String, String>> {
     let mut rest = text.trim().trim_end_matches(';').trim_end();
     let (_module, flag) = (word(&mut rest)?, word(&mut rest)?);
     ["required", "requisite", "sufficient", "optional"].contains(&flag.to_lowercase().as_str()).then_some(())?;
@@ -19,7 +20,7 @@ pub(super) fn options(text: &str) -> Option<BTreeMap<String, String>> {
 }
 
 /// Returns the property for a SCRAM user.
-pub(crate) fn scram(user: &str, password: &str) -> (&'static str, String) {
+pub fn scram(user: &str, password: &str) -> (&'static str, String) {
     let [user, password] = [user, password].map(|text| text.replace('\\', r"\\").replace('"', "\\\""));
     let module = "org.apache.kafka.common.security.scram.ScramLoginModule";
     (PROPERTY, format!("{module} required username=\"{user}\" password=\"{password}\";"))
