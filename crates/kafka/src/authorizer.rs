@@ -18,7 +18,7 @@ use chronik_wire::ErrorCode;
 
 use crate::controller::metadata::Metadata;
 use crate::kafka::audit::Audit;
-use crate::kafka::context::{Caller, Connection};
+use crate::kafka::context::{Caller, ConnectionContext};
 use crate::kafka::errors::BadRequest;
 pub(crate) use chronik_state::access::acl::{Operation, Resource};
 use denials::Denials;
@@ -44,7 +44,7 @@ pub(crate) struct Access<'a> {
     authorizer: &'a Authorizer,
     /// None if nothing is checked: ACLs are disabled, or the caller is a node.
     client: Option<Client<'a>>,
-    connection: Option<&'a Connection>,
+    connection: Option<&'a ConnectionContext>,
 }
 
 impl Authorizer {
@@ -60,7 +60,7 @@ impl Authorizer {
     }
 
     /// Returns the rights of the caller on `connection`.
-    pub(crate) fn access<'a>(&'a self, connection: &'a Connection) -> Access<'a> {
+    pub(crate) fn access<'a>(&'a self, connection: &'a ConnectionContext) -> Access<'a> {
         let client = match &connection.caller {
             Caller::Client(principal) if self.is_enabled() || connection.forwarder_acl.is_some() => {
                 Some(Client { principal: principal.as_str(), address: connection.peer.ip() })
@@ -76,7 +76,7 @@ impl Authorizer {
     }
 
     /// Checks an operation of the caller on `connection`. Logs and counts a denial.
-    pub(crate) fn may(&self, connection: &Connection, operation: Operation, resource: Resource<'_>) -> bool {
+    pub(crate) fn may(&self, connection: &ConnectionContext, operation: Operation, resource: Resource<'_>) -> bool {
         self.access(connection).check(operation, resource).is_ok()
     }
 
@@ -108,7 +108,7 @@ impl Authorizer {
 
     /// Holds back a request while the ACLs of this node may be out of date. Clients retry after a closed connection, but give up
     /// after an authorization error. Only the follower of a configured leader accepts connections in that state.
-    pub(crate) async fn until_current(&self, connection: &Connection) -> Result<(), BadRequest> {
+    pub(crate) async fn until_current(&self, connection: &ConnectionContext) -> Result<(), BadRequest> {
         let is_checked =
             |principal| connection.forwarder_acl.is_some() || (self.is_enforced() && !self.is_super_user(principal));
         match &connection.caller {
@@ -265,7 +265,7 @@ impl<'a> Access<'a> {
         if is_served {
             return Ok(());
         }
-        self.connection.into_iter().for_each(Connection::note_failure);
+        self.connection.into_iter().for_each(ConnectionContext::note_failure);
         Err(match resource {
             Resource::Cluster => ErrorCode::ClusterAuthorizationFailed,
             Resource::Topic(_) => ErrorCode::TopicAuthorizationFailed,
@@ -291,7 +291,12 @@ mod tests {
         let MetadataFixture { config, live, metadata, .. } = &fixture;
         let authorizer = Authorizer::new(config, live, metadata, &Arc::default());
         let may_write = |user| {
-            authorizer.principal_may(&Principal::user(user), [10, 0, 0, 1].into(), Operation::Write, Resource::Topic("t"))
+            authorizer.principal_may(
+                &Principal::user(user),
+                [10, 0, 0, 1].into(),
+                Operation::Write,
+                Resource::Topic("t"),
+            )
         };
         assert!(may_write("bob"));
         let acl = Acl {

@@ -3,11 +3,11 @@
 use bytes::{Buf, Bytes};
 use chronik_log::{ChunkSlice, FileRange, Piece};
 
-/// An answer, encoded.
+/// An encoded response, with its length prefix.
 pub(crate) enum Reply {
     /// A whole frame.
     Bytes(Bytes),
-    /// A whole frame in pieces: what carries records.
+    /// A whole frame in pieces, for a response that carries records.
     Runs(Vec<Run>),
 }
 
@@ -18,6 +18,27 @@ pub(crate) enum Run {
     /// Holds its place in the cache of tiered records.
     Cached(Bytes),
     File(FileRange),
+}
+
+impl Reply {
+    /// Returns the whole frame in one buffer; none if a segment cannot be read.
+    pub(crate) fn into_frame(self) -> Option<Bytes> {
+        let runs = match self {
+            Reply::Bytes(frame) => return Some(frame),
+            Reply::Runs(runs) => runs,
+        };
+        let mut frame = Vec::new();
+        for run in &runs {
+            if let Run::File(range) = run {
+                let start = frame.len();
+                frame.resize(start + range.length, 0);
+                range.read_into(&mut frame[start..]).ok()?;
+            } else {
+                frame.extend_from_slice(run.memory()?);
+            }
+        }
+        Some(frame.into())
+    }
 }
 
 impl Run {

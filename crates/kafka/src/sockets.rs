@@ -9,17 +9,17 @@ use tokio::net::TcpStream;
 
 /// The open sockets of all clients.
 #[derive(Default)]
-pub(crate) struct Sockets {
+pub(crate) struct OpenSockets {
     open: Mutex<FxHashSet<RawFd>>,
 }
 
 /// A socket that is listed. To be dropped before the socket is closed.
 pub(crate) struct Listed<'a> {
-    sockets: &'a Sockets,
+    sockets: &'a OpenSockets,
     descriptor: RawFd,
 }
 
-impl Sockets {
+impl OpenSockets {
     /// Lists a socket until what is returned is dropped, which has to be before the socket is.
     pub(crate) fn list(&self, stream: &TcpStream) -> Listed<'_> {
         let descriptor = stream.as_raw_fd();
@@ -66,7 +66,7 @@ mod tests {
     async fn the_peer_of_a_listed_socket_hears_its_end_and_that_of_another_does_not() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let sockets = Sockets::default();
+        let sockets = OpenSockets::default();
         let (mut client, other) =
             (TcpStream::connect(address).await.unwrap(), TcpStream::connect(address).await.unwrap());
         let (served, _) = listener.accept().await.unwrap();

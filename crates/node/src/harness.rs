@@ -4,7 +4,6 @@
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,8 +18,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::kafka::api::table;
-use crate::kafka::net::processor::Accepted;
-use crate::kafka::net::reactor::Reactor;
+use crate::kafka::net::processor::AcceptedConnection;
 use crate::node::Node;
 use crate::start;
 
@@ -31,7 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(3000);
 
 /// The APIs that a node serves.
 pub fn served() -> Vec<ApiKey> {
-    table::keys().collect()
+    table::served_keys().collect()
 }
 
 /// Brings a node up on `disk`, for the `life`th time; then connection after connection sends what is in `connections`,
@@ -53,13 +51,8 @@ pub fn converse(disk: Arc<dyn Disk>, life: u64, config: Config, connections: &[&
 async fn live(disk: Arc<dyn Disk>, config: Config, connections: &[&[u8]]) -> Result<Vec<Vec<u8>>, String> {
     let config = Config { listen: Vec::new(), reactors: 1, ..config };
     let (node, _, _) = start::bring_up_on(disk, config).map_err(|error| error.to_string())?;
-    let reactor = Reactor::new(Arc::clone(&node), 0);
     let (dealt, accepted) = mpsc::unbounded_channel();
-    let running = tokio::task::spawn_local(crate::wiring::reactors::run(
-        Arc::clone(&reactor.node),
-        Rc::clone(&reactor),
-        accepted,
-    ));
+    let running = tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&node), 0, accepted));
     let mut answers = Vec::new();
     for (index, requests) in connections.iter().enumerate() {
         if index > 0 {
@@ -79,7 +72,7 @@ async fn live(disk: Arc<dyn Disk>, config: Config, connections: &[&[u8]]) -> Res
 }
 
 /// One connection from its first byte to its last.
-async fn talk(node: &Node, dealt: &UnboundedSender<Accepted>, requests: &[u8]) -> Vec<u8> {
+async fn talk(node: &Node, dealt: &UnboundedSender<AcceptedConnection>, requests: &[u8]) -> Vec<u8> {
     let (ours, theirs) = UnixStream::pair().expect("the system gives a pair of sockets");
     theirs.set_nonblocking(true).expect("sockets can be told not to block");
     ours.set_nonblocking(true).expect("sockets can be told not to block");
@@ -88,7 +81,7 @@ async fn talk(node: &Node, dealt: &UnboundedSender<Accepted>, requests: &[u8]) -
     assert!(node.socket_server.try_add_connection(), "every connection before it has ended");
     let address = SocketAddr::from(ADDRESS);
     assert!(
-        dealt.send(Accepted { stream, peer: address, local: address, listener: 0, permit: None }).is_ok(),
+        dealt.send(AcceptedConnection { stream, peer: address, local: address, listener: 0, permit: None }).is_ok(),
         "the reactor runs"
     );
     let (mut reading, mut writing) = tokio::net::UnixStream::from_std(ours).expect("a runtime").into_split();

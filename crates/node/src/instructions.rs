@@ -19,8 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc::{self, UnboundedSender};
 
-use crate::kafka::net::processor::Accepted;
-use crate::kafka::net::reactor::Reactor;
+use crate::kafka::net::processor::AcceptedConnection;
 use crate::node::Node;
 use crate::start;
 
@@ -37,7 +36,7 @@ const COUNTED: usize = 100;
 struct Bench {
     runtime: LocalRuntime,
     node: Arc<Node>,
-    dealt: UnboundedSender<Accepted>,
+    dealt: UnboundedSender<AcceptedConnection>,
     client: TcpStream,
     answer: BytesMut,
 }
@@ -55,11 +54,7 @@ impl Bench {
         let runtime = chronik_runtime::thread::event_loop().unwrap();
         let (dealt, accepted) = mpsc::unbounded_channel();
         let client = runtime.block_on(async {
-            tokio::task::spawn_local(crate::wiring::reactors::run(
-                Arc::clone(&node),
-                Reactor::new(Arc::clone(&node), 0),
-                accepted,
-            ));
+            tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&node), 0, accepted));
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             client.set_nodelay(true).unwrap();
@@ -68,7 +63,13 @@ impl Bench {
             let local = stream.local_addr().unwrap();
             assert!(
                 dealt
-                    .send(Accepted { stream: stream.into_std().unwrap(), peer, local, listener: 0, permit: None })
+                    .send(AcceptedConnection {
+                        stream: stream.into_std().unwrap(),
+                        peer,
+                        local,
+                        listener: 0,
+                        permit: None
+                    })
                     .is_ok()
             );
             client

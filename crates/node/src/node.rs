@@ -32,7 +32,7 @@ use crate::kafka::log_limiter::LogLimiter;
 use crate::kafka::net::server::SocketServer;
 use crate::kafka::protections::ProtectionMonitor;
 use crate::kafka::quota::QuotaManager;
-use crate::kafka::sockets::Sockets;
+use crate::kafka::sockets::OpenSockets;
 use crate::replica::cleaner::LogCleaner;
 use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::replication::Replication;
@@ -77,7 +77,7 @@ pub(crate) struct Node {
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) protections: Arc<ProtectionMonitor>,
     pub(crate) quotas: Arc<QuotaManager>,
-    pub(crate) sockets: Arc<Sockets>,
+    pub(crate) sockets: Arc<OpenSockets>,
     pub(crate) socket_server: Arc<SocketServer>,
     pub(crate) dynamic: Arc<chronik_runtime::dynamic::Dynamic>,
     pub(crate) commit: Arc<GroupCommit>,

@@ -43,8 +43,7 @@ use crate::kafka::authentication::{Authenticator, CredentialFiles};
 use crate::kafka::authorizer::Authorizer;
 use crate::kafka::fetch_sessions::FetchSessions;
 use crate::kafka::listeners::ClientListeners;
-use crate::kafka::net::processor::Accepted;
-use crate::kafka::net::reactor::Reactor;
+use crate::kafka::net::processor::AcceptedConnection;
 use crate::kafka::net::server::{SocketServer, SocketServerHandles};
 use crate::kafka::protections::ProtectionMonitor;
 use crate::kafka::quota::QuotaManager;
@@ -694,7 +693,7 @@ pub(crate) fn storage_options(config: &Config) -> StorageOptions {
 pub(crate) type Threads = Vec<JoinHandle<()>>;
 
 /// Starts the threads that serve connections, and the ways to deal connections to them.
-pub(crate) fn spawn_reactors(node: &Arc<Node>) -> io::Result<(Threads, Vec<UnboundedSender<Accepted>>)> {
+pub(crate) fn spawn_reactors(node: &Arc<Node>) -> io::Result<(Threads, Vec<UnboundedSender<AcceptedConnection>>)> {
     let mut threads = Vec::new();
     let mut dealt = Vec::new();
     for index in 0..node.config.reactor_count() {
@@ -702,7 +701,7 @@ pub(crate) fn spawn_reactors(node: &Arc<Node>) -> io::Result<(Threads, Vec<Unbou
         let node = Arc::clone(node);
         let thread = std::thread::Builder::new().name(format!("reactor-{index}")).spawn(move || {
             let ended = catch_unwind(AssertUnwindSafe(|| match event_loop() {
-                Ok(runtime) => runtime.block_on(crate::wiring::reactors::run(Arc::clone(&node), Reactor::new(Arc::clone(&node), index), receiver)),
+                Ok(runtime) => runtime.block_on(crate::wiring::reactors::run(Arc::clone(&node), index, receiver)),
                 Err(error) => node.shutdown.fail(&format_args!("a thread could not create its event queue: {error}")),
             }));
             if ended.is_err() {

@@ -27,13 +27,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn add(request: &Request<'_>, body: &AddOffsetsToTxnRequest) -> Option<ErrorCode> {
     // The client looks for the coordinator of the group only after this request.
-    request.node().internal_topics.ensure(request.reactor, &OFFSETS).await.ok()?;
-    let partition = [(OFFSETS.name, OFFSETS.log_of(&request.node().metadata.image(), &body.group_id)?.partition)];
+    request.apis.internal_topics.ensure(request.thread(), &OFFSETS).await.ok()?;
+    let partition = [(OFFSETS.name, OFFSETS.log_of(&request.apis.metadata.image(), &body.group_id)?.partition)];
     let producer = Producer { id: body.producer_id, epoch: body.producer_epoch };
     request
-        .node()
+        .apis
         .transaction_coordinator
-        .add_partitions(request.reactor, &body.transactional_id, producer, &partition, false)
+        .add_partitions(request.thread(), &body.transactional_id, producer, &partition, false)
         .await
         .pop()
 }

@@ -59,9 +59,9 @@ async fn add(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Ve
         Some(codes) => codes,
         None => {
             request
-                .node()
+                .apis
                 .transaction_coordinator
-                .add_partitions(request.reactor, &asked.transactional_id, producer, &partitions, asked.verify_only)
+                .add_partitions(request.thread(), &asked.transactional_id, producer, &partitions, asked.verify_only)
                 .await
         }
     };

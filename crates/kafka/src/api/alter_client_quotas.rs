@@ -20,8 +20,10 @@ serves!(AlterClientQuotas, Cluster(AlterConfigs));
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterClientQuotasRequest = request.decode()?;
     let alterations: Vec<_> = body.entries.iter().map(alteration).collect();
-    let metadata = &request.node().metadata;
-    match metadata.submit(request.reactor, |controller| controller.alter_quotas(&alterations, body.validate_only)).await
+    let metadata = &request.apis.metadata;
+    match metadata
+        .submit(request.thread(), |controller| controller.alter_quotas(&alterations, body.validate_only))
+        .await
     {
         Ok(results) => {
             let failures = results.into_iter().map(|result| result.err().map(Failure::from));

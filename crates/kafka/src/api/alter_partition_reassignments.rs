@@ -27,7 +27,7 @@ serves!(AlterPartitionReassignments, Cluster(Alter));
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterPartitionReassignmentsRequest = request.decode()?;
     if let Some(command) = MemberCommand::from_fields(&body.unknown_tagged_fields).filter(|_| body.topics.is_empty()) {
-        let unknown_tagged_fields = request.node().cluster_client.change_members(command).await.to_fields();
+        let unknown_tagged_fields = request.apis.cluster_client.change_members(command).await.to_fields();
         return request
             .reply(&message!(AlterPartitionReassignmentsResponse { error_message: None, unknown_tagged_fields }));
     }
@@ -70,15 +70,15 @@ fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn reassign(request: &Request<'_>, wanted: &[Reassignment]) -> Vec<Result<(), Failure>> {
-    let node = request.node();
-    if node.config.one_leader.is_some() {
+    let apis = request.apis;
+    if apis.config.one_leader.is_some() {
         // Clients of such a leader know no other node, and nobody could lead what left it.
         let error = MetadataError::InvalidReplicaAssignment(
             "Every partition has replicas on this leader and on all followers in its configuration. Fix: change `[replication] followers`".to_owned(),
         );
         return vec![Err(error.into()); wanted.len()];
     }
-    match node.metadata.submit(request.reactor, |controller| controller.reassign_partitions(wanted)).await {
+    match apis.metadata.submit(request.thread(), |controller| controller.reassign_partitions(wanted)).await {
         Ok(results) => results.into_iter().map(|result| result.map_err(Failure::from)).collect(),
         Err(error) => vec![Err(Failure::from(error)); wanted.len()],
     }

@@ -20,18 +20,19 @@ use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
-use crate::node::Node;
+use crate::replica::partition::registry::PartitionRegistry;
 
 serves!(AlterReplicaLogDirs, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: AlterReplicaLogDirsRequest = request.decode()?;
-    let (node, own) = (request.node(), directory(request.node()));
-    let image = node.metadata.image();
+    let (apis, own) = (request.apis, directory(&request.apis.config));
+    let image = apis.metadata.image();
     let allowed = request.check(Operation::Alter, Resource::Cluster);
     let results = moves(&body).into_iter().map(|(topic, partitions)| {
         let partitions = partitions.into_iter().map(|(partition_index, path)| {
-            let moved = allowed.err().unwrap_or_else(|| moved(node, &image, *path == own, topic, partition_index));
+            let moved =
+                allowed.err().unwrap_or_else(|| moved(&apis.partitions, &image, *path == own, topic, partition_index));
             message!(AlterReplicaLogDirPartitionResult { partition_index, error_code: moved.code() })
         });
         message!(AlterReplicaLogDirTopicResult { topic_name: topic.clone(), partitions: partitions.collect() })
@@ -58,12 +59,12 @@ fn moves(body: &AlterReplicaLogDirsRequest) -> Vec<(&StrBytes, BTreeMap<i32, &St
 const FILE_NAME_BYTES_MAX: usize = 255;
 const FUTURE_BYTES: usize = 1 + 32 + "-future".len();
 
-fn moved(node: &Node, image: &Image, to_own: bool, topic: &StrBytes, index: i32) -> ErrorCode {
+fn moved(partitions: &PartitionRegistry, image: &Image, to_own: bool, topic: &StrBytes, index: i32) -> ErrorCode {
     match to_own {
         _ if format!("{}-{index}", topic.as_str()).len() + FUTURE_BYTES > FILE_NAME_BYTES_MAX => {
             ErrorCode::InvalidTopicException
         }
-        true => node.partitions.find_leader(image, topic, index).err().map(errors::lookup).unwrap_or_default(),
+        true => partitions.find_leader(image, topic, index).err().map(errors::lookup).unwrap_or_default(),
         false => ErrorCode::LogDirNotFound,
     }
 }

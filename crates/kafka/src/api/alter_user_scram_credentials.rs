@@ -36,7 +36,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         turns.step().await;
     }
     let key = Key(random_id().to_vec());
-    let results = request.node().metadata.submit(request.reactor, |controller| controller.alter_users(&changes, &key));
+    let results = request.apis.metadata.submit(request.thread(), |controller| controller.alter_users(&changes, &key));
     let results = results.await.map_err(Failure::from);
     request.reply(&response(&body, |user| match &results {
         Ok(results) => results[user].err().map(Failure::from),

@@ -29,8 +29,8 @@ const LEVEL_ZERO: i16 = 4;
 const SOFTWARE_LENGTH_MAX: usize = 128;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
-    let image = request.node().metadata.image();
-    let served = table::keys().filter(|api| table::level_of(*api) <= image.chronik_version());
+    let image = request.apis.metadata.image();
+    let served = table::served_keys().filter(|api| table::level_of(*api) <= image.chronik_version());
     let advertised = advertise(served.filter(|api| !telemetry::is_hidden(*api, &image)));
     if !request.header().is_supported() {
         let mut buffer = BytesMut::new();
@@ -52,7 +52,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 fn tell_features(request: &Request<'_>, response: &mut ApiVersionsResponse) {
-    let metadata = &request.node().metadata;
+    let metadata = &request.apis.metadata;
     response.finalized_features_epoch = metadata.reached().high_watermark - 1;
     // Older clients cannot read a response with a level 0 in it, and are told nothing of such a feature (KAFKA-17492).
     let is_readable = |feature: &&SupportedFeature| feature.min_level > 0 || request.version() >= LEVEL_ZERO;

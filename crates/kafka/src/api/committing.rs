@@ -15,9 +15,9 @@ use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
 use tokio::time::Instant;
 
 use super::leaders::Leaders;
-use crate::kafka::context::Connection;
+use crate::kafka::context::ConnectionContext;
 use crate::kafka::errors::Failure;
-use crate::node::Node;
+use crate::kafka::request::apis::KafkaApis;
 use crate::replica::partition::lead::NotCommitted;
 use crate::replica::partition::{Partition, Waiter};
 
@@ -87,11 +87,11 @@ impl Committing {
     /// The answer, behind what is in `out`.
     pub(crate) fn encode(
         mut self,
-        node: &Node,
-        connection: &Connection,
+        apis: &KafkaApis,
+        connection: &ConnectionContext,
         out: &mut BytesMut,
     ) -> Result<(), EncodeError> {
-        encode(std::mem::replace(&mut self.response, EMPTY), &self.header, node, connection, out)
+        encode(std::mem::replace(&mut self.response, EMPTY), &self.header, apis, connection, out)
     }
 
     fn decide(&mut self, decide: impl Fn(&Open) -> Option<Result<(), NotCommitted>>) {
@@ -130,8 +130,8 @@ fn failed(index: i32, error: NotCommitted) -> PartitionResponse {
 pub(crate) fn encode(
     mut response: ProduceResponse,
     header: &RequestHeader,
-    node: &Node,
-    connection: &Connection,
+    apis: &KafkaApis,
+    connection: &ConnectionContext,
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
     if response.partitions.iter().any(|partition| partition.error != ErrorCode::None) {
@@ -139,8 +139,8 @@ pub(crate) fn encode(
     }
     let refused = |partition: &PartitionResponse| partition.error == ErrorCode::NotLeaderOrFollower;
     if header.api_version >= LEADERS_VERSION && response.partitions.iter().any(refused) {
-        let image = node.metadata.image();
-        let mut leaders = Leaders::of(node, &image);
+        let image = apis.metadata.image();
+        let mut leaders = Leaders::of(apis, &image);
         let mut partitions = response.partitions.iter_mut();
         for (topic, count) in &response.topics {
             for partition in partitions.by_ref().take(*count).filter(|partition| refused(partition)) {

@@ -14,7 +14,7 @@ use crate::coordinator::pattern::Pattern;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::Failure;
 use crate::kafka::request::Request;
-use crate::node::Node;
+use crate::kafka::request::apis::KafkaApis;
 
 /// Kafka's numbers of resources that carry configs (`ConfigResource.Type`).
 pub(crate) mod resource {
@@ -28,9 +28,9 @@ pub(crate) mod resource {
 }
 
 /// All configs of a topic that itself has `configs`.
-pub(crate) fn topic_configs(node: &Node, image: &Image, configs: &ConfigMap) -> Vec<ConfigDescription> {
-    let name = node.config.node_id.to_string();
-    describe_topic(configs, node.live.load().layers(image, &name))
+pub(crate) fn topic_configs(apis: &KafkaApis, image: &Image, configs: &ConfigMap) -> Vec<ConfigDescription> {
+    let name = apis.config.node_id.to_string();
+    describe_topic(configs, apis.live.load().layers(image, &name))
 }
 
 /// Returns the resource whose ACLs protect these configs.
@@ -52,7 +52,7 @@ pub(crate) async fn alterable<'a>(
     request.check(Operation::AlterConfigs, acl_resource(kind, name))?;
     let kind = match kind {
         resource::TOPIC => check_topic_name(name).map(|()| ConfigResourceKind::Topic),
-        resource::BROKER => check_broker_name(request.node(), name).map(|()| ConfigResourceKind::Broker),
+        resource::BROKER => check_broker_name(request.apis, name).map(|()| ConfigResourceKind::Broker),
         resource::CLIENT_METRICS => {
             let conditions = configs.find(|(name, _)| name.as_str() == "match").and_then(|(_, value)| value.clone());
             check_patterns(conditions.unwrap_or_default()).await.map(|()| ConfigResourceKind::ClientMetrics)
@@ -101,11 +101,11 @@ fn check_topic_name(name: &str) -> Result<(), Failure> {
 }
 
 /// Empty for all brokers, else the number of one. Clients ask the one they mean, which passes it on to whoever leads the metadata.
-fn check_broker_name(node: &Node, name: &str) -> Result<(), Failure> {
-    let own = node.config.node_id;
+fn check_broker_name(apis: &KafkaApis, name: &str) -> Result<(), Failure> {
+    let own = apis.config.node_id;
     match name.parse::<i32>() {
         _ if name.is_empty() => Ok(()),
-        Ok(id) if id == own || node.metadata.image().broker(id).is_some() => Ok(()),
+        Ok(id) if id == own || apis.metadata.image().broker(id).is_some() => Ok(()),
         Ok(_) => Err(invalid_request(format!("Unexpected broker id, expected {own}, but received {name}"))),
         Err(_) => Err(invalid_request(format!("Node id must be an integer, but it is: {name}"))),
     }

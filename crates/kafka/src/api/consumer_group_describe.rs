@@ -43,18 +43,18 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn describe(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, Failure> {
-    let node = request.node();
-    node.group_coordinator.check_consumer_protocol()?;
+    let apis = request.apis;
+    apis.group_coordinator.check_consumer_protocol()?;
     request.check(Operation::Describe, Resource::Group(group_id))?;
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    let settings = node.group_configs.consumer_group_settings(group_id);
-    let group = node
+    let settings = apis.group_configs.consumer_group_settings(group_id);
+    let group = apis
         .group_coordinator
-        .look(request.reactor, group_id, |groups| groups.describe_consumer_group(group_id, &settings))
+        .look(request.thread(), group_id, |groups| groups.describe_consumer_group(group_id, &settings))
         .await??;
-    let image = node.metadata.image();
+    let image = apis.metadata.image();
     let members: Vec<_> = group.members.into_iter().map(|described| member(described, &image)).collect();
     let assignments = members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     let topics = assignments.flat_map(|assignment| &assignment.topic_partitions);

@@ -32,16 +32,16 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn ask(request: &Request<'_>, mut heartbeat: Heartbeat) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
-    let node = request.node();
-    node.group_coordinator.check_consumer_protocol()?;
+    let apis = request.apis;
+    apis.group_coordinator.check_consumer_protocol()?;
     request.check(Operation::Read, Resource::Group(&heartbeat.group_id))?;
     request.access().check_describe_topics(heartbeat.topics.iter().flatten().map(String::as_str))?;
     loop {
-        let asked = node.group_coordinator.ask(request.reactor, &heartbeat.group_id, |groups, ticket, now| {
+        let asked = apis.group_coordinator.ask(request.thread(), &heartbeat.group_id, |groups, ticket, now| {
             groups.on_consumer_heartbeat(
                 ticket,
                 &heartbeat,
-                &node.group_coordinator.consumer_context(&heartbeat.group_id),
+                &apis.group_coordinator.consumer_context(&heartbeat.group_id),
                 now,
             )
         });
@@ -50,7 +50,7 @@ async fn ask(request: &Request<'_>, mut heartbeat: Heartbeat) -> Result<Consumer
         };
         match outcome? {
             Outcome::Evaluate(pattern) => {
-                let mut matched = node.group_coordinator.match_pattern(pattern).await?;
+                let mut matched = apis.group_coordinator.match_pattern(pattern).await?;
                 matched.hidden = matched.topics.extract_if(.., |name| !request.access().sees_topic(name)).collect();
                 heartbeat.matched = Some(matched);
             }

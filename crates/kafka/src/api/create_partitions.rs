@@ -33,9 +33,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     });
     let command = CreatePartitions { topics: topics.collect(), validate_only: body.validate_only };
     let mut mutations = request.mutation_quota();
-    let metadata = &request.node().metadata;
+    let metadata = &request.apis.metadata;
     let results = metadata
-        .submit(request.reactor, |controller| mutations.limit(controller, controller.create_partitions(&command)))
+        .submit(request.thread(), |controller| mutations.limit(controller, controller.create_partitions(&command)))
         .await;
     let results: Vec<Result<(), Failure>> = match results {
         Ok(results) => results.into_iter().map(|result| result.map_err(Failure::from)).collect(),

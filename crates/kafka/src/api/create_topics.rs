@@ -68,9 +68,9 @@ async fn create(
     while results.len() < command.topics.len() {
         let rest = &command.topics[results.len()..];
         let part = &rest[..decided_together(rest)];
-        let metadata = &request.node().metadata;
+        let metadata = &request.apis.metadata;
         match metadata
-            .submit(request.reactor, |controller| mutations.limit(controller, creation.decide(controller, part)))
+            .submit(request.thread(), |controller| mutations.limit(controller, creation.decide(controller, part)))
             .await
         {
             Ok(created) => results.extend(created.into_iter().map(|result| result.map_err(Failure::from))),
@@ -118,7 +118,7 @@ fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> Cre
     } else if request.version() >= 5 {
         result.num_partitions = created.partitions;
         result.replication_factor = created.replication_factor;
-        let configs = topic_configs(request.node(), &request.node().metadata.image(), &created.configs);
+        let configs = topic_configs(request.apis, &request.apis.metadata.image(), &created.configs);
         result.configs = Some(
             configs
                 .into_iter()
@@ -165,6 +165,6 @@ pub(super) async fn create_missing(
     request: &Request<'_>,
     command: &CreateTopics,
 ) -> Result<Vec<Result<(), Failure>>, Failure> {
-    let results = request.node().cluster_client.create_topics(request.reactor, command).await?;
+    let results = request.apis.cluster_client.create_topics(request.thread(), command).await?;
     Ok(results.into_iter().map(|result| result.map_err(Failure::from)).collect())
 }

@@ -32,15 +32,17 @@ async fn delete(request: &Request<'_>, group_id: &str) -> ErrorCode {
         return error;
     }
     if let Err(error) = request
-        .node()
+        .apis
         .share_coordinator
-        .delete_before_group(request.reactor, &request.node().group_coordinator, group_id)
+        .delete_before_group(request.thread(), &request.apis.group_coordinator, group_id)
         .await
     {
         return error;
     }
-    let coordinator = &request.node().group_coordinator;
-    match coordinator.ask(request.reactor, group_id, |groups, ticket, _| groups.on_delete_group(ticket, group_id)).await
+    let coordinator = &request.apis.group_coordinator;
+    match coordinator
+        .ask(request.thread(), group_id, |groups, ticket, _| groups.on_delete_group(ticket, group_id))
+        .await
     {
         Ok(GroupReply::DeleteGroup(Ok(()))) => ErrorCode::None,
         Ok(GroupReply::DeleteGroup(Err(error))) => errors::group(error),

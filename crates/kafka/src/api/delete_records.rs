@@ -24,8 +24,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::net::reactor::Reactor;
 use crate::kafka::reply::Reply;
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
 use crate::replica::partition::probe::{NotLeader, Probing};
 
@@ -39,7 +39,7 @@ const NO_LOW_WATERMARK: i64 = -1;
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DeleteRecordsRequest = request.decode()?;
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0));
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let mut turns = Turns::default();
     // All deletions begin before the first is waited for, so that they share syncs and round trips.
     let mut begun = Vec::with_capacity(body.topics.len());
@@ -48,7 +48,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let allowed = request.check(Operation::Delete, Resource::Topic(&topic.name));
         for asked in &topic.partitions {
             let deletion = match allowed {
-                Ok(()) => delete(request.reactor, &image, &topic.name, asked.partition_index, asked.offset).await,
+                Ok(()) => delete(request.apis, &image, &topic.name, asked.partition_index, asked.offset).await,
                 Err(denied) => Err(denied),
             };
             partitions.push((asked.partition_index, deletion));
@@ -60,7 +60,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     for (name, deletions) in begun {
         let mut partitions = Vec::with_capacity(deletions.len());
         for (index, deletion) in deletions {
-            partitions.push(result(index, async { deletion?.finish(request.reactor, deadline).await }.await));
+            partitions.push(result(index, async { deletion?.finish(request.apis, deadline).await }.await));
             turns.step().await;
         }
         topics.push(message!(DeleteRecordsTopicResult { name, partitions }));
@@ -77,11 +77,11 @@ struct Deletion {
 
 impl Deletion {
     /// Returns the low watermark when the deletion survives a failover.
-    async fn finish(self, reactor: &Reactor, deadline: Instant) -> Result<i64, ErrorCode> {
+    async fn finish(self, apis: &KafkaApis, deadline: Instant) -> Result<i64, ErrorCode> {
         let position = Position { lsn: self.lsn, durable: true, needs_segments: true };
-        reactor.until(position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        apis.thread.until(position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
         let Some(followers) = self.followers else { return Ok(self.low_watermark) };
-        let mut stopping = reactor.node.shutdown.stopping();
+        let mut stopping = apis.shutdown.stopping();
         tokio::select! {
             biased;
             proven = timeout_at(deadline, followers.proven()) => match proven {
@@ -94,8 +94,8 @@ impl Deletion {
     }
 }
 
-async fn delete(reactor: &Reactor, image: &Image, topic: &str, index: i32, offset: i64) -> Result<Deletion, ErrorCode> {
-    let partition = reactor.node.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
+async fn delete(apis: &KafkaApis, image: &Image, topic: &str, index: i32, offset: i64) -> Result<Deletion, ErrorCode> {
+    let partition = apis.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     let leader_epoch = partition.leads_in().ok_or(ErrorCode::NotLeaderOrFollower)?;
     if topic_name::is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
@@ -110,7 +110,7 @@ async fn delete(reactor: &Reactor, image: &Image, topic: &str, index: i32, offse
     }
     if partition.settings().tier.is_some() && offset > partition.start_offset() {
         let change = Change { log: partition.id, leader_epoch, action: Action::DeleteBefore(offset) };
-        match reactor.node.cluster_client.alter_tier(reactor, &change).await {
+        match apis.cluster_client.alter_tier(&apis.thread, &change).await {
             Outcome::Committed if partition.leads_since(leader_epoch) => {}
             Outcome::Committed | Outcome::Refused => return Err(ErrorCode::NotLeaderOrFollower),
             Outcome::NotSent | Outcome::Unanswered => return Err(ErrorCode::RequestTimedOut),

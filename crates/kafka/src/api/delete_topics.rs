@@ -65,7 +65,7 @@ impl Asked {
     /// Returns the response if the client may not delete the topic. Only a client that may describe the topic learns its name,
     /// or that it does not exist.
     fn denial(&self, request: &Request<'_>) -> Option<DeletableTopicResult> {
-        let (access, image) = (request.access(), request.node().metadata.image());
+        let (access, image) = (request.access(), request.apis.metadata.image());
         access.principal()?;
         let refused = |error: ErrorCode| self.response(Err(error.into()), request.version());
         let name = match self.key().ok()? {
@@ -126,14 +126,14 @@ async fn delete(
     mutations: &mut Mutations<'_>,
 ) -> Vec<Result<Arc<Topic>, Failure>> {
     let refused = |failure: Failure| keys.iter().map(|_| Err(failure.clone())).collect();
-    if !request.node().settings.delete_topics {
+    if !request.apis.settings.delete_topics {
         let text = "Topic deletion is disabled.".to_owned();
         let code = if request.version() < 3 { ErrorCode::InvalidRequest } else { ErrorCode::TopicDeletionDisabled };
         return refused(Failure { code, message: Some(text) });
     }
-    let metadata = &request.node().metadata;
+    let metadata = &request.apis.metadata;
     match metadata
-        .submit(request.reactor, |controller| mutations.limit(controller, controller.delete_topics(keys)))
+        .submit(request.thread(), |controller| mutations.limit(controller, controller.delete_topics(keys)))
         .await
     {
         Ok(results) => results.into_iter().map(|result| result.map_err(Failure::from)).collect(),

@@ -22,7 +22,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         match_type: part.match_type,
         name: part.match_.as_deref(),
     });
-    match request.node().metadata.image().quotas().describe(&filter.collect::<Vec<_>>(), body.strict) {
+    match request.apis.metadata.image().quotas().describe(&filter.collect::<Vec<_>>(), body.strict) {
         Ok(found) => {
             let entries = Some(found.iter().map(entry).collect());
             request.reply_large(message!(DescribeClientQuotasResponse { entries }), found.len()).await

@@ -17,11 +17,11 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers::{self, Reachable};
 use crate::controller::control::members::report;
+use crate::kafka::api::hidden_topics;
 use crate::kafka::authorizer::{NOT_ASKED, Operation, Resource};
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
-use crate::observe::hidden;
 
 serves!(DescribeCluster, InHandler);
 
@@ -32,7 +32,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeClusterRequest = request.decode()?;
     match body.endpoint_type {
         BROKERS => {
-            let image = request.node().metadata.image();
+            let image = request.apis.metadata.image();
             let mut response = describe(&request, &body, &image);
             let is_asked = MemberCommand::from_fields(&body.unknown_tagged_fields).is_some();
             if is_asked && let Err(error) = request.check(Operation::Describe, Resource::Cluster) {
@@ -55,16 +55,16 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn own_report(request: &Request<'_>, image: &Image) -> MemberReport {
-    let (node, access) = (request.node(), request.access());
-    let observations = node.replication.observations();
+    let (apis, access) = (request.apis, request.access());
+    let observations = apis.replication.observations();
     let mut own = MemberReport {
         unreachable: observations.unreachable(image),
         delays: observations.delays(),
         foreign: observations.foreign(),
-        hidden: hidden::count(image, |topic| access.sees_topic(topic)),
+        hidden: hidden_topics::count(image, |topic| access.sees_topic(topic)),
         ..MemberReport::default()
     };
-    if let Some((cluster, config)) = node.cluster.as_ref().zip(node.config.cluster.as_ref()) {
+    if let Some((cluster, config)) = apis.cluster.as_ref().zip(apis.config.cluster.as_ref()) {
         let (image, quorum, voters_max) = (Image::clone(image), cluster.quorum(), config.voters_max);
         own.nodes = on_another_thread(move || report::nodes(&image, &quorum, voters_max)).await;
     }
@@ -78,7 +78,7 @@ fn describe(request: &Request<'_>, body: &DescribeClusterRequest, image: &Image)
     };
     message!(DescribeClusterResponse {
         cluster_id: StrBytes::from(image.cluster_id().unwrap_or_default()),
-        controller_id: request.node().config.node_id,
+        controller_id: request.apis.config.node_id,
         brokers: brokers.into_iter().map(broker).collect(),
         cluster_authorized_operations: match body.include_cluster_authorized_operations {
             true => request.access().operations(Resource::Cluster),

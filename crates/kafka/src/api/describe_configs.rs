@@ -10,6 +10,7 @@
 //! number, loggers, a group or subscription without a name). A kind that does not exist makes the
 //! whole request INVALID_REQUEST.
 
+use chronik_runtime::config::Config;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::configs::{
     BrokerLayers, ConfigDescription, ConfigMap, ConfigSource, ConfigSynonym, ConfigType, describe_broker,
@@ -28,14 +29,14 @@ use super::configs::{acl_resource, resource, topic_configs};
 use crate::kafka::authorizer::Operation;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
-use crate::node::Node;
 
 serves!(DescribeConfigs, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeConfigsRequest = request.decode()?;
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     if let Err(failure) = check_kinds(&body.resources) {
         let results = body.resources.iter().map(|resource| refused(resource, failure.clone())).collect();
         return request.reply(&message!(DescribeConfigsResponse { results }));
@@ -47,11 +48,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         if seen.insert((resource.resource_type, resource.resource_name.as_str())) {
             let protected = acl_resource(resource.resource_type, &resource.resource_name);
             let allowed = request.check(Operation::DescribeConfigs, protected).map_err(Failure::from);
-            results.push(match allowed.and_then(|()| configs(request.node(), &image, resource)) {
+            results.push(match allowed.and_then(|()| configs(request.apis, &image, resource)) {
                 Ok(mut configs) => {
-                    configs.extend(disk_reserve(request.node(), resource));
-                    configs.extend(super::describe_open_ports::configs(request.node(), resource));
-                    configs.extend(super::describe_tier_failure::config(request.node(), resource));
+                    configs.extend(disk_reserve(&request.apis.config, resource));
+                    configs.extend(super::describe_open_ports::configs(request.apis, resource));
+                    configs.extend(super::describe_tier_failure::config(&request.apis.tier, resource));
                     let mut result = described(&body, request.version(), resource, configs);
                     result.configs.extend(configs_of_listeners(&body, request.version(), &image, resource));
                     result
@@ -75,32 +76,32 @@ fn check_kinds(resources: &[DescribeConfigsResource]) -> Result<(), Failure> {
     }
 }
 
-fn configs(node: &Node, image: &Image, asked: &DescribeConfigsResource) -> Result<Vec<ConfigDescription>, Failure> {
+fn configs(apis: &KafkaApis, image: &Image, asked: &DescribeConfigsResource) -> Result<Vec<ConfigDescription>, Failure> {
     match asked.resource_type {
-        resource::TOPIC => configs_of_topic(node, image, &asked.resource_name),
+        resource::TOPIC => configs_of_topic(apis, image, &asked.resource_name),
         resource::BROKER if asked.resource_name.is_empty() => Ok(configs_of_all_brokers(image)),
-        resource::BROKER => configs_of_broker(node, image, &asked.resource_name),
+        resource::BROKER => configs_of_broker(apis, image, &asked.resource_name),
         resource::BROKER_LOGGER => refuse("Log levels cannot be read as broker configuration".to_owned()),
         resource::CLIENT_METRICS if asked.resource_name.is_empty() => {
             refuse("Client metrics subscription name must not be empty".to_owned())
         }
         resource::CLIENT_METRICS => Ok(describe_client_metrics(image.client_metrics_configs(&asked.resource_name))),
         resource::GROUP if asked.resource_name.is_empty() => refuse("Group name must not be empty".to_owned()),
-        resource::GROUP => Ok(node.group_configs.with_group_configs(&asked.resource_name, describe_group)),
+        resource::GROUP => Ok(apis.group_configs.with_group_configs(&asked.resource_name, describe_group)),
         other => unreachable!("kind {other} was refused"),
     }
 }
 
-fn configs_of_topic(node: &Node, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
+fn configs_of_topic(apis: &KafkaApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
     topic_name::validate(name)?;
     let topic = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    Ok(topic_configs(node, image, &topic.configs))
+    Ok(topic_configs(apis, image, &topic.configs))
 }
 
-fn configs_of_broker(node: &Node, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
-    let own = node.config.node_id;
+fn configs_of_broker(apis: &KafkaApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
+    let own = apis.config.node_id;
     match name.parse::<i32>() {
-        Ok(id) if id == own => Ok(describe_broker(node.live.load().layers(image, &own.to_string()))),
+        Ok(id) if id == own => Ok(describe_broker(apis.live.load().layers(image, &own.to_string()))),
         Ok(_) => refuse(format!("Unexpected broker id, expected {own} or empty string, but received {name}")),
         Err(_) => refuse(format!("Broker id must be an integer, but it is: {name}")),
     }
@@ -135,12 +136,12 @@ fn configs_of_listeners(
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
 
 /// The `disk_reserve` of the node's file, described only where a client asks for it by name: it is no config of Kafka's, and cannot be set as one.
-fn disk_reserve(node: &Node, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
+fn disk_reserve(config: &Config, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
     let names = asked.configuration_keys.as_deref()?;
     let is_asked = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty() && names.iter().any(|name| **name == *DISK_RESERVE);
     is_asked.then(|| ConfigDescription {
         name: DISK_RESERVE,
-        value: Some(node.config.disk_reserve_bytes.to_string()),
+        value: Some(config.disk_reserve_bytes.to_string()),
         source: ConfigSource::StaticBroker,
         synonyms: Vec::new(),
         config_type: ConfigType::Long,

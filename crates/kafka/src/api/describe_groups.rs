@@ -28,11 +28,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     // Named twice, answered once: nobody means it, and answers are much larger than questions.
     let mut seen = BTreeSet::new();
     for group_id in body.groups.iter().filter(|group_id| seen.insert(group_id.as_str())) {
-        let coordinator = &request.node().group_coordinator;
+        let coordinator = &request.apis.group_coordinator;
         let find =
             |groups: &Groups| groups.describe(group_id).ok_or_else(|| groups.not_found(group_id, GroupType::Classic));
         let looked = match request.check(Operation::Describe, Resource::Group(group_id)) {
-            Ok(()) => coordinator.look(request.reactor, group_id, find).await,
+            Ok(()) => coordinator.look(request.thread(), group_id, find).await,
             Err(error) => Err(error),
         };
         let mut described = match looked {

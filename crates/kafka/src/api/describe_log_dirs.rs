@@ -5,6 +5,7 @@
 //!
 //! KIP-113.
 
+use chronik_runtime::config::Config;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::Topic;
@@ -16,17 +17,19 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
-use crate::node::Node;
+use crate::replica::partition::registry::PartitionRegistry;
 
 serves!(DescribeLogDirs, Cluster(Describe));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeLogDirsRequest = request.decode()?;
-    let node = request.node();
-    let mut result = message!(DescribeLogDirsResult { log_dir: directory(node), topics: topics(node, &body).await });
+    let apis = request.apis;
+    let mut result =
+        message!(DescribeLogDirsResult { log_dir: directory(&apis.config), topics: topics(apis, &body).await });
     if request.version() >= 4 {
-        match node.storage.disk_space() {
+        match apis.storage.disk_space() {
             Ok(space) => {
                 result.total_bytes = signed(space.total_bytes);
                 result.usable_bytes = signed(space.usable_bytes);
@@ -44,23 +47,26 @@ fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 /// The one directory, as clients are told of it.
-pub(crate) fn directory(node: &Node) -> StrBytes {
-    node.config.absolute_data_dir().to_string_lossy().into_owned().into()
+pub(crate) fn directory(config: &Config) -> StrBytes {
+    config.absolute_data_dir().to_string_lossy().into_owned().into()
 }
 
-async fn topics(node: &Node, body: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {
-    let image = node.metadata.image();
+async fn topics(apis: &KafkaApis, body: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {
+    let image = apis.metadata.image();
     let (mut topics, mut turns) = (Vec::new(), Turns::default());
     match &body.topics {
         None => {
             for topic in image.topics() {
-                topics.push(described(node, topic, topic.partitions.iter().map(|(index, _)| *index), &mut turns).await);
+                topics.push(
+                    described(&apis.partitions, topic, topic.partitions.iter().map(|(index, _)| *index), &mut turns)
+                        .await,
+                );
             }
         }
         Some(asked) => {
             for asked in asked {
                 if let Some(topic) = image.topic(&asked.topic) {
-                    topics.push(described(node, topic, asked.partitions.iter().copied(), &mut turns).await);
+                    topics.push(described(&apis.partitions, topic, asked.partitions.iter().copied(), &mut turns).await);
                 }
             }
         }
@@ -70,14 +76,14 @@ async fn topics(node: &Node, body: &DescribeLogDirsRequest) -> Vec<DescribeLogDi
 }
 
 async fn described(
-    node: &Node,
+    partitions: &PartitionRegistry,
     topic: &Topic,
-    partitions: impl Iterator<Item = i32>,
+    indexes: impl Iterator<Item = i32>,
     turns: &mut Turns,
 ) -> DescribeLogDirsTopic {
     let mut here = Vec::new();
-    for partition_index in partitions {
-        if let Some(partition) = node.partitions.partition(LogId { topic: topic.id, partition: partition_index }) {
+    for partition_index in indexes {
+        if let Some(partition) = partitions.partition(LogId { topic: topic.id, partition: partition_index }) {
             let partition_size = signed(partition.log.size_bytes());
             here.push(message!(DescribeLogDirsPartition { partition_index, partition_size }));
         }

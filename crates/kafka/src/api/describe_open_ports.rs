@@ -4,12 +4,12 @@ use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigTy
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::configs::resource;
-use crate::node::Node;
+use crate::kafka::request::apis::KafkaApis;
 
-pub(super) fn configs(node: &Node, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
+pub(super) fn configs(apis: &KafkaApis, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
     let Some(names) = asked.configuration_keys.as_deref().filter(|_| is_own) else { return Vec::new() };
-    let config = &node.config;
+    let config = &apis.config;
     let ports: Vec<_> = config.open_ports().iter().map(|port| format!("{}={}", port.name, port.address)).collect();
     let all = [
         ("chronik.open.ports", ports.join(","), ConfigType::List, "Ports beyond loopback without authentication."),
@@ -21,7 +21,7 @@ pub(super) fn configs(node: &Node, asked: &DescribeConfigsResource) -> Vec<Confi
         ),
         (
             "chronik.security.warnings",
-            node.protections.warnings().join("\n"),
+            apis.protections.warnings().join("\n"),
             ConfigType::String,
             "Protections that have ended or have no effect, one a line.",
         ),

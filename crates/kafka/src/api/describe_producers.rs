@@ -25,7 +25,7 @@ serves!(DescribeProducers, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeProducersRequest = request.decode()?;
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     // Each is answered once, however often it is named: there may be many producers.
     let mut seen = FxHashSet::default();
     let (mut topics, mut turns) = (Vec::with_capacity(body.topics.len()), Turns::default());
@@ -46,7 +46,7 @@ fn producers_of(request: &Request<'_>, image: &Image, topic: &str, index: i32) -
     if image.topic(topic).is_none() {
         return Err(MetadataError::unknown_topic().into());
     }
-    let partition = request.node().partitions.find_replica(image, topic, index).map_err(errors::lookup)?;
+    let partition = request.apis.partitions.find_replica(image, topic, index).map_err(errors::lookup)?;
     Ok(partition.log.with_producers(|producers| producers.iter().map(described).collect()))
 }
 

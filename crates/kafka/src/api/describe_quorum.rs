@@ -22,7 +22,6 @@ use super::brokers::{leader_of_all, own, reachable};
 use crate::kafka::errors::BadRequest;
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
-use crate::observe::report;
 
 serves!(DescribeQuorum, Cluster(Describe));
 
@@ -30,20 +29,20 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeQuorumRequest = request.decode()?;
     let is_metadata = matches!(&body.topics[..], [topic]
         if *topic.topic_name == *METADATA_TOPIC && matches!(&topic.partitions[..], [only] if only.partition_index == 0));
-    if request.node().cluster.as_ref().is_some_and(|cluster| !cluster.leads()) {
+    if request.apis.cluster.as_ref().is_some_and(|cluster| !cluster.leads()) {
         // It would have been passed on if anybody led.
         let error_code = ErrorCode::NotController.code();
         return request.reply(&message!(DescribeQuorumResponse { error_code, error_message: no_text() }));
     }
     let mut response = match is_metadata {
-        true if request.node().config.follows() => followed(&request),
+        true if request.apis.config.follows() => followed(&request),
         true => described(&request).await,
         false => unknown(&body, request.version()),
     };
     if MemberCommand::from_fields(&body.unknown_tagged_fields).is_some() {
         // This API only describes, whatever the field asks for.
         response.unknown_tagged_fields =
-            request.node().cluster_client.change_members(MemberCommand::default()).await.to_fields();
+            request.apis.cluster_client.change_members(MemberCommand::default()).await.to_fields();
     }
     request.reply(&response)
 }
@@ -54,12 +53,12 @@ fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
-    let node = request.node();
-    let (id, reached, image) = (node.config.node_id, node.metadata.reached(), node.metadata.image());
-    let members = node.metadata.members().await.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
+    let apis = request.apis;
+    let (id, reached, image) = (apis.config.node_id, apis.metadata.reached(), apis.metadata.image());
+    let members = apis.metadata.members().await.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
         let broker =
             image.brokers().find(|broker| crate::controller::metadata::raft_id(broker.directory_id) == raft_id)?;
-        let heard_ms = match &node.cluster {
+        let heard_ms = match &apis.cluster {
             Some(cluster) if broker.id != id => cluster.heard_ms_ago(broker.id),
             _ => Some(0),
         };
@@ -75,12 +74,12 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
                 if log_end_offset >= reached.high_watermark { voter.last_fetch_timestamp } else { -1 };
         }
         if request.version() >= 2 {
-            if let Some(silent_ms) = node.cluster.as_ref().and_then(|cluster| cluster.disk_silent_ms(broker.id)) {
+            if let Some(silent_ms) = apis.cluster.as_ref().and_then(|cluster| cluster.disk_silent_ms(broker.id)) {
                 voter.unknown_tagged_fields = of_disk_silence(silent_ms);
             }
             voter.replica_directory_id = Uuid::from_bytes(broker.directory_id);
-            let listener = reachable(node, request.connection, broker).map(|reachable| {
-                let name = node.listeners.of(request.connection).config.name.as_str().into();
+            let listener = reachable(apis, request.connection, broker).map(|reachable| {
+                let name = apis.listeners.of(request.connection).config.name.as_str().into();
                 message!(Listener {
                     name,
                     host: reachable.host,
@@ -105,9 +104,10 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
 
 /// The quorum as a read-only follower knows it.
 fn followed(request: &Request<'_>) -> DescribeQuorumResponse {
-    let (node, image) = (request.node(), request.node().metadata.image());
-    let leader = report::configured_leader(node).and_then(|id| image.broker(id));
-    let reached = node.metadata.reached();
+    let (apis, image) = (request.apis, request.apis.metadata.image());
+    let (leader_id, silence) = (apis.replication.configured_leader_id(&image), apis.replication.leader_silence());
+    let leader = leader_id.and_then(|id| image.broker(id));
+    let reached = apis.metadata.reached();
     let replica = |replica_id, directory_id| {
         let mut replica = message!(ReplicaState { replica_id, log_end_offset: -1 });
         if request.version() >= 2 {
@@ -117,13 +117,14 @@ fn followed(request: &Request<'_>) -> DescribeQuorumResponse {
     };
     let mut partition = message!(PartitionData {
         error_message: no_text(),
-        leader_id: report::metadata_leader(node).unwrap_or(NO_LEADER),
+        leader_id: leader_id.filter(|_| silence.is_none()).unwrap_or(NO_LEADER),
         leader_epoch: reached.term,
         high_watermark: reached.high_watermark,
         current_voters: leader.map(|leader| replica(leader.id, leader.directory_id)).into_iter().collect(),
-        observers: vec![replica(node.config.node_id, node.directory_id)],
+        observers: vec![replica(apis.config.node_id, apis.directory_id)],
     });
-    partition.unknown_tagged_fields = of_leader_silence(report::leaderless_ms(node).unwrap_or(0));
+    let silence_ms = silence.map_or(0, |silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX));
+    partition.unknown_tagged_fields = of_leader_silence(silence_ms);
     let topic = message!(TopicData { topic_name: METADATA_TOPIC.into(), partitions: vec![partition] });
     let mut response = message!(DescribeQuorumResponse { error_message: no_text(), topics: vec![topic] });
     if request.version() >= 2 {
@@ -131,7 +132,7 @@ fn followed(request: &Request<'_>) -> DescribeQuorumResponse {
         let own = own(request);
         let port = u16::try_from(own.port).unwrap_or_default();
         response.nodes.push(message!(Node { node_id: own.id, listeners: listeners(own.host, port) }));
-        if let (Some(leader), Some((host, port))) = (leader, leader_of_all(node)) {
+        if let (Some(leader), Some((host, port))) = (leader, leader_of_all(apis)) {
             response.nodes.push(message!(Node { node_id: leader.id, listeners: listeners(host.into(), port) }));
         }
     }

@@ -5,14 +5,14 @@ use chronik_state::tier::FAILURE_CONFIG;
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::configs::resource;
-use crate::node::Node;
+use crate::replica::tier::TierManager;
 
-pub(super) fn config(node: &Node, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
+pub(super) fn config(tier: &TierManager, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
     asked.configuration_keys.as_deref()?.iter().find(|name| is_own && name.as_str() == FAILURE_CONFIG)?;
     Some(ConfigDescription {
         name: FAILURE_CONFIG,
-        value: Some(node.tier.topic_deletion_failure()?),
+        value: Some(tier.topic_deletion_failure()?),
         source: ConfigSource::StaticBroker,
         synonyms: Vec::new(),
         config_type: ConfigType::String,

@@ -31,15 +31,15 @@ const PARTITIONS_PER_PAGE_MAX: i32 = 2000;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: DescribeTopicPartitionsRequest = request.decode()?;
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let mut response = match describe(request.access(), &body, &image) {
         Ok(page) => message!(DescribeTopicPartitionsResponse { topics: page.topics, next_cursor: page.next_cursor }),
         Err(InvalidCursor) => refusal(&body),
     };
-    if request.node().config.follows() {
+    if request.apis.config.follows() {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for partition in partitions {
-            brokers::read_here(request.node(), &mut partition.leader_id, &mut partition.replica_nodes, &mut partition.error_code);
+            brokers::read_here(&request.apis.config, &mut partition.leader_id, &mut partition.replica_nodes, &mut partition.error_code);
         }
     }
     request.reply(&response)

@@ -33,9 +33,9 @@ async fn describe(request: &Request<'_>, id: &str) -> Result<TransactionState, E
     request.check(Operation::Describe, Resource::TransactionalId(id))?;
     transaction::check_id(id)?;
     let found = request
-        .node()
+        .apis
         .transaction_coordinator
-        .look(request.reactor, id, |machine| machine.transactions.get(id).cloned())
+        .look(request.thread(), id, |machine| machine.transactions.get(id).cloned())
         .await?;
     let found = found.ok_or(ErrorCode::TransactionalIdNotFound)?;
     let visible = found.partitions.into_iter().filter(|(topic, _)| request.access().sees_topic(topic));

@@ -25,7 +25,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     if StoredUsers::from_fields(&body.unknown_tagged_fields).is_some() {
         return super::stored_users::export(&request);
     }
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let mut mentions: BTreeMap<&str, usize> = BTreeMap::new();
     body.users.iter().flatten().for_each(|user| *mentions.entry(&user.name).or_default() += 1);
     if mentions.is_empty() {

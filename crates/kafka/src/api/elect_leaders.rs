@@ -30,7 +30,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ElectLeadersRequest = request.decode_large().await?;
     let all = body.topic_partitions.is_none();
     let mut turns = Turns::default();
-    let topics = asked(&body, &request.node().metadata.image());
+    let topics = asked(&body, &request.apis.metadata.image());
     let Some(election) = election(body.election_type) else {
         let message = Some(format!("Unknown election type {}", body.election_type));
         return refuse(&request, &body, &Failure { code: ErrorCode::InvalidRequest, message });
@@ -71,7 +71,7 @@ async fn elect(
     let mut results = Vec::with_capacity(partitions.len());
     let deadline = Instant::now() + LOG_REPORTS_WITHIN;
     for part in partitions.chunks(DECIDED_TOGETHER) {
-        let elected = request.node().cluster_client.elect_leaders(request.reactor, election, part, deadline).await;
+        let elected = request.apis.cluster_client.elect_leaders(request.thread(), election, part, deadline).await;
         match elected {
             Ok(elected) => results.extend(elected.into_iter().map(|result| result.map_err(Failure::from))),
             Err(error) => {

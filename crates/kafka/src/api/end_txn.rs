@@ -31,9 +31,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         unused_producer_id,
     };
     let ended = request
-        .node()
+        .apis
         .transaction_coordinator
-        .submit(request.reactor, &body.transactional_id, &|transactions, ticket, now, unused_id| {
+        .submit(request.thread(), &body.transactional_id, &|transactions, ticket, now, unused_id| {
             transactions.on_end(ticket, &end(unused_id), now)
         })
         .await

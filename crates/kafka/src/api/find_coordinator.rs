@@ -52,21 +52,21 @@ async fn locate(request: &Request<'_>, key_type: i8, key: &str) -> Located {
         _ => request.check(Operation::ClusterAction, Resource::Cluster),
     };
     allowed.map_err(|error| (error, errors::denial(error).unwrap_or_default()))?;
-    if !(topic.is_allowed)(&request.node().metadata.image()) {
+    if !(topic.is_allowed)(&request.apis.metadata.image()) {
         return Err((
             ErrorCode::InvalidRequest,
             "transactions and share groups need chronik.version 4: upgrade all nodes, then raise the level",
         ));
     }
-    if request.node().config.follows() {
+    if request.apis.config.follows() {
         let own = brokers::own(request);
         return Ok((own.id, own.host, own.port));
     }
-    if let Err(error) = request.node().internal_topics.ensure(request.reactor, topic).await.map_err(Failure::from) {
+    if let Err(error) = request.apis.internal_topics.ensure(request.thread(), topic).await.map_err(Failure::from) {
         tracing::warn!("the topic {} could not be created: {error}", topic.name);
         return Err((ErrorCode::CoordinatorNotAvailable, "the topic of the coordinator could not be created"));
     }
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let leader = topic.leader_of(&image, key);
     let brokers = brokers::active(request, &image);
     match brokers.into_iter().find(|broker| Some(broker.id) == leader) {

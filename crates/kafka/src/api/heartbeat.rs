@@ -26,9 +26,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         member_id: body.member_id.to_string(),
         group_instance_id: body.group_instance_id.as_ref().map(ToString::to_string),
     };
-    let coordinator = &request.node().group_coordinator;
-    let asked = coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
-        match request.node().group_coordinator.mixed_context(groups, &body.group_id) {
+    let coordinator = &request.apis.group_coordinator;
+    let asked = coordinator.ask(request.thread(), &body.group_id, |groups, ticket, now| {
+        match request.apis.group_coordinator.mixed_context(groups, &body.group_id) {
             Some(context) => groups.on_mixed_heartbeat(ticket, &heartbeat, &context, now),
             None => groups.on_heartbeat(ticket, &heartbeat, now),
         }

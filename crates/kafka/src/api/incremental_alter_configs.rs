@@ -25,7 +25,7 @@ serves!(IncrementalAlterConfigs, InHandler);
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: IncrementalAlterConfigsRequest = request.decode()?;
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
-    let stores = Stores { node_id: request.node().config.node_id, listeners: &request.node().listeners };
+    let stores = Stores { node_id: request.apis.config.node_id, listeners: &request.apis.listeners };
     for item in &body.resources {
         let values = item.configs.iter().map(|config| (&config.name, &config.value));
         let resource = alterable(&request, item.resource_type, &item.resource_name, values).await;
@@ -38,8 +38,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     }
     let command = IncrementalAlterConfigs { resources, validate_only: body.validate_only };
-    let metadata = &request.node().metadata;
-    let altered = metadata.submit_at(request.reactor, |controller, offset| controller.incremental_alter_configs(&command, offset)).await;
+    let metadata = &request.apis.metadata;
+    let altered = metadata.submit_at(request.thread(), |controller, offset| controller.incremental_alter_configs(&command, offset)).await;
     let results = merge(refused, altered);
     for (item, _) in body.resources.iter().zip(&results).filter(|(_, result)| result.is_ok() && !body.validate_only) {
         let names = item.configs.iter().filter(|config| config.value.is_some()).map(|config| config.name.as_str());

@@ -29,7 +29,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn producer(request: &Request<'_>, body: &InitProducerIdRequest) -> Result<Producer, ErrorCode> {
-    let (node, named) = (request.node(), Producer { id: body.producer_id, epoch: body.producer_epoch });
+    let (apis, named) = (request.apis, Producer { id: body.producer_id, epoch: body.producer_epoch });
     match &body.transactional_id {
         Some(id) => request.check(Operation::Write, Resource::TransactionalId(id))?,
         None => request.access().check_idempotent_write()?,
@@ -38,14 +38,14 @@ async fn producer(request: &Request<'_>, body: &InitProducerIdRequest) -> Result
         return Err(ErrorCode::InvalidRequest);
     }
     body.transactional_id.as_deref().map_or(Ok(()), transaction::check_id)?;
-    if node.config.follows() {
+    if apis.config.follows() {
         return Err(ErrorCode::ClusterAuthorizationFailed);
     }
     let Some(transactional_id) = &body.transactional_id else {
-        let id = node.metadata.next_producer_id(request.reactor).await.map_err(|error| Failure::from(error).code)?;
+        let id = apis.metadata.next_producer_id(request.thread()).await.map_err(|error| Failure::from(error).code)?;
         return Ok(Producer { id, epoch: 0 });
     };
-    if !node.metadata.image().allows_transactions() {
+    if !apis.metadata.image().allows_transactions() {
         return Err(ErrorCode::UnsupportedVersion);
     }
     let init = |unused_producer_id| InitRequest {
@@ -55,9 +55,9 @@ async fn producer(request: &Request<'_>, body: &InitProducerIdRequest) -> Result
         unused_producer_id,
     };
     request
-        .node()
+        .apis
         .transaction_coordinator
-        .submit(request.reactor, transactional_id, &|transactions, ticket, now, unused_id| {
+        .submit(request.thread(), transactional_id, &|transactions, ticket, now, unused_id| {
             transactions.on_init(ticket, &init(unused_id), now)
         })
         .await

@@ -29,11 +29,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         tracing::debug!(group = %join.group_id, member = %join.member_id, reason, "member joins the group");
     }
     let group_id = body.group_id.as_str();
-    let asked = request.node().group_coordinator.ask_until_disconnected(
-        request.reactor,
-        async { request.connection.gone().wait().await },
+    let asked = request.apis.group_coordinator.ask_until_disconnected(
+        request.thread(),
+        async { request.connection.disconnect_signal().wait().await },
         group_id,
-        |groups, ticket, now| match request.node().group_coordinator.mixed_context(groups, &body.group_id) {
+        |groups, ticket, now| match request.apis.group_coordinator.mixed_context(groups, &body.group_id) {
             Some(context) => groups.on_mixed_join(ticket, &join, &context, now),
             None => groups.on_join(ticket, join, now),
         },

@@ -7,24 +7,24 @@ use chronik_state::metadata::Image;
 use chronik_wire::produce::{NodeEndpoint, TopicKey};
 
 use super::brokers;
-use crate::kafka::context::Connection;
-use crate::node::Node;
+use crate::kafka::context::ConnectionContext;
+use crate::kafka::request::apis::KafkaApis;
 
 /// The leaders that one response names.
 pub(crate) struct Leaders<'a> {
-    node: &'a Node,
+    apis: &'a KafkaApis,
     image: &'a Image,
     named: BTreeSet<BrokerId>,
 }
 
 impl<'a> Leaders<'a> {
-    pub(crate) fn of(node: &'a Node, image: &'a Image) -> Self {
-        Leaders { node, image, named: BTreeSet::new() }
+    pub(crate) fn of(apis: &'a KafkaApis, image: &'a Image) -> Self {
+        Leaders { apis, image, named: BTreeSet::new() }
     }
 
     /// Leader and leader epoch, if somebody leads; the response is to say where that is.
     pub(crate) fn name(&mut self, topic: &TopicKey, partition: PartitionIndex) -> Option<(BrokerId, LeaderEpoch)> {
-        if self.node.config.one_leader.is_some() {
+        if self.apis.config.one_leader.is_some() {
             // Its clients know this node alone (see `brokers.rs`).
             return None;
         }
@@ -35,20 +35,20 @@ impl<'a> Leaders<'a> {
         let topic = topic?;
         let agreed = topic.partitions.get(&partition)?;
         // A replica hears of a change before the image has it: who was refused because of that is not to be sent back.
-        let followed = self.node.partitions.partition(LogId { topic: topic.id, partition }).and_then(|held| held.leader());
+        let followed = self.apis.partitions.partition(LogId { topic: topic.id, partition }).and_then(|held| held.leader());
         let (leader, leader_epoch) = followed.unwrap_or((agreed.leader, agreed.leader_epoch));
-        self.image.broker(leader).filter(|broker| broker.id != self.node.config.node_id)?;
+        self.image.broker(leader).filter(|broker| broker.id != self.apis.config.node_id)?;
         self.named.insert(leader);
         Some((leader, leader_epoch))
     }
 
     /// Where the client on `connection` reaches those that were named.
-    pub(crate) fn endpoints(&self, connection: &Connection) -> Vec<NodeEndpoint> {
+    pub(crate) fn endpoints(&self, connection: &ConnectionContext) -> Vec<NodeEndpoint> {
         let known = self.named.iter().filter_map(|id| self.image.broker(*id));
         known
             .filter_map(|broker| {
                 let brokers::Reachable { id: node_id, host, port, rack, .. } =
-                    brokers::reachable(self.node, connection, broker)?;
+                    brokers::reachable(self.apis, connection, broker)?;
                 Some(NodeEndpoint { node_id, host, port, rack })
             })
             .collect()

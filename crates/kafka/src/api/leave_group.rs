@@ -24,9 +24,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let members = leaving(&body, request.version());
     let group_id = body.group_id.as_str();
     let asked = request
-        .node()
+        .apis
         .group_coordinator
-        .ask(request.reactor, group_id, |groups, ticket, now| groups.on_leave(ticket, group_id, &members, now));
+        .ask(request.thread(), group_id, |groups, ticket, now| groups.on_leave(ticket, group_id, &members, now));
     let response = match asked.await {
         Ok(GroupReply::Leave(reply)) => response(reply, request.version()),
         Ok(_) => refused(ErrorCode::UnknownServerError),

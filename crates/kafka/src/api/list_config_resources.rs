@@ -26,7 +26,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         return request
             .reply(&message!(ListConfigResourcesResponse { error_code: ErrorCode::UnsupportedVersion.code() }));
     }
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let kinds = KINDS.into_iter().filter(|kind| asked.contains(kind));
     let mut config_resources: Vec<_> = kinds.flat_map(|kind| resources(&image, kind)).collect();
     if request.version() == 0 {

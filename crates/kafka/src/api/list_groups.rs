@@ -18,8 +18,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ListGroupsRequest = request.decode()?;
     let states: Vec<String> = body.states_filter.iter().map(ToString::to_string).collect();
     let types: Vec<String> = body.types_filter.iter().map(ToString::to_string).collect();
-    let coordinator = &request.node().group_coordinator;
-    let looked = coordinator.look_everywhere(request.reactor, |groups| groups.list(&states, &types));
+    let coordinator = &request.apis.group_coordinator;
+    let looked = coordinator.look_everywhere(request.thread(), |groups| groups.list(&states, &types));
     let may_describe = |resource: Resource<'_>| request.access().allows(Operation::Describe, resource);
     let sees_all = may_describe(Resource::Cluster);
     let is_visible = |group: &group::ListedGroup| sees_all || may_describe(Resource::Group(&group.group_id));

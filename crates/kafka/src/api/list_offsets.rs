@@ -30,8 +30,8 @@ use tokio::time::Instant;
 use crate::kafka::authorizer::{Access, Operation, Resource};
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::Reply;
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
-use crate::node::Node;
 use crate::replica::cleaner::{ANY_REPLICA, CLEAN_OFFSET};
 use crate::replica::partition::Partition;
 use crate::replica::tier::TimestampSearch;
@@ -53,9 +53,9 @@ const NONE: i64 = -1;
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ListOffsetsRequest = request.decode_large().await?;
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let lookup = Lookup {
-        node: request.node(),
+        apis: request.apis,
         access: request.access(),
         image: &image,
         version: request.version(),
@@ -93,7 +93,7 @@ struct Found {
 }
 
 struct Lookup<'a> {
-    node: &'a Node,
+    apis: &'a KafkaApis,
     access: Access<'a>,
     image: &'a Image,
     version: i16,
@@ -109,7 +109,7 @@ impl Lookup<'_> {
     async fn topics(&self, topics: &[ListOffsetsTopic]) -> Vec<ListOffsetsTopicResponse> {
         let respond = |topic: &ListOffsetsTopic| message!(ListOffsetsTopicResponse { name: topic.name.clone() });
         let mut responses: Vec<_> = topics.iter().map(respond).collect();
-        let parallel = self.node.tier.concurrency();
+        let parallel = self.apis.tier.concurrency();
         let (mut running, mut turns) = (FuturesOrdered::new(), Turns::default());
         for (number, topic) in topics.iter().enumerate() {
             let allowed = self.access.check(Operation::Describe, Resource::Topic(&topic.name));
@@ -141,7 +141,7 @@ impl Lookup<'_> {
             return Err(ErrorCode::InvalidRequest);
         }
         if self.any_replica && asked.timestamp == CLEAN_OFFSET {
-            let partition = self.node.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
+            let partition = self.apis.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
             partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
             let offset = partition.log.clean_offset().map_err(|_| ErrorCode::KafkaStorageError)?;
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch: partition.leader_epoch(), ..Found::default() }));
@@ -153,15 +153,15 @@ impl Lookup<'_> {
             return Err(ErrorCode::UnknownServerError);
         }
         if self.any_replica && asked.timestamp == LATEST {
-            let partition = self.node.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
+            let partition = self.apis.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
             let (offset, leader_epoch) = (partition.log.log_end_offset(), partition.leader_epoch());
             let (is_damaged, transaction_age_ms) = (partition.log.has_damage(), partition.transaction_age_ms());
             // A failure names the object store and quotes its answer.
-            let tier = self.node.tier.status(&partition);
+            let tier = self.apis.tier.status(&partition);
             let tier = tier.filter(|_| self.access.allows(Operation::Describe, Resource::Cluster));
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier }));
         }
-        let partition = self.node.partitions.find_readable(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
+        let partition = self.apis.partitions.find_readable(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
         partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
         if self.read_committed && partition.rebuilds_transactions() {
             return Err(ErrorCode::LeaderNotAvailable);
@@ -213,7 +213,7 @@ fn is_known(timestamp: i64, version: i16) -> bool {
 }
 
 async fn find(lookup: &Lookup<'_>, partition: &Partition, timestamp: i64) -> Result<Option<Found>, ErrorCode> {
-    let Lookup { node, version, read_committed, began, .. } = *lookup;
+    let Lookup { apis, version, read_committed, began, .. } = *lookup;
     // Until it knows how far an earlier leader came, a new one must not say that there is no more (KIP-207). Before the high
     // watermark is read: one that is known then is known of that one.
     let end = match (partition.high_watermark_is_known(), version) {
@@ -238,7 +238,7 @@ async fn find(lookup: &Lookup<'_>, partition: &Partition, timestamp: i64) -> Res
         MAX_TIMESTAMP => TimestampSearch::Newest,
         timestamp => TimestampSearch::Since(timestamp),
     };
-    match node.tier.find_by_time(partition, search, end_offset, began).await.map_err(|error| errors::not_given(&error))? {
+    match apis.tier.find_by_time(partition, search, end_offset, began).await.map_err(|error| errors::not_given(&error))? {
         Some(record) => Ok(Some(found(record))),
         None => end,
     }

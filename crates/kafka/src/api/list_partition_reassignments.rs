@@ -23,7 +23,7 @@ serves!(ListPartitionReassignments, Cluster(Describe));
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: ListPartitionReassignmentsRequest = request.decode()?;
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let topics = match &body.topics {
         None => image.topics().filter_map(|topic| moving(topic, topic.partitions.iter().map(|(index, _)| *index))).collect(),
         Some(asked) => {

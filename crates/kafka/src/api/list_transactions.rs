@@ -36,7 +36,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn list(request: &Request<'_>, body: &ListTransactionsRequest) -> Result<Vec<TransactionState>, ErrorCode> {
-    let runtime = &request.node().transaction_coordinator;
+    let runtime = &request.apis.transaction_coordinator;
     let states: BTreeSet<_> = body.state_filters.iter().map(|name| name.as_str()).collect();
     let producers: BTreeSet<_> = body.producer_id_filters.iter().collect();
     let now = runtime.now_ms();
@@ -51,7 +51,7 @@ async fn list(request: &Request<'_>, body: &ListTransactionsRequest) -> Result<V
     };
     let of_shard =
         |machine: &TransactionMachine| machine.transactions.iter().filter(is_wanted).map(listing).collect::<Vec<_>>();
-    let listed = runtime.look_everywhere(request.reactor, of_shard).await?.into_iter().flatten();
+    let listed = runtime.look_everywhere(request.thread(), of_shard).await?.into_iter().flatten();
     let listed = listed.filter(|state| {
         request.access().allows(Operation::Describe, Resource::TransactionalId(&state.transactional_id))
     });

@@ -38,7 +38,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         return request.reply(&refusal(&body));
     };
     let refused = create_missing(&request, &wanted, body.allow_auto_topic_creation).await;
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let topics = wanted.topics(request.access(), &image, &refused).await;
     let (brokers, controller_id) = listed_brokers(&request, &image, &topics);
     let mut response = message!(MetadataResponse {
@@ -50,10 +50,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     if request.connection.listener > 0 {
         hide_unlisted_leaders(&mut response, request.version());
     }
-    if request.node().config.follows() {
+    if request.apis.config.follows() {
         let partitions = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
         for partition in partitions {
-            brokers::read_here(request.node(), &mut partition.leader_id, &mut partition.replica_nodes, &mut partition.error_code);
+            brokers::read_here(&request.apis.config, &mut partition.leader_id, &mut partition.replica_nodes, &mut partition.error_code);
         }
     }
     if request.version() >= 8 && body.include_topic_authorized_operations {
@@ -76,16 +76,16 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 /// The list must not be empty: librdkafka forgets every broker that is not listed, and returns to its bootstrap servers only
 /// when a connection fails. Without brokers it never connects again.
 fn listed_brokers(request: &Request<'_>, image: &Image, topics: &[MetadataResponseTopic]) -> (Vec<brokers::Reachable>, BrokerId) {
-    let (node, mut listed) = (request.node(), brokers::active(request, image));
+    let (apis, mut listed) = (request.apis, brokers::active(request, image));
     // This node is fenced for a moment after it has started.
-    let controller = listed.iter().find(|broker| broker.id == node.config.node_id).or(listed.first());
+    let controller = listed.iter().find(|broker| broker.id == apis.config.node_id).or(listed.first());
     let Some(controller_id) = controller.map(|broker| broker.id) else {
         return (brokers::registered(request, image), NO_CONTROLLER);
     };
     // A broker whose disk hangs is marked as shutting down, and keeps the partitions that no other one can lead.
     let leads = |id| topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id == id);
     let marked = image.brokers().filter(|broker| broker.shutting_down && !broker.fenced && leads(broker.id));
-    listed.extend(marked.filter_map(|broker| brokers::reachable(node, request.connection, broker)));
+    listed.extend(marked.filter_map(|broker| brokers::reachable(apis, request.connection, broker)));
     (listed, controller_id)
 }
 
@@ -165,10 +165,10 @@ impl Wanted {
 /// Creates what is missing, if that is allowed, and says why what is still missing could not be created.
 async fn create_missing(request: &Request<'_>, wanted: &Wanted, allowed: bool) -> BTreeMap<StrBytes, ErrorCode> {
     let Wanted::Named(names) = wanted else { return BTreeMap::new() };
-    if !(allowed && request.node().settings.auto_create_topics) || request.node().config.follows() {
+    if !(allowed && request.apis.settings.auto_create_topics) || request.apis.config.follows() {
         return BTreeMap::new();
     }
-    let (access, image) = (request.access(), request.node().metadata.image());
+    let (access, image) = (request.access(), request.apis.metadata.image());
     let missing = names.iter().filter(|name| image.topic(name).is_none() && access.sees_topic(name));
     let (allowed, denied): (Vec<_>, Vec<_>) = missing.cloned().partition(|name| access.check_create_topic(name).is_ok());
     let mut refused = create(request, &allowed).await;
@@ -179,15 +179,15 @@ async fn create_missing(request: &Request<'_>, wanted: &Wanted, allowed: bool) -
 async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes, ErrorCode> {
     for topic in InternalTopic::ALL.iter().filter(|topic| names.iter().any(|name| **name == *topic.name)) {
         // After a failure the response names the topic as unknown.
-        let _ = request.node().internal_topics.ensure(request.reactor, topic).await;
+        let _ = request.apis.internal_topics.ensure(request.thread(), topic).await;
     }
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let can_be_created = |name: &&StrBytes| {
         image.topic(name).is_none() && topic_name::validate(name).is_ok() && !topic_name::is_internal(name)
     };
     let mut missing: Vec<StrBytes> = names.iter().filter(can_be_created).cloned().collect();
     let mut mutations = request.mutation_quota();
-    missing.retain(|_| mutations.admit(request.node().settings.default_partitions as usize));
+    missing.retain(|_| mutations.admit(request.apis.settings.default_partitions as usize));
     if missing.is_empty() {
         return BTreeMap::new();
     }
@@ -293,35 +293,35 @@ mod tests {
     use chronik_wire::{decode_response, encode_request};
 
     use super::*;
-    use crate::kafka::dispatch::serve_here;
-    use crate::kafka::net::reactor::Reactor;
-    use crate::testing::{connection, on_node};
+    use crate::kafka::dispatch::serve_locally;
+    use crate::kafka::request::apis::KafkaApis;
+    use crate::kafka::testing::{connection, on_apis};
 
     #[test]
     fn the_list_of_brokers_is_never_empty() {
-        on_node(&tempfile::tempdir().unwrap(), async |reactor| {
-            let metadata = &reactor.node.metadata;
+        on_apis(&tempfile::tempdir().unwrap(), async |apis| {
+            let metadata = &apis.metadata;
             let own = BrokerRecord::clone(metadata.image().broker(1).unwrap());
             let set = async |id, fenced, shutting_down| {
                 let records = vec![Record::Broker(BrokerRecord { id, fenced, shutting_down, ..own.clone() })];
-                metadata.submit(reactor, |_| Decision { records: records.clone(), reply: () }).await.unwrap();
+                metadata.submit(&apis.thread, |_| Decision { records: records.clone(), reply: () }).await.unwrap();
             };
             for (fenced, shutting_down) in [(false, true), (true, false)] {
                 set(1, false, false).await;
                 set(2, fenced, shutting_down).await;
-                assert_eq!(brokers_and_controller(reactor).await, (vec![1], 1));
+                assert_eq!(brokers_and_controller(apis).await, (vec![1], 1));
                 set(1, fenced, shutting_down).await;
-                assert_eq!(brokers_and_controller(reactor).await, (vec![1, 2], -1));
+                assert_eq!(brokers_and_controller(apis).await, (vec![1, 2], -1));
                 set(2, false, false).await;
-                assert_eq!(brokers_and_controller(reactor).await, (vec![2], 2));
+                assert_eq!(brokers_and_controller(apis).await, (vec![2], 2));
             }
         });
     }
 
-    async fn brokers_and_controller(reactor: &Rc<Reactor>) -> (Vec<i32>, i32) {
+    async fn brokers_and_controller(apis: &Rc<KafkaApis>) -> (Vec<i32>, i32) {
         let mut frame = BytesMut::new();
         encode_request(&mut frame, 1, None, &MetadataRequest::default(), 12).unwrap();
-        let Ok(Reply::Bytes(frame)) = serve_here(reactor, &mut connection(), frame.freeze().slice(4..)).await else {
+        let Ok(Reply::Bytes(frame)) = serve_locally(apis, &mut connection(), frame.freeze().slice(4..)).await else {
             panic!("the request has no response");
         };
         let (_, response) = decode_response::<MetadataResponse>(frame.slice(4..), 12).unwrap();

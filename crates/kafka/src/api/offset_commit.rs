@@ -29,7 +29,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: OffsetCommitRequest = request.decode_large().await?;
     let mut response = message!(OffsetCommitResponse {});
     let mut commit = commit_request(&body, request.version());
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let (mut places, mut turns) = (Vec::new(), Turns::default());
     let allowed = request.check(Operation::Read, Resource::Group(&body.group_id));
     for topic in &body.topics {
@@ -107,9 +107,9 @@ fn commit(partition: &OffsetCommitRequestPartition) -> CommitPartition {
 type Results = Vec<(String, Vec<(i32, ErrorCode)>)>;
 
 async fn ask(request: &Request<'_>, commit: &CommitRequest) -> Results {
-    let coordinator = &request.node().group_coordinator;
-    let asked =
-        coordinator.ask(request.reactor, &commit.group_id, |groups, ticket, now| groups.on_commit(ticket, commit, now));
+    let coordinator = &request.apis.group_coordinator;
+    let asked = coordinator
+        .ask(request.thread(), &commit.group_id, |groups, ticket, now| groups.on_commit(ticket, commit, now));
     match asked.await {
         Ok(GroupReply::Commit(Ok(results))) => by_partition(results),
         Ok(GroupReply::Commit(Err(error))) => all(commit, errors::group(error)),

@@ -25,9 +25,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let group_id = body.group_id.as_str();
     let (existing, mut answers) = examine(&request, &body.topics);
     let asked = request
-        .node()
+        .apis
         .group_coordinator
-        .ask(request.reactor, group_id, |groups, ticket, _| groups.on_delete_offsets(ticket, group_id, &existing));
+        .ask(request.thread(), group_id, |groups, ticket, _| groups.on_delete_offsets(ticket, group_id, &existing));
     let error = match asked.await {
         Ok(GroupReply::DeleteOffsets(Ok(results))) => {
             let places: FxHashMap<String, usize> = (0..answers.len()).rev().map(|at| (answers[at].0.clone(), at)).collect();
@@ -51,7 +51,7 @@ type Answer = (String, Vec<(i32, ErrorCode)>);
 
 /// What exists, and the answers for what does not.
 fn examine(request: &Request<'_>, topics: &[OffsetDeleteRequestTopic]) -> (Vec<(String, Vec<i32>)>, Vec<Answer>) {
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let mut existing = Vec::new();
     let mut answers = Vec::new();
     for topic in topics {

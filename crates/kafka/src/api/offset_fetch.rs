@@ -105,7 +105,7 @@ async fn fetch_group(
     if let Err(error) = request.check(Operation::Describe, Resource::Group(&group.group_id)) {
         return failed(error);
     }
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let by_id = request.version() >= TOPIC_IDS_VERSION;
     let names = group
         .topics
@@ -193,7 +193,7 @@ async fn fetch(
 }
 
 async fn look<T>(request: &Request<'_>, group_id: &str, query: impl FnOnce(&Groups) -> T) -> Result<T, ErrorCode> {
-    request.node().group_coordinator.look(request.reactor, group_id, query).await.map_err(|error| match error {
+    request.apis.group_coordinator.look(request.thread(), group_id, query).await.map_err(|error| match error {
         // As Kafka does: consumers before 3.9 give up on the other one.
         ErrorCode::CoordinatorNotAvailable => ErrorCode::NotCoordinator,
         error => error,

@@ -18,20 +18,23 @@ use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::{Request, serves};
-use crate::node::Node;
+use crate::replica::partition::registry::PartitionRegistry;
 
 serves!(OffsetForLeaderEpoch, InHandler);
 
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let body: OffsetForLeaderEpochRequest = request.decode()?;
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let (mut topics, mut turns) = (Vec::with_capacity(body.topics.len()), Turns::default());
     for topic in &body.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
         let resource = Resource::Topic(&topic.topic);
         let allowed = request.access().check_unless_on_cluster(Operation::ClusterAction, Operation::Describe, resource);
         for asked in &topic.partitions {
-            partitions.push(response(asked, allowed.and_then(|()| end(request.node(), &image, &topic.topic, asked))));
+            partitions.push(response(
+                asked,
+                allowed.and_then(|()| end(&request.apis.partitions, &image, &topic.topic, asked)),
+            ));
             turns.step().await;
         }
         topics.push(message!(OffsetForLeaderTopicResult { topic: topic.topic.clone(), partitions }));
@@ -41,12 +44,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 /// Epoch and end offset; none where it is undefined.
 fn end(
-    node: &Node,
+    partitions: &PartitionRegistry,
     image: &Image,
     topic: &str,
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ErrorCode> {
-    let partition = node.partitions.find_readable(image, topic, asked.partition).map_err(errors::lookup)?;
+    let partition = partitions.find_readable(image, topic, asked.partition).map_err(errors::lookup)?;
     partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
     if let Some(end) = partition.epoch_end_offset(asked.leader_epoch) {
         return Ok(Some((end.epoch, end.end_offset)));

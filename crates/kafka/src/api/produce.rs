@@ -33,16 +33,16 @@ use chronik_wire::{ErrorCode, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::committing::{self, Committing, Open, Waits};
-use crate::controller::metadata::SubmitError;
+use crate::controller::metadata::{Metadata, SubmitError};
 use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::context::Connection;
+use crate::kafka::context::ConnectionContext;
 use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::net::reactor::Reactor;
-use crate::node::Node;
+use crate::kafka::request::apis::KafkaApis;
 use crate::replica::partition::Waiter;
 use crate::replica::partition::append::{Refused, Taken};
 use crate::replica::partition::appender::Appends;
 use crate::replica::partition::examine::{self, Effort, Origin, SHORT_BYTES, Sound};
+use crate::replica::partition::registry::PartitionRegistry;
 use verify::Verified;
 
 /// What became of a produce request.
@@ -84,7 +84,8 @@ const REBUILT_BYTES_MAX: usize = 16 << 20;
 /// Looks into the batches of a request from the one behind the first `answered` on, for as long as `is_wanted`, and returns what it
 /// found of one or more of them.
 pub(crate) fn examine_rest(
-    node: &Node,
+    metadata: &Metadata,
+    partitions: &PartitionRegistry,
     frame: &[u8],
     answered: usize,
     is_wanted: impl Fn() -> bool,
@@ -92,7 +93,7 @@ pub(crate) fn examine_rest(
     let mut examined = VecDeque::new();
     let Ok((header, body)) = Request::split(frame) else { return examined };
     let Ok(request) = ProduceRequest::parse(body, header.api_version) else { return examined };
-    let image = node.metadata.image();
+    let image = metadata.image();
     let origin = Origin { version: header.api_version, all_replicas: false, now_ms: now_ms(), effort: Effort::Any };
     let batches = request.topics().flat_map(|topic| {
         let id = topic_id(&image, &topic);
@@ -100,7 +101,7 @@ pub(crate) fn examine_rest(
     });
     let mut rebuilt_bytes = 0;
     for (topic, sent) in batches.skip(answered) {
-        let partition = topic.ok().and_then(|topic| node.partitions.partition(LogId { topic, partition: sent.index }));
+        let partition = topic.ok().and_then(|topic| partitions.partition(LogId { topic, partition: sent.index }));
         // A batch for a partition that is not here is refused before anything else is checked.
         let sound = partition.zip(sent.records).ok_or(Refused::NotLeader).and_then(|(partition, records)| {
             if let Some(restored) = crate::replica::partition::restore::examine(records, &partition.settings()) {
@@ -122,8 +123,8 @@ pub(crate) fn examine_rest(
 /// it is first needed: it is woken when something becomes of records that are to be committed. `partial` is what became of the same
 /// frame before.
 pub(crate) async fn serve(
-    reactor: &Rc<Reactor>,
-    connection: &mut Connection,
+    apis: &Rc<KafkaApis>,
+    connection: &mut ConnectionContext,
     frame: &[u8],
     answers: &mut BytesMut,
     waiter: &mut Option<Arc<Waiter>>,
@@ -137,16 +138,16 @@ pub(crate) async fn serve(
         }));
     }
     let request = ProduceRequest::parse(body, header.api_version)?;
-    if !reactor.node.storage.has_room(frame.len()) {
+    if !apis.storage.has_room(frame.len()) {
         return Ok(Produced::NoRoom(partial));
     }
     // The verification and the appends must see the same partitions.
-    let image = reactor.node.metadata.image();
-    let access = reactor.node.authorizer.access(connection);
+    let image = apis.metadata.image();
+    let access = apis.authorizer.access(connection);
     let refusal = refusal(access, &request, &image);
     let verified = match request.transactional_id() {
         Some(id) if partial.is_none() && refusal.is_none() => {
-            Some(Box::pin(Verified::ask(reactor, access, &image, &request, id, header.api_version)).await)
+            Some(Box::pin(Verified::ask(apis, access, &image, &request, id, header.api_version)).await)
         }
         _ => None,
     };
@@ -158,7 +159,7 @@ pub(crate) async fn serve(
         effort: Effort::Short(&short_bytes),
     };
     let mut work = Work {
-        reactor,
+        apis,
         image,
         verified,
         origin,
@@ -166,7 +167,7 @@ pub(crate) async fn serve(
         position: None,
         open: Vec::new(),
         partitions: Vec::new(),
-        appends: reactor.appends(),
+        appends: apis.thread.appends(),
         turns: Turns::default(),
     };
     let mut since = None;
@@ -185,7 +186,7 @@ pub(crate) async fn serve(
         return Ok(Produced::TakesLong(Box::new(PartialProduce { since, examined, verified, position, open, partitions })));
     }
     tracing::trace!(peer = %connection.peer, version = header.api_version, partitions = work.partitions.len(), "produce");
-    let throttle_time_ms = reactor.node.quotas.charge_produce(connection, &header, frame.len());
+    let throttle_time_ms = apis.quotas.charge_produce(connection, &header, frame.len());
     work.answer(connection, &request, &header, throttle_time_ms, answers, waiter)
 }
 
@@ -275,7 +276,7 @@ fn skipped(topic: &Topic<'_>, answered: &mut usize) -> usize {
 
 /// One request under way.
 struct Work<'a> {
-    reactor: &'a Rc<Reactor>,
+    apis: &'a Rc<KafkaApis>,
     image: Arc<Image>,
     /// Present if the request has a transactional id.
     verified: Option<Box<Verified>>,
@@ -339,16 +340,16 @@ impl Work<'_> {
     /// Takes what was sent for one partition. None if that takes long, and nothing happened.
     fn take(&mut self, id: LogId, records: Option<&[u8]>) -> Result<Option<(Taken, i64)>, NotTaken> {
         let examined = self.examined.pop_front();
-        if self.reactor.node.config.follows() {
+        if self.apis.config.follows() {
             return Err(errors::Failure::from(SubmitError::ReadOnly).into());
         }
-        let partition = self.reactor.node.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
+        let partition = self.apis.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
         let records = records.ok_or_else(|| Refused::Invalid("a produce request must have records".to_owned()))?;
         let admission = self.verified.as_ref().map(|verified| verified.guard(id).map(Admission::Guarded)).transpose()?;
         let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
         if !taken.duplicate {
             let (bytes, count) = (records.len() as u64, (taken.end_offset - taken.base_offset).unsigned_abs());
-            self.reactor.metrics().taken(bytes, count);
+            self.apis.thread.metrics().taken(bytes, count);
             let traffic = partition.traffic();
             traffic.bytes_in.add(bytes);
             traffic.records_in.add(count);
@@ -379,7 +380,7 @@ impl Work<'_> {
 
     fn answer(
         self,
-        connection: &Connection,
+        connection: &ConnectionContext,
         request: &ProduceRequest<'_>,
         header: &RequestHeader,
         throttle_time_ms: i32,
@@ -399,7 +400,7 @@ impl Work<'_> {
         if !self.open.is_empty() {
             let patience = Duration::from_millis(request.timeout_ms().max(0).unsigned_abs().into());
             // Who has gone is noticed when the answer is due.
-            let patience = patience.min(self.reactor.node.settings.connection_idle_max);
+            let patience = patience.min(self.apis.settings.connection_idle_max);
             let waits = Waits {
                 open: self.open,
                 position: self.position,
@@ -408,7 +409,7 @@ impl Work<'_> {
             };
             return Ok(Produced::Committing(Committing::begin(response, header.clone(), waits)));
         }
-        committing::encode(response, header, &self.reactor.node, connection, answers)?;
+        committing::encode(response, header, self.apis, connection, answers)?;
         Ok(Produced::Answered { position: self.position })
     }
 }

@@ -20,18 +20,18 @@ pub(crate) mod handshake {
 
     async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let body: SaslHandshakeRequest = request.decode()?;
-        let (node, version) = (&request.reactor.node, request.version());
-        let listener = node.listeners.of(request.connection);
+        let (apis, version) = (request.apis, request.version());
+        let listener = apis.listeners.of(request.connection);
         // The command line asks with an empty name whether a listener has SASL.
         if request.connection.sasl.is_none() && !body.mechanism.is_empty() {
-            node.log_limiter.count(Event::Sasl, || {
+            apis.log_limiter.count(Event::Sasl, || {
                 let mechanism: String = body.mechanism.chars().take(32).collect();
                 warn!(peer = %request.connection.peer, client = request.client_id(), mechanism,
                     "a client requests SASL, but this listener has no SASL. Fix: set `security.protocol={}` in the client",
                     listener.config.protocol.name());
             });
         }
-        let error = node.authenticator.sasl_handshake(request.connection, &body.mechanism, version).err();
+        let error = apis.authenticator.sasl_handshake(request.connection, &body.mechanism, version).err();
         error.inspect(|_| request.connection.note_failure());
         request.reply(&message!(SaslHandshakeResponse {
             error_code: error.unwrap_or(ErrorCode::None).code(),
@@ -54,7 +54,7 @@ pub(crate) mod authenticate {
     async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let body: SaslAuthenticateRequest = request.decode()?;
         let mut response = message!(SaslAuthenticateResponse { error_message: None });
-        match request.reactor.node.authenticator.sasl_authenticate(request.connection, &body.auth_bytes).await {
+        match request.apis.authenticator.sasl_authenticate(request.connection, &body.auth_bytes).await {
             Ok(challenge) => {
                 response.auth_bytes = challenge.message.into();
                 response.session_lifetime_ms =

@@ -15,7 +15,7 @@ use crate::kafka::reply::Reply;
 use crate::kafka::request::Request;
 
 pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let of_mechanism = |mechanism: i8| {
         image.users().of_mechanism(mechanism).map(move |(user, credential)| {
             let Credential { salt, iterations, stored_key: Key(stored_key), server_key: Key(server_key) } =
@@ -65,12 +65,12 @@ async fn create(request: &Request<'_>, users: StoredUsers) -> Result<(), Failure
         credential: Some(Credential { salt, iterations, stored_key: Key(stored_key), server_key: Key(server_key) }),
     };
     let (changes, key): (Vec<_>, _) = (users.credentials.into_iter().map(change).collect(), Key(random_id().to_vec()));
-    Ok(request.node().metadata.submit(request.reactor, |controller| controller.restore_users(&changes, &key)).await??)
+    Ok(request.apis.metadata.submit(request.thread(), |controller| controller.restore_users(&changes, &key)).await??)
 }
 
 fn check_super_user(request: &Request<'_>, action: &str) -> Result<(), Failure> {
     match &request.connection.caller {
-        Caller::Client(principal) if request.node().authorizer.is_super_user(principal) => {
+        Caller::Client(principal) if request.apis.authorizer.is_super_user(principal) => {
             tracing::info!(principal = principal.as_str(), peer = %request.connection.peer, "{action} of the stored SCRAM credentials");
             Ok(())
         }

@@ -41,7 +41,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn describe(request: &Request<'_>, group_id: &str) -> Result<Description, Failure> {
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     if image.feature_level(STREAMS_VERSION) == 0 {
         return Err(ErrorCode::UnsupportedVersion.into());
     }
@@ -49,9 +49,10 @@ async fn describe(request: &Request<'_>, group_id: &str) -> Result<Description, 
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    let coordinator = &request.node().group_coordinator;
-    let description =
-        coordinator.look(request.reactor, group_id, |groups| groups.describe_streams_group(group_id, &image)).await??;
+    let coordinator = &request.apis.group_coordinator;
+    let description = coordinator
+        .look(request.thread(), group_id, |groups| groups.describe_streams_group(group_id, &image))
+        .await??;
     request.access().check_describe_topics(description.topology.iter().flat_map(streams::Topology::topics))?;
     Ok(description)
 }

@@ -43,17 +43,17 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 async fn serve(request: &Request<'_>, body: &StreamsGroupHeartbeatRequest) -> Result<HeartbeatReply, Failure> {
-    let node = request.node();
-    if node.metadata.image().feature_level(STREAMS_VERSION) == 0 {
+    let apis = request.apis;
+    if apis.metadata.image().feature_level(STREAMS_VERSION) == 0 {
         return Err(ErrorCode::UnsupportedVersion.into());
     }
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
     let heartbeat = heartbeat(request, body)?;
     heartbeat.validate()?;
     request.access().check_describe_topics(heartbeat.topology.iter().flat_map(Topology::topics))?;
-    let settings = node.group_configs.streams_group_settings(&body.group_id);
-    let asked = node.group_coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
-        groups.on_streams_heartbeat(ticket, &heartbeat, &node.metadata.image(), &settings, now)
+    let settings = apis.group_configs.streams_group_settings(&body.group_id);
+    let asked = apis.group_coordinator.ask(request.thread(), &body.group_id, |groups, ticket, now| {
+        groups.on_streams_heartbeat(ticket, &heartbeat, &apis.metadata.image(), &settings, now)
     });
     let GroupReply::StreamsHeartbeat(reply) = asked.await? else { return Err(ErrorCode::UnknownServerError.into()) };
     let mut reply = reply?;

@@ -79,8 +79,8 @@ pub(crate) fn api(key: ApiKey) -> Option<&'static Api> {
     TABLE.iter().copied().find(|api| api.key == key)
 }
 
-/// The keys of all that is served.
-pub(crate) fn keys() -> impl Iterator<Item = ApiKey> {
+/// Returns the keys of all APIs that this program serves.
+pub(crate) fn served_keys() -> impl Iterator<Item = ApiKey> {
     std::iter::once(ApiKey::Produce).chain(TABLE.iter().map(|api| api.key))
 }
 

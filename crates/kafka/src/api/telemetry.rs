@@ -76,7 +76,7 @@ async fn subscription(
     request: &Request<'_>,
     client_instance_id: Uuid,
 ) -> Result<GetTelemetrySubscriptionsResponse, ErrorCode> {
-    let image = Image::clone(&request.node().metadata.image());
+    let image = Image::clone(&request.apis.metadata.image());
     let (id, software, peer) =
         (request.client_id().to_owned(), request.connection.software.clone(), request.connection.peer);
     let evaluate = move |deadline: Instant| {

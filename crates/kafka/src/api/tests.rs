@@ -20,8 +20,8 @@ use chronik_wire::{encode_request, message};
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::api::produce::{self, Produced};
 use crate::kafka::dispatch;
-use crate::kafka::net::reactor::Reactor;
-use crate::testing::{connection, create_topic, on_node};
+use crate::kafka::request::apis::KafkaApis;
+use crate::kafka::testing::{connection, create_topic, on_apis};
 
 const TOPIC: &str = "t";
 const TURNS: usize = 3;
@@ -30,28 +30,28 @@ const PARTITIONS: i32 = (TURNS * STEPS_MAX) as i32;
 #[test]
 fn others_are_served_during_a_request_over_many_partitions() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_node(&data_dir, async |reactor| {
-        create_topic(reactor, TOPIC, PARTITIONS).await;
+    on_apis(&data_dir, async |apis| {
+        create_topic(apis, TOPIC, PARTITIONS).await;
         let mut position = None;
         let turns = turns_of_others(async {
             let (mut answers, mut waiter) = (BytesMut::new(), None);
             let frame = frame(&produce_request(), 9);
-            match produce::serve(reactor, &mut connection(), &frame, &mut answers, &mut waiter, None).await {
+            match produce::serve(apis, &mut connection(), &frame, &mut answers, &mut waiter, None).await {
                 Ok(Produced::Answered { position: furthest }) => position = furthest,
                 _ => panic!("the records are not taken"),
             }
         });
         assert!(turns.await >= TURNS, "Produce");
         // No request after this one waits for a commit: others would have their turns by that.
-        assert!(reactor.until(position.unwrap()).await.is_ok());
-        let (image, node) = (reactor.node.metadata.image(), &reactor.node);
-        let turns = turns_of_others(node.metadata.publish((*image).clone(), &image.to_records())).await;
+        assert!(apis.thread.until(position.unwrap()).await.is_ok());
+        let image = apis.metadata.image();
+        let turns = turns_of_others(apis.metadata.publish((*image).clone(), &image.to_records())).await;
         assert!(turns >= TURNS, "CreateTopics");
-        reactor.node.internal_topics.ensure(reactor, &OFFSETS).await.unwrap();
+        apis.internal_topics.ensure(&apis.thread, &OFFSETS).await.unwrap();
         // Reads the groups, which also gives way to others.
-        reactor.node.group_coordinator.look(reactor, "g", |_| ()).await.unwrap();
+        apis.group_coordinator.look(&apis.thread, "g", |_| ()).await.unwrap();
         for (what, frame) in requests().into_iter().chain(requests_in_parts()) {
-            let turns = turns_of_others(serve(reactor, frame)).await;
+            let turns = turns_of_others(serve(apis, frame)).await;
             assert!(turns >= TURNS, "{what}: others had {turns} turns");
         }
     });
@@ -60,10 +60,10 @@ fn others_are_served_during_a_request_over_many_partitions() {
 #[test]
 fn the_partitions_of_a_new_fetch_session_are_taken_in_steps() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_node(&data_dir, async |reactor| {
-        create_topic(reactor, TOPIC, PARTITIONS).await;
+    on_apis(&data_dir, async |apis| {
+        create_topic(apis, TOPIC, PARTITIONS).await;
         let before = STEPS.get();
-        serve(reactor, frame(&fetch_request(0), 12)).await;
+        serve(apis, frame(&fetch_request(0), 12)).await;
         // Into the session, to their logs, to their records, and into the response.
         assert!(STEPS.get() - before >= 4 * PARTITIONS as usize);
     });
@@ -72,11 +72,11 @@ fn the_partitions_of_a_new_fetch_session_are_taken_in_steps() {
 #[test]
 fn large_requests_and_responses_are_decoded_and_encoded_on_another_thread() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_node(&data_dir, async |reactor| {
-        create_topic(reactor, TOPIC, PARTITIONS).await;
+    on_apis(&data_dir, async |apis| {
+        create_topic(apis, TOPIC, PARTITIONS).await;
         let handed_over = async |frame| {
             let before = HANDED_OVER.get();
-            serve(reactor, frame).await;
+            serve(apis, frame).await;
             HANDED_OVER.get() - before
         };
         let list = |partitions: i32| {
@@ -92,8 +92,8 @@ fn large_requests_and_responses_are_decoded_and_encoded_on_another_thread() {
     });
 }
 
-async fn serve(reactor: &Rc<Reactor>, frame: Bytes) {
-    dispatch::serve_here(reactor, &mut connection(), frame).await.unwrap();
+async fn serve(apis: &Rc<KafkaApis>, frame: Bytes) {
+    dispatch::serve_locally(apis, &mut connection(), frame).await.unwrap();
 }
 
 /// How often another task of the thread runs while `request` is served.

@@ -31,7 +31,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         ),
         Err(code) => (std::mem::take(&mut body.topics), code),
     };
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let mut codes = commit(&request, &body, &commit_request(&body, &image)).await.into_iter();
     let mut response = message!(TxnOffsetCommitResponse {});
     let allowed = body.topics.iter().map(|topic| (topic, image.topic(&topic.name), ErrorCode::UnknownTopicOrPartition));
@@ -90,9 +90,9 @@ async fn commit(request: &Request<'_>, body: &TxnOffsetCommitRequest, commit: &C
         return vec![ErrorCode::InvalidGroupId; count];
     }
     let (version, producer) = (request.version(), Producer { id: body.producer_id, epoch: body.producer_epoch });
-    let (coordinator, adds_partition) = (&request.node().group_coordinator, version >= ADDS_PARTITION_VERSION);
+    let (coordinator, adds_partition) = (&request.apis.group_coordinator, version >= ADDS_PARTITION_VERSION);
     let code = match coordinator
-        .commit_in_transaction(request.reactor, &body.transactional_id, producer, adds_partition, commit)
+        .commit_in_transaction(request.thread(), &body.transactional_id, producer, adds_partition, commit)
         .await
         .map_err(|error| Failure::from(error).code)
     {

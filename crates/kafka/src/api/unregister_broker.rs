@@ -18,10 +18,10 @@ serves!(UnregisterBroker, Cluster(Alter));
 async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let node_id = request.decode::<UnregisterBrokerRequest>()?.broker_id;
     let command = MemberCommand { action: Action::RemoveNode.into(), node_id, force: true, ..MemberCommand::default() };
-    let Some(refusal) = request.node().cluster_client.change_members(command).await.refusal else {
+    let Some(refusal) = request.apis.cluster_client.change_members(command).await.refusal else {
         return request.reply(&message!(UnregisterBrokerResponse { error_message: None }));
     };
-    let is_registered = request.node().metadata.image().broker(node_id).is_some();
+    let is_registered = request.apis.metadata.image().broker(node_id).is_some();
     let text = |fix: &str| format!("{}: {}. {fix}: {}", refusal.what, refusal.why, refusal.fix);
     let (error, text) = match refusal.cause() {
         Cause::Unavailable => (ErrorCode::NotController, text("Fix")),

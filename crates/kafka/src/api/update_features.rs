@@ -7,6 +7,7 @@
 //! KIP-584, KIP-778 (directions; version 0 has a flag for the second).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use chronik_state::metadata::{CHRONIK_VERSION, Controller, FeatureDirection, FeatureUpdate, UpdateFeatures};
 use chronik_wire::messages::update_features_request::FeatureUpdateKey;
@@ -17,6 +18,7 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::kafka::errors::{BadRequest, Failure};
 use crate::kafka::reply::Reply;
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
 
 serves!(UpdateFeatures, Cluster(Alter));
@@ -33,19 +35,19 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         level: update.max_version_level,
         direction: direction(update, request.version()),
     });
-    let controller_id = request.node().config.node_id;
+    let controller_id = request.apis.config.node_id;
     let mut command =
         UpdateFeatures { updates: updates.collect(), validate_only: body.validate_only, controller_id, understood: BTreeMap::new() };
-    let node = request.node();
+    let apis = request.apis;
     let decide = |controller: &Controller| {
-        command.understood = node.versions.understood(controller.image(), controller_id);
+        command.understood = apis.versions.understood(controller.image(), controller_id);
         controller.update_features(&command)
     };
     let result: Result<(), Failure> = async {
         if body.feature_updates.iter().any(|update| update.feature.as_str() == CHRONIK_VERSION && update.max_version_level < 4) {
             check_only_classic_groups(&request).await?;
         }
-        Ok(node.metadata.submit(request.reactor, decide).await??)
+        Ok(apis.metadata.submit(request.thread(), decide).await??)
     }
     .await;
     let mut response = message!(UpdateFeaturesResponse { error_message: None });
@@ -76,12 +78,12 @@ fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
 /// A program below level 4 skips the records of consumer and streams groups. It would expire their offsets early, and
 /// their former members would return with the next upgrade.
 async fn check_only_classic_groups(request: &Request<'_>) -> Result<(), Failure> {
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let Some(topic) = image.topic(OFFSETS.name).filter(|_| image.is_level_4()) else { return Ok(()) };
     let coordinators: BTreeSet<_> = topic.partitions.values().map(|partition| partition.leader).collect();
     let list = message!(ListGroupsRequest { types_filter: vec!["consumer".into(), "streams".into()] });
     for coordinator in coordinators {
-        let listed = request.reactor.node.cluster_client.ask(std::rc::Rc::<crate::kafka::net::reactor::Reactor>::clone(request.reactor), coordinator, &list, LIST_BY_TYPE).await;
+        let listed = request.apis.cluster_client.ask(Rc::<KafkaApis>::clone(request.apis), coordinator, &list, LIST_BY_TYPE).await;
         let why = match listed.ok().filter(|listed| listed.error_code == 0).map(|mut listed| listed.groups.pop()) {
             Some(None) => continue,
             Some(Some(group)) => format!(

@@ -24,8 +24,8 @@ use tokio::time::Instant;
 use crate::coordinator::error::CoordinatorError;
 use crate::kafka::authorizer::{Operation, Resource};
 use crate::kafka::errors::{self, BadRequest, Failure};
-use crate::kafka::net::reactor::Reactor;
 use crate::kafka::reply::Reply;
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
 use crate::replica::partition::append::Taken;
 use crate::replica::partition::{Partition, Waiting};
@@ -49,7 +49,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let count = body.markers.iter().flat_map(|marker| &marker.topics).map(|topic| topic.partition_indexes.len()).sum();
     let codes =
         match request.access().check_unless_on_cluster(Operation::ClusterAction, Operation::Alter, Resource::Cluster) {
-            Ok(()) => write_all(request.reactor, &body.markers).await,
+            Ok(()) => write_all(request.apis, &body.markers).await,
             Err(error) => vec![error; count],
         };
     let mut codes = codes.into_iter();
@@ -66,8 +66,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 /// One code for each partition, in the order of the request.
-async fn write_all(reactor: &Rc<Reactor>, markers: &[WritableTxnMarker]) -> Vec<ErrorCode> {
-    let (image, deadline) = (reactor.node.metadata.image(), Instant::now() + TIMEOUT);
+async fn write_all(apis: &Rc<KafkaApis>, markers: &[WritableTxnMarker]) -> Vec<ErrorCode> {
+    let (image, deadline) = (apis.metadata.image(), Instant::now() + TIMEOUT);
     let topics = markers.iter().flat_map(|sent| sent.topics.iter().map(move |topic| (marker(sent), topic)));
     let mut targets = topics
         .flat_map(|(marker, topic)| topic.partition_indexes.iter().map(move |index| (marker, &topic.name, *index)));
@@ -76,7 +76,7 @@ async fn write_all(reactor: &Rc<Reactor>, markers: &[WritableTxnMarker]) -> Vec<
         let is_late = Instant::now() >= deadline;
         let begun = targets.by_ref().take(PENDING_MAX).map(|(marker, topic, index)| match is_late {
             true => Err(ErrorCode::RequestTimedOut),
-            false => begin(reactor, &image, marker, topic, index),
+            false => begin(apis, &image, marker, topic, index),
         });
         let begun: Vec<_> = begun.collect();
         if begun.is_empty() {
@@ -84,7 +84,7 @@ async fn write_all(reactor: &Rc<Reactor>, markers: &[WritableTxnMarker]) -> Vec<
         }
         for pending in begun {
             let result = match pending {
-                Ok(Pending::Appended(partition, taken)) => committed(reactor, &partition, taken, deadline).await,
+                Ok(Pending::Appended(partition, taken)) => committed(apis, &partition, taken, deadline).await,
                 Ok(Pending::Offsets(task)) => task.await.unwrap_or(Err(ErrorCode::NotLeaderOrFollower)),
                 Err(code) => Err(code),
             };
@@ -104,17 +104,17 @@ fn marker(sent: &WritableTxnMarker) -> Marker {
     }
 }
 
-fn begin(reactor: &Rc<Reactor>, image: &Image, marker: Marker, topic: &str, index: i32) -> Result<Pending, ErrorCode> {
-    let partition = reactor.node.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
+fn begin(apis: &Rc<KafkaApis>, image: &Image, marker: Marker, topic: &str, index: i32) -> Result<Pending, ErrorCode> {
+    let partition = apis.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     if topic == topic_name::CONSUMER_OFFSETS {
-        let reactor = Rc::clone(reactor);
+        let apis = Rc::clone(apis);
         let write = async move {
-            reactor.node.group_coordinator.write_marker(&reactor, partition.id, marker).await.map_err(offsets_error)
+            apis.group_coordinator.write_marker(&apis.thread, partition.id, marker).await.map_err(offsets_error)
         };
         return Ok(Pending::Offsets(task::spawn_local(write)));
     }
     let taken = partition.append_marker(marker, now_ms(), None).map_err(|refused| Failure::from(refused).code)?;
-    reactor.show_at(taken.position, &partition, taken.end_offset);
+    apis.thread.show_at(taken.position, &partition, taken.end_offset);
     Ok(Pending::Appended(partition, taken))
 }
 
@@ -128,9 +128,9 @@ fn offsets_error(error: CoordinatorError) -> ErrorCode {
     }
 }
 
-async fn committed(reactor: &Reactor, partition: &Partition, taken: Taken, deadline: Instant) -> Result<(), ErrorCode> {
+async fn committed(apis: &KafkaApis, partition: &Partition, taken: Taken, deadline: Instant) -> Result<(), ErrorCode> {
     let waiting = Waiting::begin(partition);
-    let mut stopping = reactor.node.shutdown.stopping();
+    let mut stopping = apis.shutdown.stopping();
     loop {
         if let Some(result) = partition.committed(taken.end_offset, taken.leader_epoch) {
             return result.map_err(|error| Failure::from(error).code);

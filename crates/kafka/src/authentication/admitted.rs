@@ -19,9 +19,9 @@ use tokio::sync::watch;
 use tracing::info;
 
 use super::Authenticator;
-use crate::kafka::context::{Caller, Connection};
+use crate::kafka::context::{Caller, ConnectionContext};
 use crate::kafka::listeners::ClientListeners;
-use crate::kafka::sockets::Sockets;
+use crate::kafka::sockets::OpenSockets;
 
 /// Between two looks at the TLS files. For this long a connection may also send its last responses, such as that to
 /// a request that deletes its own user.
@@ -81,7 +81,7 @@ impl Authenticator {
     }
 
     /// Closes the connections whose credentials are withdrawn, until the node stops.
-    pub(crate) async fn close_revoked_connections(&self, sockets: &Sockets, mut stopping: watch::Receiver<bool>) {
+    pub(crate) async fn close_revoked_connections(&self, sockets: &OpenSockets, mut stopping: watch::Receiver<bool>) {
         if self.listeners.iter().all(|listener| listener.certificates.is_none() && listener.mechanisms.is_empty()) {
             return;
         }
@@ -128,7 +128,7 @@ impl Admitted {
     }
 
     /// Skips a connection that has ended, since another one may have its descriptor by now.
-    fn shut_down(&self, sockets: &Sockets, connections: &[(RawFd, Arc<Grounds>)], direction: Shutdown) {
+    fn shut_down(&self, sockets: &OpenSockets, connections: &[(RawFd, Arc<Grounds>)], direction: Shutdown) {
         for (socket, grounds) in connections {
             let open = self.open.lock();
             if open.get(socket).is_some_and(|current| Arc::ptr_eq(current, grounds)) {
@@ -140,7 +140,7 @@ impl Admitted {
 
 impl Grounds {
     /// Returns the grounds of a connection after its login; none for a client that has shown nothing.
-    pub(crate) fn of(connection: &Connection, certified: Option<Certified>) -> Option<Grounds> {
+    pub(crate) fn of(connection: &ConnectionContext, certified: Option<Certified>) -> Option<Grounds> {
         let Caller::Client(principal) = &connection.caller else { return None };
         let mechanism = connection.sasl.as_ref().and_then(|sasl| sasl.mechanism);
         (mechanism.is_some() || certified.is_some()).then(|| Grounds {

@@ -21,7 +21,7 @@ use tracing::{debug, warn};
 
 use crate::controller::metadata::Metadata;
 use crate::kafka::audit::{Audit, Login};
-use crate::kafka::context::{Caller, Connection};
+use crate::kafka::context::{Caller, ConnectionContext};
 use crate::kafka::listeners::ClientListeners;
 use crate::kafka::log_limiter::{Event, LogLimiter};
 
@@ -123,7 +123,7 @@ impl Authenticator {
     }
 
     /// Counts and audits the login that has given the connection its principal.
-    pub(crate) fn report_login(&self, connection: &Connection, mechanism: &str) {
+    pub(crate) fn report_login(&self, connection: &ConnectionContext, mechanism: &str) {
         let listener = self.listeners.of(connection);
         listener.logins.add(1);
         if let Caller::Client(principal) = &connection.caller {
@@ -133,7 +133,7 @@ impl Authenticator {
     }
 
     /// Counts and logs a failed TLS handshake or login. `user` is the name that the client has claimed.
-    pub(crate) fn report_failure(&self, connection: &Connection, user: Option<&str>, why: &dyn Display) {
+    pub(crate) fn report_failure(&self, connection: &ConnectionContext, user: Option<&str>, why: &dyn Display) {
         let (listener, peer) = (self.listeners.of(connection), connection.peer);
         listener.failed_logins.add(1);
         let (listener, protocol) = (&listener.config.name, listener.config.protocol.name());

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::Authenticator;
 use crate::kafka::context::sasl::{Awaited, Sasl};
-use crate::kafka::context::{Caller, Connection};
+use crate::kafka::context::{Caller, ConnectionContext};
 use crate::kafka::errors::Failure;
 
 /// A refusal leaves this long after its request, whatever its cause. Kafka's `connection.failed.authentication.delay.ms`.
@@ -81,7 +81,7 @@ impl Authenticator {
     /// Starts an exchange with the named mechanism. After an error the connection ends.
     pub(crate) fn sasl_handshake(
         &self,
-        connection: &mut Connection,
+        connection: &mut ConnectionContext,
         name: &str,
         version: i16,
     ) -> Result<(), ErrorCode> {
@@ -115,7 +115,7 @@ impl Authenticator {
     /// Answers one message of the exchange. After the last one the connection has its principal.
     pub(crate) async fn sasl_authenticate(
         &self,
-        connection: &mut Connection,
+        connection: &mut ConnectionContext,
         message: &[u8],
     ) -> Result<Challenge, Failure> {
         let illegal = |text: &str| Failure { code: ErrorCode::IllegalSaslState, message: Some(text.to_owned()) };

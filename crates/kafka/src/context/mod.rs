@@ -19,16 +19,17 @@ use grant::LastGrant;
 use sasl::Sasl;
 use throttle::Throttle;
 
-/// What is known of the client on the other end, for as long as the connection lasts.
-pub(crate) struct Connection {
-    /// Where the client is.
+/// The state of one client's connection that its requests share.
+pub(crate) struct ConnectionContext {
+    /// The client's address.
     pub(crate) peer: SocketAddr,
-    /// Where it reached us.
+    /// The address at which it has reached this node. A forwarded request has port 0.
     pub(crate) local: SocketAddr,
     /// The index of that listener.
     pub(crate) listener: usize,
     /// The host name in the client's TLS handshake. Unlike the local address, it fits the node's certificate.
     pub(crate) server_name: Option<Box<str>>,
+    /// The principal, or a node of the cluster.
     pub(crate) caller: Caller,
     /// The settings of a forwarding node that enforces ACLs. They apply here too, whatever the own settings are.
     pub(crate) forwarder_acl: Option<Box<AclSettings>>,
@@ -37,7 +38,7 @@ pub(crate) struct Connection {
     pub(crate) sasl: Option<Box<Sasl>>,
     /// The name and version of the client's software, separated by a space. Empty until ApiVersions tells them.
     pub(crate) software: Box<str>,
-    gone: Rc<Gone>,
+    gone: Rc<DisconnectSignal>,
     pub(crate) throttle: Rc<Throttle>,
     /// Of the request that was served last: a part of it was refused.
     failed: Cell<bool>,
@@ -50,19 +51,21 @@ pub(crate) struct Connection {
 pub(crate) enum Caller {
     /// A node of the cluster, for its own work. ACLs and quotas do not apply.
     Node,
+    /// A client, with its authenticated principal.
     Client(Principal),
 }
 
-/// Whether the client has ended its side of the connection: it asks nothing more, and hardly waits for an answer.
+/// Tells a request that waits that the client has closed its side of the connection.
 #[derive(Default)]
-pub(crate) struct Gone {
+pub(crate) struct DisconnectSignal {
     is_set: Cell<bool>,
     told: Notify,
 }
 
-impl Connection {
+impl ConnectionContext {
+    /// Creates the context of an anonymous client on the first listener.
     pub(crate) fn new(peer: SocketAddr, local: SocketAddr) -> Self {
-        Connection {
+        ConnectionContext {
             peer,
             local,
             listener: 0,
@@ -89,13 +92,14 @@ impl Connection {
         if self.failed.take() { Outcome::Error } else { Outcome::Ok }
     }
 
-    /// What the connection's task tells the request that it serves.
-    pub(crate) fn gone(&self) -> Rc<Gone> {
+    /// Returns the signal that ends the wait of a request when its client disconnects.
+    pub(crate) fn disconnect_signal(&self) -> Rc<DisconnectSignal> {
         Rc::clone(&self.gone)
     }
 }
 
-impl Gone {
+impl DisconnectSignal {
+    /// Reports that the client has disconnected.
     pub(crate) fn set(&self) {
         self.is_set.set(true);
         self.told.notify_one();

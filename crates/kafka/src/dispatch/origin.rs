@@ -8,17 +8,17 @@ use chronik_state::access::Principal;
 use chronik_state::access::acl::AclSettings;
 use futures_util::future::LocalBoxFuture;
 
-use super::{Reply, serve_here};
+use super::serve_locally;
 use crate::controller::handlers::RequestHandler;
 use crate::controller::messages::Origin;
-use crate::kafka::net::reactor::Reactor;
-use crate::kafka::context::{Caller, Connection};
-use crate::node::Node;
+use crate::kafka::context::{Caller, ConnectionContext};
+use crate::kafka::reply::Reply;
+use crate::kafka::request::apis::KafkaApis;
 
-impl RequestHandler for Reactor {
+impl RequestHandler for KafkaApis {
     fn serve(self: Rc<Self>, origin: Origin, frame: Bytes) -> LocalBoxFuture<'static, Option<Bytes>> {
         Box::pin(async move {
-            match serve_here(&self, &mut connection_of(&origin), frame).await {
+            match serve_locally(&self, &mut connection_of(&origin), frame).await {
                 Ok(Reply::Bytes(frame)) => Some(frame),
                 Ok(Reply::Runs(_)) | Err(_) => None,
             }
@@ -27,21 +27,21 @@ impl RequestHandler for Reactor {
 }
 
 /// Returns the origin with which a request of `connection` is forwarded.
-pub(crate) fn origin_of(node: &Node, connection: &Connection) -> Origin {
+pub(crate) fn origin_of(apis: &KafkaApis, connection: &ConnectionContext) -> Origin {
     let Caller::Client(principal) = &connection.caller else { return Origin::of_node() };
     Origin {
         is_node: false,
         user: Some(principal.name().to_owned()),
         address: connection.peer.to_string(),
-        enforces_acls: node.authorizer.is_enforced() && !node.authorizer.is_super_user(principal),
-        allow_everyone_if_no_acl_found: node.live.load().acl.allow_everyone_if_no_acl_found,
+        enforces_acls: apis.authorizer.is_enforced() && !apis.authorizer.is_super_user(principal),
+        allow_everyone_if_no_acl_found: apis.live.load().acl.allow_everyone_if_no_acl_found,
     }
 }
 
 /// Returns the connection on which the serving node handles the request.
-pub(crate) fn connection_of(origin: &Origin) -> Connection {
+pub(crate) fn connection_of(origin: &Origin) -> ConnectionContext {
     let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
-    let mut connection = Connection::new(origin.address.parse().unwrap_or(nowhere), nowhere);
+    let mut connection = ConnectionContext::new(origin.address.parse().unwrap_or(nowhere), nowhere);
     connection.caller = match origin.is_node {
         true => Caller::Node,
         false => Caller::Client(origin.user.as_deref().map(Principal::user).unwrap_or_default()),

@@ -14,7 +14,7 @@ use chronik_security::FileError;
 use chronik_security::sasl::Mechanism;
 use chronik_security::tls::Certificates;
 
-use crate::kafka::context::Connection;
+use crate::kafka::context::ConnectionContext;
 
 /// The listeners for clients, in the order of [`Config::listeners`].
 pub(crate) struct ClientListeners(Vec<Listener>);
@@ -63,12 +63,12 @@ impl ClientListeners {
     }
 
     /// Returns the listener that has accepted `connection`.
-    pub(crate) fn of(&self, connection: &Connection) -> &Listener {
+    pub(crate) fn of(&self, connection: &ConnectionContext) -> &Listener {
         &self.0[connection.listener]
     }
 
     /// Returns the host and port of this node that the client on `connection` gets in its metadata.
-    pub(crate) fn advertised(&self, connection: &Connection) -> (String, u16) {
+    pub(crate) fn advertised(&self, connection: &ConnectionContext) -> (String, u16) {
         match &self.of(connection).config.advertise {
             Advertise::Fixed { host, port } => (host.clone(), *port),
             Advertise::FollowConnection => {

@@ -31,19 +31,20 @@ use super::examiner;
 use super::login::Login;
 use super::memory::Share;
 use super::output::Output;
-use super::processor::{Accepted, Processor};
-use super::reactor::Reactor;
+use super::processor::{AcceptedConnection, Processor};
 use super::server::SocketServer;
 use super::tls::{self, NonBlocking};
 use crate::kafka::api::committing::Committing;
 use crate::kafka::api::produce::{self, PartialProduce, Produced};
+use crate::kafka::context::ConnectionContext;
+use crate::kafka::dispatch;
 use crate::kafka::errors::BadRequest;
 use crate::kafka::log_limiter::Event;
 use crate::kafka::net::advertised_check::ConnectionUse;
 use crate::kafka::quota::connections::AddressPermit;
 use crate::kafka::reply::{Reply, Run};
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::sockets::Listed;
-use crate::kafka::{context, dispatch};
 use crate::replica::partition::Waiter;
 
 /// Produce requests that one connection may have waiting for their sync.
@@ -119,7 +120,7 @@ impl Closed {
 }
 
 /// Serves a connection to its end.
-pub(crate) async fn serve(processor: &Processor, accepted: Accepted) {
+pub(crate) async fn serve(processor: &Processor, accepted: AcceptedConnection) {
     let peer = accepted.peer;
     let server = &*processor.server;
     let listener = &server.listeners[accepted.listener];
@@ -143,14 +144,14 @@ pub(crate) async fn serve(processor: &Processor, accepted: Accepted) {
 
 struct Connection<'a> {
     server: &'a SocketServer,
-    reactor: &'a Rc<Reactor>,
+    apis: &'a Rc<KafkaApis>,
     buffers: &'a BufferPool,
     /// Before the socket, which must not be closed while it is listed.
     _listed: Listed<'a>,
     _permit: Option<AddressPermit>,
     stream: TcpStream,
     tls: Option<Box<TlsSession>>,
-    context: context::Connection,
+    context: ConnectionContext,
     usage: ConnectionUse<'a>,
     buffer: Option<ReadBuffer>,
     share: Share<'a>,
@@ -210,10 +211,10 @@ enum Blocked {
 }
 
 impl<'a> Connection<'a> {
-    fn new(processor: &'a Processor, accepted: Accepted) -> io::Result<Self> {
-        let Processor { server, reactor, buffers, .. } = processor;
+    fn new(processor: &'a Processor, accepted: AcceptedConnection) -> io::Result<Self> {
+        let Processor { server, apis, buffers, .. } = processor;
         let stream = TcpStream::from_std(accepted.stream)?;
-        let mut context = context::Connection::new(accepted.peer, accepted.local);
+        let mut context = ConnectionContext::new(accepted.peer, accepted.local);
         context.listener = accepted.listener;
         Ok(Connection {
             context,
@@ -241,7 +242,7 @@ impl<'a> Connection<'a> {
             disconnect_epoch: server.disconnect_epoch(),
             idle_max: server.settings.connection_idle_max,
             server,
-            reactor,
+            apis,
             buffers,
         })
     }
@@ -301,7 +302,7 @@ impl<'a> Connection<'a> {
     async fn run_until_closed(&mut self) -> Result<std::convert::Infallible, Closed> {
         let _admission;
         if self.protocol() != Protocol::Plaintext {
-            let login = Login { server: self.server, reactor: self.reactor, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
+            let login = Login { server: self.server, apis: self.apis, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
             _admission = Box::pin(login.run()).await?;
         }
         loop {
@@ -411,7 +412,7 @@ impl<'a> Connection<'a> {
         }
         let taken = partial.as_ref().map_or(self.now, |partial| partial.since);
         let before = self.parked_bytes.len();
-        let produced = produce::serve(self.reactor, &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, partial).await;
+        let produced = produce::serve(self.apis, &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, partial).await;
         let outcome = outcome(&self.context, &produced);
         match produced {
             Ok(Produced::TakesLong(partial)) => {
@@ -422,22 +423,22 @@ impl<'a> Connection<'a> {
                 let bytes = self.parked_bytes.len() - before;
                 self.parked.push_back(Parked::Encoded { position, bytes, outcome, taken });
                 if let Some(position) = position {
-                    self.reactor.wake_at(position, &self.released);
+                    self.apis.thread.wake_at(position, &self.released);
                 }
             }
             Ok(Produced::Committing(committing)) => {
                 if let Some(position) = committing.position() {
-                    self.reactor.wake_at(position, &self.released);
+                    self.apis.thread.wake_at(position, &self.released);
                 }
                 self.parked.push_back(Parked::Committing { committing, taken });
             }
-            Ok(Produced::NoAnswer) => self.reactor.metrics().served(ApiKey::Produce, outcome, taken.elapsed()),
+            Ok(Produced::NoAnswer) => self.apis.thread.metrics().served(ApiKey::Produce, outcome, taken.elapsed()),
             Ok(Produced::NoRoom(partial)) => {
                 self.partial = partial;
                 return Ok(Step::Blocked(Blocked::Room { bytes: length }));
             }
             Err(error) => {
-                self.reactor.metrics().served(ApiKey::Produce, outcome, taken.elapsed());
+                self.apis.thread.metrics().served(ApiKey::Produce, outcome, taken.elapsed());
                 return Err(error.into());
             }
         }
@@ -448,7 +449,7 @@ impl<'a> Connection<'a> {
     /// Has another thread look into the produce request at the front, of so many bytes. Answers to those before it may leave meanwhile.
     async fn examine(&mut self, mut partial: Box<PartialProduce>, length: usize) -> Result<(), Closed> {
         let loan = self.buffer.as_mut().expect("the request lies there").lend(length);
-        let mut examining = pin!(examiner::examine(Arc::clone(&self.reactor.node), loan, partial.answered()));
+        let mut examining = pin!(examiner::examine(self.apis, loan, partial.answered()));
         let loan = loop {
             let commit_deadline = self.commit_deadline();
             tokio::select! {
@@ -472,7 +473,7 @@ impl<'a> Connection<'a> {
     /// A request that was taken at that time has been served.
     fn count(&self, api_key: Option<ApiKey>, outcome: Outcome, taken: Instant) {
         if let Some(api_key) = api_key {
-            self.reactor.metrics().served(api_key, outcome, self.now.duration_since(taken));
+            self.apis.thread.metrics().served(api_key, outcome, self.now.duration_since(taken));
         }
     }
 
@@ -489,8 +490,8 @@ impl<'a> Connection<'a> {
             self.take_memory(capacity).await?;
         }
         self.take_memory_to_serve(&body).await?;
-        let gone = self.context.gone();
-        let mut serving = pin!(dispatch::serve(self.reactor, &mut self.context, body));
+        let gone = self.context.disconnect_signal();
+        let mut serving = pin!(dispatch::serve(self.apis, &mut self.context, body));
         if let Poll::Ready(reply) = std::future::poll_fn(|context| Poll::Ready(serving.as_mut().poll(context))).await {
             return Ok(reply?);
         }
@@ -523,21 +524,21 @@ impl<'a> Connection<'a> {
                 Parked::Encoded { position, .. } => (true, *position),
                 Parked::Committing { committing, .. } => (committing.is_decided(), committing.position()),
             };
-            if !is_decided || !position.is_none_or(|position| self.reactor.reached(position)) {
+            if !is_decided || !position.is_none_or(|position| self.apis.thread.reached(position)) {
                 break;
             }
             let now = *now.get_or_insert_with(Instant::now);
             match self.parked.pop_front().expect("just seen") {
                 Parked::Encoded { bytes, outcome, taken, .. } => {
                     answer_bytes += bytes;
-                    self.reactor.metrics().served(ApiKey::Produce, outcome, now.duration_since(taken));
+                    self.apis.thread.metrics().served(ApiKey::Produce, outcome, now.duration_since(taken));
                 }
                 Parked::Committing { committing, taken } => {
                     self.push_parked(std::mem::take(&mut answer_bytes));
                     let mut answer = BytesMut::new();
-                    committing.encode(&self.reactor.node, &self.context, &mut answer).map_err(BadRequest::from)?;
+                    committing.encode(self.apis, &self.context, &mut answer).map_err(BadRequest::from)?;
                     self.output.push(Run::Bytes(answer.freeze()));
-                    self.reactor.metrics().served(ApiKey::Produce, self.context.outcome(), now.duration_since(taken));
+                    self.apis.thread.metrics().served(ApiKey::Produce, self.context.outcome(), now.duration_since(taken));
                 }
             }
         }
@@ -592,7 +593,7 @@ impl<'a> Connection<'a> {
     async fn wait_while_muted(&mut self) -> Result<(), Closed> {
         self.wait_for_release().await?;
         self.settle().await?;
-        let (stream, gone) = (&self.stream, self.context.gone());
+        let (stream, gone) = (&self.stream, self.context.disconnect_signal());
         // The requests of a client that has gone are still served afterwards: they may carry records.
         let watching = async {
             let _ = stream.ready(Interest::PRIORITY).await;
@@ -704,7 +705,7 @@ impl<'a> Connection<'a> {
                 }
             };
             if let Some(position) = position
-                && self.reactor.until(position).await.is_err()
+                && self.apis.thread.until(position).await.is_err()
             {
                 return Closed::NodeStops;
             }
@@ -889,7 +890,7 @@ fn api_key(body: &Bytes) -> Option<ApiKey> {
 }
 
 /// What became of a request that was served just now.
-fn outcome<T, E>(context: &context::Connection, served: &Result<T, E>) -> Outcome {
+fn outcome<T, E>(context: &ConnectionContext, served: &Result<T, E>) -> Outcome {
     let answered = context.outcome();
     if served.is_ok() { answered } else { Outcome::Closed }
 }

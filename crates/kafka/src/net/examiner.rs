@@ -8,18 +8,19 @@ use std::sync::Arc;
 
 use super::buffer::Loan;
 use crate::kafka::api::produce;
-use crate::node::Node;
+use crate::kafka::request::apis::KafkaApis;
 use crate::replica::partition::append::Refused;
 use crate::replica::partition::examine::Sound;
 
 /// Looks into the batches of the lent request, from the one behind the first `answered` on. Given up, it ends after the next batch.
-pub(crate) async fn examine(node: Arc<Node>, loan: Loan, answered: usize) -> (Loan, VecDeque<Result<Sound, Refused>>) {
+pub(crate) async fn examine(apis: &KafkaApis, loan: Loan, answered: usize) -> (Loan, VecDeque<Result<Sound, Refused>>) {
     let wanted = Arc::new(());
     let is_wanted = Arc::downgrade(&wanted);
-    let work_node = Arc::clone(&node);
+    let (metadata, partitions) = (Arc::clone(&apis.metadata), Arc::clone(&apis.partitions));
     let work = move || {
-        let examined = produce::examine_rest(&work_node, loan.frame(), answered, || is_wanted.strong_count() > 0);
+        let examined =
+            produce::examine_rest(&metadata, &partitions, loan.frame(), answered, || is_wanted.strong_count() > 0);
         (loan, examined)
     };
-    node.examiner.run(work).await
+    apis.blocking.run(work).await
 }

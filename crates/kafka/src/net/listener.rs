@@ -10,7 +10,7 @@ use socket2::SockRef;
 use tokio::sync::mpsc::UnboundedSender;
 use tracing::{debug, warn};
 
-use super::processor::Accepted;
+use super::processor::AcceptedConnection;
 use super::server::SocketServer;
 use super::spare::Spare;
 use crate::kafka::log_limiter::Event;
@@ -27,7 +27,7 @@ const LOCAL_SEND_BUFFER_BYTES: usize = 100 << 10;
 
 impl SocketServer {
     /// Accepts on a bound socket, given with the index of its listener, until the node stops; every connection goes to the next reactor in turn.
-    pub(crate) async fn accept(self: Arc<Self>, (index, listener): (usize, TcpListener), reactors: Vec<UnboundedSender<Accepted>>) {
+    pub(crate) async fn accept(self: Arc<Self>, (index, listener): (usize, TcpListener), reactors: Vec<UnboundedSender<AcceptedConnection>>) {
         let Ok(listener) = tokio::net::TcpListener::from_std(listener) else {
             return self.shutdown.fail(&"a listener could not be registered with its thread");
         };
@@ -72,7 +72,7 @@ impl SocketServer {
         turns.find(|index| !self.disk.hangs() || !self.commit.signals()[*index].is_at_disk())
     }
 
-    fn deal(&self, reactor: &UnboundedSender<Accepted>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {
+    fn deal(&self, reactor: &UnboundedSender<AcceptedConnection>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {
         if !self.try_add_connection() {
             self.log_limiter.count(Event::Refused, || {
                 warn!(%peer, limit = self.connections_max(), "connection refused: the limit of connections is reached");
@@ -83,7 +83,7 @@ impl SocketServer {
         // An IPv4 client of a listener for both is an IPv4 client.
         let canonical = |address: SocketAddr| SocketAddr::new(address.ip().to_canonical(), address.port());
         if let Err(error) = prepared.map(|(stream, local)| {
-            if reactor.send(Accepted { stream, peer: canonical(peer), local: canonical(local), listener, permit: Some(permit) }).is_err() {
+            if reactor.send(AcceptedConnection { stream, peer: canonical(peer), local: canonical(local), listener, permit: Some(permit) }).is_err() {
                 self.remove_connection();
             }
         }) {

@@ -10,22 +10,22 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use chronik_security::rustls::pki_types::UnixTime;
-use chronik_security::rustls::{self, Connection, ServerConnection};
+use chronik_security::rustls::{self, ServerConnection};
 use chronik_security::tls::{Certificates, TlsSession, explain};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 
 use super::connection::{Closed, TLS_HANDSHAKE};
 use super::output::Output;
-use super::reactor::Reactor;
 use super::server::SocketServer;
 use super::tls::{self, unless_blocked};
 use crate::kafka::authentication::admitted::{Admission, Certified, Grounds};
 use crate::kafka::authentication::sasl;
-use crate::kafka::context::{self, Caller};
+use crate::kafka::context::{Caller, ConnectionContext};
 use crate::kafka::dispatch;
 use crate::kafka::listeners::Listener;
 use crate::kafka::reply::{Reply, Run};
+use crate::kafka::request::apis::KafkaApis;
 
 /// For the TLS handshake and the SASL exchange together.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,10 +38,10 @@ const READ_BYTES: usize = 4 << 10;
 /// The parts of a connection that a login uses.
 pub(super) struct Login<'a, 'c> {
     pub(super) server: &'a SocketServer,
-    pub(super) reactor: &'a Rc<Reactor>,
+    pub(super) apis: &'a Rc<KafkaApis>,
     pub(super) stream: &'c TcpStream,
     pub(super) tls: &'c mut Option<Box<TlsSession>>,
-    pub(super) context: &'c mut context::Connection,
+    pub(super) context: &'c mut ConnectionContext,
 }
 
 impl<'a> Login<'a, '_> {
@@ -107,7 +107,7 @@ impl<'a> Login<'a, '_> {
             received_bytes += read_handshake(self.stream, tls, received_bytes == 0)?;
             self.send(Bytes::new()).await?;
         }
-        if let Some(Connection::Server(connection)) = self.tls.as_ref().map(|tls| tls.connection()) {
+        if let Some(rustls::Connection::Server(connection)) = self.tls.as_ref().map(|tls| tls.connection()) {
             self.context.server_name = connection.server_name().map(Box::from);
         }
         let chain = self.tls.as_ref().and_then(|tls| tls.connection().peer_certificates());
@@ -137,7 +137,7 @@ impl<'a> Login<'a, '_> {
             return Ok([&(message.len() as u32).to_be_bytes(), message.as_bytes()].concat().into());
         }
         state.admit(&frame)?;
-        match dispatch::serve_here(self.reactor, self.context, frame).await? {
+        match dispatch::serve_locally(self.apis, self.context, frame).await? {
             Reply::Bytes(response) => Ok(response),
             Reply::Runs(_) => unreachable!("a session admits no fetch before its login"),
         }

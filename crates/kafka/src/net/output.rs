@@ -1,7 +1,6 @@
 //! The bytes that leave on one connection: from memory by vectored writes, from segments by `sendfile` unless they
 //! have to be encrypted.
 
-pub(crate) use crate::kafka::reply::Run;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -13,6 +12,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::tls::{NonBlocking, unless_blocked};
+use crate::kafka::reply::Run;
 
 /// Slices in one vectored write.
 const SLICES_MAX: usize = 64;

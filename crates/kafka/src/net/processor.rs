@@ -13,20 +13,20 @@ use tracing::error;
 
 use super::buffer::BufferPool;
 use super::connection;
-use super::reactor::Reactor;
 use super::server::SocketServer;
 use crate::kafka::quota::connections::AddressPermit;
+use crate::kafka::request::apis::KafkaApis;
 
 /// Serves the connections of one thread: reads their requests, has the handlers answer them, and writes the responses.
 pub(crate) struct Processor {
     pub(super) server: Arc<SocketServer>,
-    pub(super) reactor: Rc<Reactor>,
+    pub(super) apis: Rc<KafkaApis>,
     pub(super) buffers: BufferPool,
     connections: Cell<usize>,
 }
 
 /// A connection that the [`SocketServer`] has accepted for a [`Processor`].
-pub(crate) struct Accepted {
+pub(crate) struct AcceptedConnection {
     /// The socket, which does not block.
     pub(crate) stream: std::net::TcpStream,
     /// The client's address.
@@ -41,12 +41,12 @@ pub(crate) struct Accepted {
 
 impl Processor {
     /// Creates the processor of the calling thread.
-    pub(crate) fn new(server: Arc<SocketServer>, reactor: Rc<Reactor>) -> Rc<Self> {
-        Rc::new(Processor { server, reactor, buffers: BufferPool::default(), connections: Cell::new(0) })
+    pub(crate) fn new(server: Arc<SocketServer>, apis: Rc<KafkaApis>) -> Rc<Self> {
+        Rc::new(Processor { server, apis, buffers: BufferPool::default(), connections: Cell::new(0) })
     }
 
     /// Serves the connections from `accepted`, until that is closed and the last connection has ended.
-    pub(crate) async fn run(self: Rc<Self>, mut accepted: UnboundedReceiver<Accepted>) {
+    pub(crate) async fn run(self: Rc<Self>, mut accepted: UnboundedReceiver<AcceptedConnection>) {
         let ended = Rc::new(Notify::new());
         while let Some(accepted) = accepted.recv().await {
             self.spawn_connection(accepted, &ended);
@@ -56,7 +56,7 @@ impl Processor {
         }
     }
 
-    fn spawn_connection(self: &Rc<Self>, accepted: Accepted, ended: &Rc<Notify>) {
+    fn spawn_connection(self: &Rc<Self>, accepted: AcceptedConnection, ended: &Rc<Notify>) {
         self.connections.set(self.connections.get() + 1);
         let (processor, ended) = (Rc::clone(self), Rc::clone(ended));
         spawn_local(async move {

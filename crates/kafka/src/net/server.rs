@@ -19,7 +19,7 @@ use crate::kafka::authentication::Authenticator;
 use crate::kafka::listeners::ClientListeners;
 use crate::kafka::log_limiter::LogLimiter;
 use crate::kafka::quota::QuotaManager;
-use crate::kafka::sockets::Sockets;
+use crate::kafka::sockets::OpenSockets;
 
 /// Accepts client connections, and limits their number and memory.
 pub(crate) struct SocketServer {
@@ -35,7 +35,7 @@ pub(crate) struct SocketServer {
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) quotas: Arc<QuotaManager>,
     pub(super) log_limiter: Arc<LogLimiter>,
-    pub(super) sockets: Arc<Sockets>,
+    pub(super) sockets: Arc<OpenSockets>,
     pub(super) connections: AtomicUsize,
     pub(super) request_memory: RequestMemory,
     pub(super) clients: ClientTracker,
@@ -70,7 +70,7 @@ pub(crate) struct SocketServerHandles<'a> {
     /// Limits the log lines about refused connections.
     pub(crate) log_limiter: &'a Arc<LogLimiter>,
     /// Lists each connection, so that another thread can close it.
-    pub(crate) sockets: &'a Arc<Sockets>,
+    pub(crate) sockets: &'a Arc<OpenSockets>,
 }
 
 impl SocketServer {
@@ -122,5 +122,44 @@ impl SocketServer {
     /// Returns a number that grows each time the node disconnects its clients. Older connections have to end (ADR 0024).
     pub(super) fn disconnect_epoch(&self) -> u32 {
         self.cluster.as_ref().map_or(0, |cluster| cluster.dismissals.load(Ordering::Relaxed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::testing::{self, MetadataFixture};
+    use crate::kafka::authentication::CredentialFiles;
+
+    #[test]
+    fn a_refused_connection_does_not_count_towards_the_limit() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let config = Config { connections_max: 2, ..testing::config(data_dir.path()) };
+        let fixture = MetadataFixture::with_config(config, 1).unwrap();
+        let MetadataFixture { config, live, dynamic, settings, shutdown, commit, metadata, directory_id, .. } =
+            &fixture;
+        let (listeners, log_limiter) = (&Arc::new(ClientListeners::new(config).unwrap()), &Arc::default());
+        let files = CredentialFiles::open(config).unwrap();
+        let authenticator =
+            Authenticator::new(config, files, *directory_id, metadata, listeners, &Arc::default(), log_limiter);
+        let server = SocketServer::new(&SocketServerHandles {
+            config,
+            live,
+            dynamic,
+            settings,
+            shutdown,
+            commit,
+            metadata,
+            cluster: None,
+            disk: &Arc::default(),
+            listeners,
+            authenticator: &Arc::new(authenticator),
+            quotas: &Arc::new(QuotaManager::new(config, live, dynamic, log_limiter)),
+            log_limiter,
+            sockets: &Arc::default(),
+        });
+        assert_eq!([(); 4].map(|()| server.try_add_connection()), [true, true, false, false]);
+        server.remove_connection();
+        assert_eq!([(); 2].map(|()| server.try_add_connection()), [true, false]);
     }
 }

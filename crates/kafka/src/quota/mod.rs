@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tracing::info;
 
 use crate::kafka::context::throttle::Throttle;
-use crate::kafka::context::{Caller, Connection};
+use crate::kafka::context::{Caller, ConnectionContext};
 use crate::kafka::log_limiter::LogLimiter;
 
 /// The log names one throttled client in this time.
@@ -160,7 +160,7 @@ struct Client<'a> {
 impl<'a> Client<'a> {
     /// Returns none if there are no client quotas, and for the node's own requests.
     #[inline]
-    fn of(manager: &'a QuotaManager, connection: &'a Connection, client_id: Option<&'a str>) -> Option<Self> {
+    fn of(manager: &'a QuotaManager, connection: &'a ConnectionContext, client_id: Option<&'a str>) -> Option<Self> {
         match &connection.caller {
             Caller::Client(principal) if manager.limits_clients() => Some(Client {
                 manager,

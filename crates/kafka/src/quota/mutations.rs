@@ -6,7 +6,7 @@ use chronik_state::metadata::{Controller, Decision, MetadataError};
 use chronik_wire::{ApiKey, RequestHeader};
 
 use super::{Client, QuotaManager};
-use crate::kafka::context::Connection;
+use crate::kafka::context::ConnectionContext;
 
 /// The mutations of one request.
 pub(crate) struct Mutations<'a> {
@@ -17,7 +17,7 @@ pub(crate) struct Mutations<'a> {
 }
 
 impl<'a> Mutations<'a> {
-    pub(crate) fn new(manager: &'a QuotaManager, connection: &'a Connection, header: &'a RequestHeader) -> Self {
+    pub(crate) fn new(manager: &'a QuotaManager, connection: &'a ConnectionContext, header: &'a RequestHeader) -> Self {
         let is_old = matches!(
             (header.api_key, header.api_version),
             (ApiKey::CreateTopics, ..6) | (ApiKey::DeleteTopics, ..5) | (ApiKey::CreatePartitions, ..3)

@@ -7,7 +7,7 @@ use chronik_state::access::quota::QuotaKind;
 use chronik_wire::{ApiKey, RequestHeader, throttle_time_position};
 
 use super::{Client, QuotaManager};
-use crate::kafka::context::Connection;
+use crate::kafka::context::ConnectionContext;
 use crate::kafka::reply::{Reply, Run};
 
 impl QuotaManager {
@@ -20,7 +20,7 @@ impl QuotaManager {
     }
 
     /// Charges any request but Produce, and returns its response with the throttle time.
-    pub(crate) fn charge(&self, connection: &Connection, header: &RequestHeader, reply: Reply) -> Reply {
+    pub(crate) fn charge(&self, connection: &ConnectionContext, header: &RequestHeader, reply: Reply) -> Reply {
         let Some(client) = Client::of(self, connection, header.client_id.as_deref()) else { return reply };
         let mut runs = match reply {
             Reply::Bytes(frame) => vec![Run::Bytes(frame)],
@@ -48,7 +48,7 @@ impl QuotaManager {
 
     /// Charges a produce request of `bytes`, and returns its throttle time in milliseconds.
     #[inline]
-    pub(crate) fn charge_produce(&self, connection: &Connection, header: &RequestHeader, bytes: usize) -> i32 {
+    pub(crate) fn charge_produce(&self, connection: &ConnectionContext, header: &RequestHeader, bytes: usize) -> i32 {
         if !self.limits_clients() {
             return 0;
         }
@@ -60,19 +60,23 @@ impl QuotaManager {
     ///
     /// Returns 0 if the response must have no records. A new connection has not been muted yet, so its first fetch gets none
     /// while the quota is exceeded. A client that has gone would pay for records that it never reads.
-    pub(crate) fn fetch_allowance(&self, connection: &Connection, header: &RequestHeader) -> Option<usize> {
+    pub(crate) fn fetch_allowance(&self, connection: &ConnectionContext, header: &RequestHeader) -> Option<usize> {
         Client::of(self, connection, header.client_id.as_deref()).and_then(|client| {
             client.with_usage(QuotaKind::Fetch, |usage, quota, settings| {
                 let now_ms = steady_ms();
                 let skips_mute = connection.throttle.begin_fetching() && usage.charge(quota, 0.0, settings, now_ms) > 0;
-                if skips_mute || connection.gone().is_set() { 0 } else { usage.allowance(quota, settings, now_ms) }
+                if skips_mute || connection.disconnect_signal().is_set() {
+                    0
+                } else {
+                    usage.allowance(quota, settings, now_ms)
+                }
             })
         })
     }
 }
 
 /// Charges the request time, mutes the connection, and returns the longer of the two throttle times.
-fn finish(client: &Client<'_>, connection: &Connection, throttle_ms: u32) -> i32 {
+fn finish(client: &Client<'_>, connection: &ConnectionContext, throttle_ms: u32) -> i32 {
     let percent_seconds = connection.throttle.take_busy().as_secs_f64() * 100.0;
     let throttle_ms = throttle_ms.max(client.charge(QuotaKind::RequestTime, percent_seconds));
     connection.throttle.mute(throttle_ms, client.generation);

@@ -8,12 +8,12 @@ use chronik_wire::ErrorCode;
 
 use crate::kafka::audit::changes::{PendingChange, Sender};
 use crate::kafka::audit::{Audit, CHANGE_FIELD_BYTES_MAX};
-use crate::kafka::context::{Caller, Connection};
+use crate::kafka::context::{Caller, ConnectionContext};
 use crate::kafka::errors::Failure;
 use crate::kafka::request::Request;
 
 /// Returns none for the requests of nodes.
-fn sender(audit: &Arc<Audit>, connection: &Connection) -> Option<Sender> {
+fn sender(audit: &Arc<Audit>, connection: &ConnectionContext) -> Option<Sender> {
     let Caller::Client(principal) = &connection.caller else { return None };
     let (audit, principal) = (Arc::clone(audit), principal.clone());
     // A forwarded request has reached no port of this node.
@@ -23,12 +23,12 @@ fn sender(audit: &Arc<Audit>, connection: &Connection) -> Option<Sender> {
 impl Request<'_> {
     /// Prepares the line for a change that the client asks for. The response completes it.
     pub(crate) fn begin_audit(&self) {
-        self.change.set(PendingChange::of(&self.inner, || sender(&self.node().audit, self.connection)));
+        self.change.set(PendingChange::of(&self.inner, || sender(&self.apis.audit, self.connection)));
     }
 
     /// Records an action that the request and its response do not show.
     pub(crate) fn audit(&self, action: &'static str, target: (&'static str, &str), result: ErrorCode, details: &str) {
-        if let Some(sender) = sender(&self.node().audit, self.connection) {
+        if let Some(sender) = sender(&self.apis.audit, self.connection) {
             sender.record(self.header().client_id.as_deref(), action, target, Some(result.code()), &|| details.into());
         }
     }
@@ -44,7 +44,7 @@ impl Request<'_> {
         let all =
             topics.flat_map(|((topic, asked), (_, codes))| asked.iter().zip(codes).map(move |pair| (topic, pair)));
         let mut stored = all.filter(|(_, (_, (_, code)))| *code == ErrorCode::None).peekable();
-        let (audit, address) = (&self.node().audit, self.connection.peer.ip());
+        let (audit, address) = (&self.apis.audit, self.connection.peer.ip());
         if stored.peek().is_none()
             || !audit.admits_commit(principal.as_str(), address, self.client_id(), &commit.group_id)
         {

@@ -1,25 +1,25 @@
 //! One request as its handler sees it, and the declaration of a handler.
 
+pub(crate) mod apis;
 mod audited;
 
 use std::cell::Cell;
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::BytesMut;
 use chronik_runtime::blocking::on_another_thread;
 use chronik_wire::messages::{KafkaDecode, KafkaEncode, KafkaMessage, KafkaRequest, KafkaResponse};
 use chronik_wire::{ApiKey, ErrorCode, RequestHeader};
 
+use crate::coordinator::thread::ThreadContext;
 use crate::kafka::audit::changes::PendingChange;
 use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::context::Connection;
+use crate::kafka::context::ConnectionContext;
 use crate::kafka::errors::BadRequest;
-use crate::kafka::net::reactor::Reactor;
 use crate::kafka::quota::mutations::Mutations;
 use crate::kafka::reply::Reply;
-use crate::node::Node;
+use crate::kafka::request::apis::KafkaApis;
 
 /// A request is decoded elsewhere from this size on: that takes about as long as the hand-over.
 const LARGE_BYTES: usize = 16 << 10;
@@ -63,20 +63,25 @@ pub(crate) use serves;
 
 /// One request, with all that a handler may ask for.
 pub(crate) struct Request<'a> {
-    pub(crate) reactor: &'a Rc<Reactor>,
-    pub(crate) connection: &'a mut Connection,
+    pub(crate) apis: &'a Rc<KafkaApis>,
+    pub(crate) connection: &'a mut ConnectionContext,
     inner: chronik_wire::Request,
     /// Present until the response, if a client asks for a change.
     change: Cell<Option<Box<PendingChange>>>,
 }
 
 impl<'a> Request<'a> {
-    pub(crate) fn new(reactor: &'a Rc<Reactor>, connection: &'a mut Connection, inner: chronik_wire::Request) -> Self {
-        Request { reactor, connection, inner, change: Cell::new(None) }
+    pub(crate) fn new(
+        apis: &'a Rc<KafkaApis>,
+        connection: &'a mut ConnectionContext,
+        inner: chronik_wire::Request,
+    ) -> Self {
+        Request { apis, connection, inner, change: Cell::new(None) }
     }
 
-    pub(crate) fn node(&self) -> &Arc<Node> {
-        &self.reactor.node
+    /// Returns the context with which this thread appends and waits for commits.
+    pub(crate) fn thread(&self) -> &'a ThreadContext {
+        &self.apis.thread
     }
 
     pub(crate) fn header(&self) -> &RequestHeader {
@@ -93,7 +98,7 @@ impl<'a> Request<'a> {
     }
 
     pub(crate) fn access(&self) -> Access<'_> {
-        self.node().authorizer.access(self.connection)
+        self.apis.authorizer.access(self.connection)
     }
 
     /// See [`Access::check`].
@@ -103,13 +108,13 @@ impl<'a> Request<'a> {
 
     /// Returns the account of the partitions that this request creates or deletes.
     pub(crate) fn mutation_quota(&self) -> Mutations<'_> {
-        Mutations::new(&self.node().quotas, self.connection, self.header())
+        Mutations::new(&self.apis.quotas, self.connection, self.header())
     }
 
     /// Returns the most bytes of a fetch or share fetch: `fetch.max.bytes`, or less if the client is near its quota.
     pub(crate) fn fetch_bytes_max(&self) -> usize {
-        let allowance = self.node().quotas.fetch_allowance(self.connection, self.header());
-        self.node().settings.fetch_bytes_max.min(allowance.unwrap_or(usize::MAX))
+        let allowance = self.apis.quotas.fetch_allowance(self.connection, self.header());
+        self.apis.settings.fetch_bytes_max.min(allowance.unwrap_or(usize::MAX))
     }
 
     /// The body as `M`, the request of this API.

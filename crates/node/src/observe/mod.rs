@@ -1,6 +1,5 @@
 //! A node as it is seen from outside, from before it is up until it has ended: does it live, is it ready, how is its cluster.
 
-pub(crate) mod hidden;
 pub(crate) mod report;
 
 use std::sync::{Arc, OnceLock, Weak};
@@ -220,13 +219,11 @@ impl Phase {
 
 #[cfg(test)]
 mod tests {
-    use std::rc::Rc;
 
     use tokio::sync::mpsc;
 
     use super::*;
     use chronik_runtime::config::Config;
-    use crate::kafka::net::reactor::Reactor;
 
     const PATIENCE: Duration = Duration::from_millis(50);
 
@@ -251,8 +248,7 @@ mod tests {
             observer.enter(Phase::Serving);
             assert_eq!(observer.silent_threads(PATIENCE).await, ["reactor-0"], "nobody runs it");
             let (dealt, accepted) = mpsc::unbounded_channel();
-            let reactor = Reactor::new(Arc::clone(&node), 0);
-            let running = tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&reactor.node), Rc::clone(&reactor), accepted));
+            let running = tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&node), 0, accepted));
             assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());
             // Again, as the answer before is not one to this question.
             assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());

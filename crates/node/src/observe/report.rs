@@ -66,7 +66,7 @@ pub struct OwnReport {
 pub(crate) fn metadata_leader(node: &Node) -> Option<BrokerId> {
     match &node.cluster {
         None if node.config.follows() => match node.replication.leader_silence() {
-            None => configured_leader(node),
+            None => node.replication.configured_leader_id(&node.metadata.image()),
             Some(_) => None,
         },
         None => Some(node.config.node_id),
@@ -94,15 +94,6 @@ fn raft_role(node: &Node, broker: &BrokerRecord) -> Option<RaftRole> {
         members::RaftRole::Learner => RaftRole::Learner,
         members::RaftRole::Observer => RaftRole::Observer,
     })
-}
-
-/// The leader that a read-only follower copies, whether it can be reached or not.
-pub(crate) fn configured_leader(node: &Node) -> Option<BrokerId> {
-    let image = node.metadata.image();
-    let last = image.succession().last().copied();
-    let copied = last.and_then(|last| image.brokers().find(|broker| broker.directory_id == last).map(|broker| broker.id));
-    // Before its metadata has been copied, the leader is known by its connection.
-    copied.or_else(|| node.replication.configured_leader().map(|(id, _)| id))
 }
 
 /// For how long no metadata leader has been known; none while one is.
@@ -181,7 +172,7 @@ fn nodes(node: &Node, image: &Image) -> Vec<NodeFacts> {
         None => None,
     };
     let is_leader_lost = node.config.follows() && metadata_leader(node).is_none();
-    let lost_leader = configured_leader(node).filter(|_| is_leader_lost);
+    let lost_leader = node.replication.configured_leader_id(&node.metadata.image()).filter(|_| is_leader_lost);
     let registered = image.brokers().map(|broker| {
         let mut facts = NodeFacts { silent_ms: heard_ms(broker.id), ..NodeFacts::new(broker.id, state(broker)) };
         (facts.stage, facts.raft_role) = (Stage::of(broker.transition), raft_role(node, broker));

@@ -19,7 +19,6 @@ use crate::controller::handlers::{AlterPartition, LocalReplicas, ReplicaSize, Sh
 use crate::controller::messages::{OffsetLag, ShareStateRequest, ShareStateResponse, StoredSnapshot};
 use crate::coordinator::share::ShareCoordinator;
 use crate::coordinator::thread::ThreadContext;
-use crate::kafka::net::reactor::Reactor;
 use crate::node::Node;
 use crate::replica::partition::appender;
 use crate::replica::tier;
@@ -42,7 +41,7 @@ pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Option<JoinHandle<()>>> {
     let handlers = move || {
         let appender = appender::start(Arc::clone(&node.commit), node.commit.signals().len() - 1);
         let reactor = Rc::clone(appender.reactor());
-        let requests = Reactor::on(appender, Arc::clone(&node));
+        let requests = super::apis::create(&node, appender);
         ControlHandlers {
             reactor,
             replicas: Box::new(Replicas(Arc::clone(&node))),

@@ -6,17 +6,28 @@ use std::sync::Arc;
 use chronik_runtime::task::spawn_local;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::kafka::net::processor::{Accepted, Processor};
-use crate::kafka::net::reactor::Reactor;
+use crate::kafka::net::processor::{AcceptedConnection, Processor};
+use crate::kafka::request::apis::KafkaApis;
 use crate::node::Node;
+use crate::replica::partition::appender::Appender;
+
+/// Runs the reactor with this index on the calling thread. See [`run_with`].
+pub(crate) fn run(
+    node: Arc<Node>,
+    index: usize,
+    accepted: UnboundedReceiver<AcceptedConnection>,
+) -> impl Future<Output = ()> {
+    let apis = super::apis::create(&node, Appender::new(Arc::clone(&node.commit), index));
+    run_with(node, apis, accepted)
+}
 
 /// Commits and serves connections until `accepted` is closed and the last connection has ended. The first thread runs the
 /// coordinators too.
-pub(crate) async fn run(node: Arc<Node>, reactor: Rc<Reactor>, accepted: UnboundedReceiver<Accepted>) {
-    let committer = reactor.appender().spawn_commit_task();
-    if reactor.index() == 0 {
-        spawn_local(Arc::clone(&node.coordinators).run(reactor.thread.clone()));
+pub(crate) async fn run_with(node: Arc<Node>, apis: Rc<KafkaApis>, accepted: UnboundedReceiver<AcceptedConnection>) {
+    let committer = apis.thread.appender().spawn_commit_task();
+    if apis.thread.index() == 0 {
+        spawn_local(Arc::clone(&node.coordinators).run(apis.thread.clone()));
     }
-    Processor::new(Arc::clone(&node.socket_server), reactor).run(accepted).await;
+    Processor::new(Arc::clone(&node.socket_server), apis).run(accepted).await;
     committer.abort();
 }

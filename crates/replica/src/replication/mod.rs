@@ -275,6 +275,14 @@ impl Replication {
         *self.guided_by.lock()
     }
 
+    /// Returns the id of the configured leader that this node follows, whether it is reachable or not.
+    pub(crate) fn configured_leader_id(&self, image: &Image) -> Option<BrokerId> {
+        let last = image.succession().last().copied();
+        let copied = last.and_then(|last| image.brokers().find(|broker| broker.directory_id == last).map(|broker| broker.id));
+        // Before its metadata has been copied, the leader is known by its connection.
+        copied.or_else(|| self.configured_leader().map(|(id, _)| id))
+    }
+
     /// The configured leader has sent something.
     fn hear_leader(&self) {
         *self.leader_heard_at.lock() = Instant::now();

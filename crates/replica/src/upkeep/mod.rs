@@ -329,3 +329,6 @@ mod tests {
         assert_eq!(schedule.next(true, false), retry);
     }
 }
+
+#[cfg(test)]
+mod commit_tests;

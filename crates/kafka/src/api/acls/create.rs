@@ -30,7 +30,7 @@ async fn create(request: &Request<'_>, creations: &[AclCreation]) -> Result<Vec<
     check_enabled(request)?;
     let parsed: Vec<_> = creations.iter().map(parse).collect();
     let valid: Vec<&Acl> = parsed.iter().flatten().collect();
-    request.node().metadata.submit(request.reactor, |controller| controller.create_acls(&valid)).await??;
+    request.apis.metadata.submit(request.thread(), |controller| controller.create_acls(&valid)).await??;
     for acl in valid {
         tracing::info!(acl = acl.to_string(), by = request.access().principal(), "ACL created");
     }

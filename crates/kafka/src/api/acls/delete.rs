@@ -31,8 +31,7 @@ async fn delete(request: &Request<'_>, filters: &[DeleteAclsFilter]) -> Result<V
     check_enabled(request)?;
     let parsed: Vec<_> = filters.iter().map(filter).collect();
     let valid: Vec<_> = parsed.iter().flatten().copied().collect();
-    let deleted =
-        request.node().metadata.submit(request.reactor, |controller| controller.delete_acls(&valid)).await??;
+    let deleted = request.apis.metadata.submit(request.thread(), |controller| controller.delete_acls(&valid)).await??;
     for acl in deleted.iter().flatten() {
         tracing::info!(acl = acl.to_string(), by = request.access().principal(), "ACL deleted");
     }

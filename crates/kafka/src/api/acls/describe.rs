@@ -21,7 +21,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     if let Err(failure) = check_enabled(&request) {
         return request.reply(&failed(failure));
     }
-    let image = request.node().metadata.image();
+    let image = request.apis.metadata.image();
     let response = on_another_thread(move || describe(image.acls(), body)).await.unwrap_or_else(failed);
     let items = response.resources.iter().map(|resource| resource.acls.len()).sum();
     request.reply_large(response, items).await

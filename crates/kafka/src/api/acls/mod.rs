@@ -13,8 +13,8 @@ use crate::kafka::errors::Failure;
 use crate::kafka::request::Request;
 
 fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
-    let config = &request.node().config;
-    if request.node().authorizer.is_enabled() {
+    let config = &request.apis.config;
+    if request.apis.authorizer.is_enabled() {
         return Ok(());
     }
     // Tools recognize Kafka's first words.

@@ -30,8 +30,8 @@ use tokio::time::Instant;
 use crate::kafka::api::leaders::Leaders;
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::{Reply, Run};
+use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
-use crate::node::Node;
 use crate::replica::partition::Partition;
 use crate::replica::partition::read::{Given, NotGiven, Wanted};
 use sessions::{Exchange, Target};
@@ -51,20 +51,20 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     let targets = exchange.targets();
     let allowed_bytes = request.fetch_bytes_max();
     let mut reading = Reading {
-        node: request.node(),
+        apis: request.apis,
         is_throttled: allowed_bytes == 0,
         bytes_max: (body.max_bytes.max(0) as usize).min(allowed_bytes),
         bytes_min: body.min_bytes.max(0) as usize,
         committed_only: body.isolation_level == 1,
         targets: &targets,
-        elsewhere: Elsewhere::of(request.node(), request.version(), &body.rack_id),
+        elsewhere: Elsewhere::of(request.apis, request.version(), &body.rack_id),
     };
     let mut wait_ms = u64::try_from(body.max_wait_ms).unwrap_or(0);
     // Not to be kept while waiting: it may be much larger than the request.
     drop(body);
     let mut round = reading.read(&mut turns).await;
     if round.bytes == 0 && round.partitions.iter().flatten().any(|given| given.is_loading) {
-        let tiered_wait_ms = request.node().dynamic.load().tiered_fetch_wait_ms;
+        let tiered_wait_ms = request.apis.dynamic.load().tiered_fetch_wait_ms;
         (wait_ms, reading.bytes_min) = (wait_ms.max(tiered_wait_ms), reading.bytes_min.max(1));
     }
     if !round.is_enough(&reading) && wait_ms > 0 && !reading.is_throttled {
@@ -85,13 +85,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 fn count(request: &Request<'_>, targets: &[Target], round: &Round) {
-    request.reactor.metrics().given(round.bytes as u64);
+    request.thread().metrics().given(round.bytes as u64);
     for (target, result) in targets.iter().zip(&round.partitions) {
         match (&target.partition, result) {
             (Ok(partition), Ok(given)) if given.bytes > 0 => {
                 partition.traffic().bytes_out.add(given.bytes as u64);
                 if is_tiered(partition, target.wanted.offset) {
-                    request.node().dynamic.charge_tiered(given.bytes);
+                    request.apis.dynamic.charge_tiered(given.bytes);
                 }
             }
             (Ok(_), Ok(_)) => {}
@@ -112,8 +112,8 @@ fn name_leaders(request: &Request<'_>, response: &mut FetchResponse) {
     if !response.partitions.iter().any(refused) {
         return;
     }
-    let image = request.node().metadata.image();
-    let mut leaders = Leaders::of(request.node(), &image);
+    let image = request.apis.metadata.image();
+    let mut leaders = Leaders::of(request.apis, &image);
     let mut partitions = response.partitions.iter_mut();
     for (topic, count) in &response.topics {
         for partition in partitions.by_ref().take(*count).filter(|partition| refused(partition)) {
@@ -130,12 +130,12 @@ struct Elsewhere {
 }
 
 impl Elsewhere {
-    fn of(node: &Node, version: i16, rack: &StrBytes) -> Option<Self> {
-        if version < sessions::FOLLOWERS_VERSION || rack.is_empty() || !node.replication.allows_fetch_from_followers() {
+    fn of(apis: &KafkaApis, version: i16, rack: &StrBytes) -> Option<Self> {
+        if version < sessions::FOLLOWERS_VERSION || rack.is_empty() || !apis.replication.allows_fetch_from_followers() {
             return None;
         }
-        let image = node.metadata.image();
-        let own = image.broker(node.config.node_id)?.rack.clone();
+        let image = apis.metadata.image();
+        let own = image.broker(apis.config.node_id)?.rack.clone();
         (own.as_deref() != Some(&**rack)).then(|| Elsewhere { rack: rack.clone(), image })
     }
 
@@ -154,7 +154,7 @@ impl Elsewhere {
 
 /// What is to be read, and when it is enough.
 struct Reading<'a> {
-    node: &'a Node,
+    apis: &'a KafkaApis,
     /// The quota allows no records, not even one batch.
     is_throttled: bool,
     bytes_max: usize,
@@ -201,7 +201,7 @@ impl Reading<'_> {
 
     /// Above `remote.log.manager.fetch.max.bytes.per.second` a fetch gets no tiered records, and waits as at the end of the log.
     fn exceeds_tiered_rate(&self, partition: &Partition, offset: Offset) -> bool {
-        is_tiered(partition, offset) && self.node.dynamic.charge_tiered(0)
+        is_tiered(partition, offset) && self.apis.dynamic.charge_tiered(0)
     }
 
     fn read_one(&self, target: &Target, bytes_left: usize, must_advance: bool, now_ms: i64) -> Result<Given, ErrorCode> {
@@ -216,7 +216,7 @@ impl Reading<'_> {
             if let NotGiven::Log(error @ (chronik_log::ReadError::Corrupt { .. } | chronik_log::ReadError::Io { .. })) = &error {
                 tracing::error!(partition = %partition.id, offset = wanted.offset, "records cannot be read for a fetch request: {error}");
             }
-            if !target.exists(self.node) {
+            if !target.exists(&self.apis.metadata) {
                 // Deleted while the request waited. As Kafka, also where the request names topics by id.
                 return ErrorCode::UnknownTopicOrPartition;
             }

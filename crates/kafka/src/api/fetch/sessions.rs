@@ -19,12 +19,14 @@ use chronik_wire::fetch::{FetchResponse, TopicKey};
 use chronik_wire::messages::FetchRequest;
 
 use super::{Round, partition_response};
+use crate::controller::metadata::Metadata;
 use crate::kafka::authorizer::{Access, Operation, Resource};
 use crate::kafka::errors;
 use crate::kafka::request::Request;
-use crate::node::Node;
+use crate::kafka::request::apis::KafkaApis;
 use crate::replica::partition::Partition;
 use crate::replica::partition::read::{Given, Wanted};
+use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::repair::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 
 /// The version from which a request names topics by id.
@@ -47,14 +49,14 @@ pub(crate) struct Target {
 
 impl Target {
     /// True if the metadata knows the topic now.
-    pub(crate) fn exists(&self, node: &Node) -> bool {
-        topic(&node.metadata.image(), &self.topic).is_ok()
+    pub(crate) fn exists(&self, metadata: &Metadata) -> bool {
+        topic(&metadata.image(), &self.topic).is_ok()
     }
 }
 
 /// A request on its way to its response.
 pub(crate) struct Exchange<'a> {
-    node: &'a Node,
+    apis: &'a KafkaApis,
     access: Access<'a>,
     /// The request has a replica id. It needs ClusterAction instead of Read, and is served like that of a consumer.
     is_of_replica: bool,
@@ -69,24 +71,24 @@ impl<'a> Exchange<'a> {
         body: &FetchRequest,
         turns: &mut Turns,
     ) -> Result<Exchange<'a>, ErrorCode> {
-        let (node, access) = (request.node(), request.access());
+        let (apis, access) = (request.apis, request.access());
         let is_of_replica = body.replica_id >= 0 || body.replica_state.replica_id >= 0;
         let is_repair = body.replica_id == REPAIRING_REPLICA;
-        let owner = access.principal().map_or(0, |principal| node.fetch_sessions.owner(principal));
+        let owner = access.principal().map_or(0, |principal| apis.fetch_sessions.owner(principal));
         let asked = session_request(request.version(), owner, body, turns).await;
-        let begun = node.fetch_sessions.lock().begin(asked, now_ms());
+        let begun = apis.fetch_sessions.lock().begin(asked, now_ms());
         let context = begun.map_err(|error: FetchSessionError| errors::fetch_session(&error))?;
-        let image = node.metadata.image();
+        let image = apis.metadata.image();
         // From here on a request that is given up takes its session with it.
-        let mut exchange = Exchange { node, access, is_of_replica, context: None, targets: Arc::default() };
+        let mut exchange = Exchange { apis, access, is_of_replica, context: None, targets: Arc::default() };
         let context = exchange.context.insert(context);
         let as_stored = body.replica_id == DEBUGGING_CONSUMER_ID || request.client_id() == REPAIR_CLIENT_ID;
         let mut targets = Vec::with_capacity(context.len());
         let mut topics = ReadableTopics { access, is_of_replica, image: &image, last: None };
         for (slot, key, position) in context.partitions() {
             targets.push(Target {
-                partition: topics.find(&key.topic).and_then(|topic| find(node, topic, key.partition)),
-                wanted: Wanted { is_repair, ..wanted(position, request.version(), node.config.follows(), body.isolation_level == 1, as_stored) },
+                partition: topics.find(&key.topic).and_then(|topic| find(&apis.partitions, topic, key.partition)),
+                wanted: Wanted { is_repair, ..wanted(position, request.version(), apis.config.follows(), body.isolation_level == 1, as_stored) },
                 slot,
                 topic: key.topic.clone(),
                 index: key.partition,
@@ -107,7 +109,7 @@ impl<'a> Exchange<'a> {
         if self.access.principal().is_none() {
             return;
         }
-        let (Exchange { access, is_of_replica, .. }, image) = (self, self.node.metadata.borrow_image());
+        let (Exchange { access, is_of_replica, .. }, image) = (self, self.apis.metadata.borrow_image());
         let mut topics = ReadableTopics { access: *access, is_of_replica: *is_of_replica, image: &image, last: None };
         for (target, result) in self.targets.iter().zip(&mut round.partitions) {
             let bytes = result.as_ref().map_or(0, |given| given.bytes);
@@ -146,8 +148,8 @@ impl<'a> Exchange<'a> {
             records.push(result.map_or_else(|_| Vec::new(), |given| given.pieces));
         }
         let context = self.context.take().expect("a request is finished once");
-        let seed = self.node.fetch_sessions.next_seed();
-        response.session_id = self.node.fetch_sessions.lock().complete(context, now_ms(), seed);
+        let seed = self.apis.fetch_sessions.next_seed();
+        response.session_id = self.apis.fetch_sessions.lock().complete(context, now_ms(), seed);
         (response, records)
     }
 }
@@ -156,7 +158,7 @@ impl<'a> Exchange<'a> {
 impl Drop for Exchange<'_> {
     fn drop(&mut self) {
         if let Some(context) = self.context.take() {
-            self.node.fetch_sessions.lock().abandon(context);
+            self.apis.fetch_sessions.lock().abandon(context);
         }
     }
 }
@@ -230,9 +232,9 @@ impl<'a> ReadableTopics<'a> {
     }
 }
 
-fn find(node: &Node, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+fn find(partitions: &PartitionRegistry, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorCode> {
     let id = LogId { topic: topic.id, partition: index };
-    node.partitions.partition(id).ok_or(match topic.partitions.contains_key(&index) {
+    partitions.partition(id).ok_or(match topic.partitions.contains_key(&index) {
         true => ErrorCode::NotLeaderOrFollower,
         false => ErrorCode::UnknownTopicOrPartition,
     })

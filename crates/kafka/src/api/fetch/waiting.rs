@@ -24,8 +24,8 @@ impl Reading<'_> {
         let waiting = Waiting::begin(self.targets, &round, turns).await;
         // It holds memory of the log.
         drop(round);
-        let mut stopping = request.node().shutdown.stopping();
-        let gone = request.connection.gone();
+        let mut stopping = request.apis.shutdown.stopping();
+        let gone = request.connection.disconnect_signal();
         let mut ends = pin!(async {
             tokio::select! {
                 () = tokio::time::sleep_until(deadline) => {}

@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 use super::topic_id;
 use crate::kafka::authorizer::{Access, Operation, Resource};
 use crate::kafka::errors::Failure;
-use crate::kafka::net::reactor::Reactor;
+use crate::kafka::request::apis::KafkaApis;
 
 /// Clients know TRANSACTION_ABORTABLE from this version of Produce on.
 const ABORTABLE_VERSION: i16 = 11;
@@ -32,7 +32,7 @@ pub(super) struct Verified {
 
 impl Verified {
     pub(super) async fn ask(
-        reactor: &Rc<Reactor>,
+        apis: &Rc<KafkaApis>,
         access: Access<'_>,
         image: &Image,
         request: &ProduceRequest<'_>,
@@ -41,19 +41,16 @@ impl Verified {
     ) -> Box<Self> {
         let adds = version >= ADDING_VERSION;
         let mut verified = Box::<Verified>::default();
-        verified
-            .take_guards(reactor, access, image, request, adds && image.feature_level(TRANSACTION_VERSION) >= 2)
-            .await;
+        verified.take_guards(apis, access, image, request, adds && image.feature_level(TRANSACTION_VERSION) >= 2).await;
         let guarded = verified.partitions.iter().filter(|(_, guard)| guard.is_ok());
         let named =
             guarded.filter_map(|(id, _)| Some((*id, (image.topic_by_id(id.topic)?.name.to_string(), id.partition))));
         let (ids, names): (Vec<_>, Vec<_>) = named.unzip();
-        let must_ask = !ids.is_empty() && (adds || reactor.node.dynamic.load().verifies_transactions);
+        let must_ask = !ids.is_empty() && (adds || apis.dynamic.load().verifies_transactions);
         if let Some((producer_id, producer_epoch)) = verified.producer.filter(|_| must_ask) {
-            let codes = reactor
-                .node
+            let codes = apis
                 .transaction_coordinator
-                .add_or_verify(reactor, transactional_id, producer_id, producer_epoch, &names, !adds)
+                .add_or_verify(&apis.thread, transactional_id, producer_id, producer_epoch, &names, !adds)
                 .await;
             let refused = ids.into_iter().zip(codes).filter(|(_, code)| *code != ErrorCode::None);
             verified.partitions.extend(refused.map(|(id, code)| (id, Err(failure(code, version)))));
@@ -68,7 +65,7 @@ impl Verified {
     /// Skips denied topics, unknown partitions and malformed batches: the append refuses them.
     async fn take_guards(
         &mut self,
-        reactor: &Reactor,
+        apis: &KafkaApis,
         access: Access<'_>,
         image: &Image,
         request: &ProduceRequest<'_>,
@@ -89,7 +86,7 @@ impl Verified {
                 let batch = sent.records.and_then(|records| BatchView::parse(records).ok());
                 let batch = batch.filter(|batch| batch.is_transactional() && batch.producer_id() >= 0);
                 if let Some(batch) = batch.filter(|_| image.partition(id.topic, id.partition).is_some()) {
-                    let guard = self.take_guard(reactor, id, &batch, bumps_epoch).transpose();
+                    let guard = self.take_guard(apis, id, &batch, bumps_epoch).transpose();
                     self.partitions.extend(guard.map(|guard| (id, guard)));
                 }
             }
@@ -98,7 +95,7 @@ impl Verified {
 
     fn take_guard(
         &mut self,
-        reactor: &Reactor,
+        apis: &KafkaApis,
         id: LogId,
         batch: &BatchView<'_>,
         bumps_epoch: bool,
@@ -108,7 +105,7 @@ impl Verified {
             let message = "the transactional batches of a request must have the same producer id and epoch";
             return Err(Failure { code: ErrorCode::InvalidProducerIdMapping, message: Some(message.to_owned()) });
         }
-        let partition = reactor.node.partitions.partition(id).ok_or(ErrorCode::NotLeaderOrFollower)?;
+        let partition = apis.partitions.partition(id).ok_or(ErrorCode::NotLeaderOrFollower)?;
         Ok(partition.begin_verification(producer.0, producer.1, batch.base_sequence(), bumps_epoch)?)
     }
 }

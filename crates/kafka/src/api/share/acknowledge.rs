@@ -38,8 +38,8 @@ async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<
     let (group_id, member_id) = session_key(body.group_id.as_deref(), body.member_id.as_deref())?;
     request.check(Operation::Read, Resource::Group(group_id))?;
     let session = Session::resume(
-        &request.reactor.node.share_partitions,
-        request.reactor,
+        &request.apis.share_partitions,
+        request.thread(),
         group_id,
         member_id,
         body.share_session_epoch,
@@ -66,8 +66,8 @@ async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<
 }
 
 fn response(request: &Request<'_>, outcomes: &Outcomes) -> ShareAcknowledgeResponse {
-    let image = request.node().metadata.image();
-    let mut leaders = Leaders::of(request.node(), &image);
+    let image = request.apis.metadata.image();
+    let mut leaders = Leaders::of(request.apis, &image);
     let partitions = outcomes.iter().map(|(&id, outcome)| {
         let (error_code, error_message) = error_fields(request, outcome.as_ref().err());
         let (leader_id, leader_epoch) = current_leader(&mut leaders, id, &[error_code]);

@@ -37,14 +37,14 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
-    let (node, group_id) = (request.node(), body.group_id.as_str());
-    let asked = node
+    let (apis, group_id) = (request.apis, body.group_id.as_str());
+    let asked = apis
         .group_coordinator
-        .ask(request.reactor, group_id, |groups, ticket, _| groups.on_alter_share_offsets(ticket, group_id));
+        .ask(request.thread(), group_id, |groups, ticket, _| groups.on_alter_share_offsets(ticket, group_id));
     let GroupReply::AlterShareOffsets(allowed) = asked.await? else { return Err(ErrorCode::UnknownServerError.into()) };
     allowed?;
 
-    let (image, mut commands, mut topics) = (node.metadata.image(), BTreeMap::new(), Vec::new());
+    let (image, mut commands, mut topics) = (apis.metadata.image(), BTreeMap::new(), Vec::new());
     for topic in &body.topics {
         let found = request.access().topic(Operation::Read, &image, &topic.topic_name).map_err(Failure::from);
         let topic_id = Uuid::from_bytes(found.as_ref().map_or(TopicId::ZERO, |found| found.id).0);
@@ -63,7 +63,7 @@ async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> R
     }
     let resets = commands.values().filter(|command| **command != Command::Delete).count();
     let entries =
-        request.node().share_coordinator.ask(request.reactor, group_id, &Query::Run(Vec::from_iter(commands))).await?;
+        request.apis.share_coordinator.ask(request.thread(), group_id, &Query::Run(Vec::from_iter(commands))).await?;
     // The share coordinator stores nothing for a topic that it does not know yet.
     if entries.len() < resets { Err(ErrorCode::CoordinatorNotAvailable.into()) } else { Ok(topics) }
 }

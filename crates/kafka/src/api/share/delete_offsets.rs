@@ -26,17 +26,19 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn delete(request: &Request<'_>, body: &DeleteShareGroupOffsetsRequest) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
     request.check(Operation::Delete, Resource::Group(&body.group_id))?;
-    let (node, group_id) = (request.node(), body.group_id.as_str());
+    let (apis, group_id) = (request.apis, body.group_id.as_str());
     if group_id.is_empty() {
         return Err(ErrorCode::InvalidGroupId.into());
     }
-    node.group_coordinator.look(request.reactor, group_id, |groups| groups.check_share_group_empty(group_id)).await??;
-    let image = node.metadata.image();
+    apis.group_coordinator
+        .look(request.thread(), group_id, |groups| groups.check_share_group_empty(group_id))
+        .await??;
+    let image = apis.metadata.image();
     let id_of = |name: &str| request.access().topic(Operation::Read, &image, name).map(|topic| topic.id);
     let ids: BTreeMap<_, _> =
         body.topics.iter().map(|topic| (topic.topic_name.as_str(), id_of(&topic.topic_name))).collect();
     let selected: BTreeSet<_> = ids.values().flatten().copied().collect();
-    let deleted = node.share_coordinator.delete_offsets(request.reactor, group_id, |id| selected.contains(id)).await?;
+    let deleted = apis.share_coordinator.delete_offsets(request.thread(), group_id, |id| selected.contains(id)).await?;
     let topics = ids.into_iter().map(|(name, id)| {
         let refusal = match id {
             Ok(id) if deleted.contains(&id) => None,

@@ -38,9 +38,9 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn find(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, Failure> {
     check_enabled(request)?;
     request.check(Operation::Describe, Resource::Group(group_id))?;
-    let node = request.node();
-    let looked = node.group_coordinator.look(request.reactor, group_id, |groups| {
-        groups.share_group(group_id).map(|group| describe(group, &node.metadata.image()))
+    let apis = request.apis;
+    let looked = apis.group_coordinator.look(request.thread(), group_id, |groups| {
+        groups.share_group(group_id).map(|group| describe(group, &apis.metadata.image()))
     });
     let group = looked.await??;
     let topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);

@@ -49,15 +49,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 async fn describe(request: &Request<'_>, asked: &AskedGroup) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
     request.check(Operation::Describe, Resource::Group(&asked.group_id))?;
-    let (node, group_id) = (request.node(), asked.group_id.as_str());
+    let (apis, group_id) = (request.apis, asked.group_id.as_str());
     let exists =
-        node.group_coordinator.look(request.reactor, group_id, |groups| groups.share_group(group_id).is_ok()).await?;
+        apis.group_coordinator.look(request.thread(), group_id, |groups| groups.share_group(group_id).is_ok()).await?;
     let entries = if exists {
-        request.node().share_coordinator.ask(request.reactor, group_id, &Query::List).await?
+        request.apis.share_coordinator.ask(request.thread(), group_id, &Query::List).await?
     } else {
         Entries::new()
     };
-    let lags = node.share_partitions.lags(&entries).await;
+    let lags = apis.share_partitions.lags(&entries).await;
     let partition = |id: LogId| {
         let lag = lags.get(&id).copied();
         let entry = entries.get(&id).filter(|entry| !entry.is_initial || lag != Some(0));
@@ -68,7 +68,7 @@ async fn describe(request: &Request<'_>, asked: &AskedGroup) -> Result<Vec<Topic
             lag: entry.and(lag).filter(|_| request.version() >= 1).unwrap_or(UNKNOWN),
         })
     };
-    let image = node.metadata.image();
+    let image = apis.metadata.image();
     let Some(topics) = &asked.topics else {
         let topics = by_topic(entries.keys().map(|id| (*id, partition(*id)))).filter_map(|(topic_id, partitions)| {
             let topic = image.topic_by_id(TopicId(topic_id.to_bytes()))?;

@@ -46,7 +46,7 @@ async fn handle(mut request: Request<'_>) -> Result<Reply, BadRequest> {
         }
         Err(failure) => {
             if failure.code == ErrorCode::ShareSessionLimitReached {
-                let _ = timeout(wait.min(REFUSAL_DELAY_MAX), request.connection.gone().wait()).await;
+                let _ = timeout(wait.min(REFUSAL_DELAY_MAX), request.connection.disconnect_signal().wait()).await;
             }
             let (error_code, error_message) = error_fields(&request, Some(&failure));
             request.reply(&message!(ShareFetchResponse { error_code, error_message }))
@@ -69,13 +69,13 @@ async fn serve(
     validate(&body, &acknowledgements).map_err(|why| failure(ErrorCode::InvalidRequest, why))?;
     let session = match body.share_session_epoch {
         OPENING_EPOCH => Session::open(
-            &request.reactor.node.share_partitions,
-            request.reactor,
+            &request.apis.share_partitions,
+            request.thread(),
             &mut request.connection.share_sessions,
             group_id,
             member_id,
         )?,
-        epoch => Session::resume(&request.reactor.node.share_partitions, request.reactor, group_id, member_id, epoch)?,
+        epoch => Session::resume(&request.apis.share_partitions, request.thread(), group_id, member_id, epoch)?,
     };
     let mut view = session.update(&named, &forgotten(&body))?;
     let closes = body.share_session_epoch == CLOSING_EPOCH;
@@ -99,7 +99,7 @@ async fn serve(
             .retain(|id| check_read(request, *id).map_err(|failure| deliveries.insert(*id, Err(failure))).is_ok());
         let deadline = if deliveries.is_empty() { deadline } else { Instant::now() };
         let fetched = Fetch::new(&session, &view.partitions, budget)
-            .run(bytes_min, deadline, request.connection.gone().wait())
+            .run(bytes_min, deadline, request.connection.disconnect_signal().wait())
             .await;
         // The right may have been revoked during the wait.
         deliveries.extend(with_failures(fetched).map(|(id, delivery)| (id, check_read(request, id).and(delivery))));
@@ -149,8 +149,8 @@ fn response(
     outcomes: &Outcomes,
     acquisition_lock_timeout_ms: i32,
 ) -> ShareFetchResponse {
-    let image = request.node().metadata.image();
-    let mut leaders = Leaders::of(request.node(), &image);
+    let image = request.apis.metadata.image();
+    let mut leaders = Leaders::of(request.apis, &image);
     let partitions = deliveries.into_iter().map(|(id, delivery)| {
         let (error_code, error_message) = error_fields(request, delivery.as_ref().err());
         let refusal = outcomes.get(&id).and_then(|outcome| outcome.as_ref().err());

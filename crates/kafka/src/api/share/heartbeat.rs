@@ -36,7 +36,7 @@ async fn serve(request: &Request<'_>, body: &ShareGroupHeartbeatRequest) -> Resu
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
     request.access().check_describe_topics(body.subscribed_topic_names.iter().flatten().map(|name| name.as_str()))?;
     // Before the first assignment, so that the first fetch finds a share coordinator.
-    request.node().internal_topics.ensure(request.reactor, &SHARE_STATE).await.map_err(Failure::from).map_err(
+    request.apis.internal_topics.ensure(request.thread(), &SHARE_STATE).await.map_err(Failure::from).map_err(
         |cause| Failure {
             code: ErrorCode::CoordinatorNotAvailable,
             message: Some(format!("The topic {} could not be created: {cause}", SHARE_STATE.name)),
@@ -51,10 +51,10 @@ async fn serve(request: &Request<'_>, body: &ShareGroupHeartbeatRequest) -> Resu
         client_host: format!("/{}", request.connection.peer.ip().to_canonical()),
         topics: body.subscribed_topic_names.as_ref().map(|names| names.iter().map(ToString::to_string).collect()),
     };
-    let node = request.node();
-    let settings = node.group_configs.share_group_settings(&body.group_id);
-    let asked = node.group_coordinator.ask(request.reactor, &body.group_id, |groups, ticket, now| {
-        groups.on_share_heartbeat(ticket, &heartbeat, &node.metadata.image(), &settings, now)
+    let apis = request.apis;
+    let settings = apis.group_configs.share_group_settings(&body.group_id);
+    let asked = apis.group_coordinator.ask(request.thread(), &body.group_id, |groups, ticket, now| {
+        groups.on_share_heartbeat(ticket, &heartbeat, &apis.metadata.image(), &settings, now)
     });
     match asked.await? {
         GroupReply::ShareHeartbeat(reply) => Ok(reply?),

@@ -30,7 +30,7 @@ const MEMBER_ID_BYTES_MAX: usize = 36;
 type Outcomes = BTreeMap<LogId, Result<(), Failure>>;
 
 fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
-    match request.node().metadata.image().feature_level(SHARE_VERSION) {
+    match request.apis.metadata.image().feature_level(SHARE_VERSION) {
         0 => Err(failure(
             ErrorCode::UnsupportedVersion,
             "Share groups are disabled. Set the feature share.version to 1.",
@@ -69,7 +69,7 @@ fn session_key<'a>(group_id: Option<&'a str>, member_id: Option<&'a str>) -> Res
 /// known while the request waits.
 fn check_read(request: &Request<'_>, id: LogId) -> Result<(), Failure> {
     if request.access().principal().is_some() {
-        request.access().topic_by_id(Operation::Read, &request.node().metadata.borrow_image(), id.topic)?;
+        request.access().topic_by_id(Operation::Read, &request.apis.metadata.borrow_image(), id.topic)?;
     }
     Ok(())
 }

@@ -2,38 +2,39 @@ use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
 
+use crate::controller::testing::create_topic;
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::coordinator::testing::commit_offset;
 use crate::metrics;
-use crate::testing::{create_topic, on_node};
+use crate::testing::on_node;
 
 #[test]
 fn lag_is_told_before_a_client_asks_and_only_of_records_that_are_there() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_node(&data_dir, async |reactor| {
-        reactor.node.internal_topics.ensure(reactor, &OFFSETS).await.unwrap();
-        let topic = create_topic(reactor, "t", 1).await;
-        let partition = reactor.node.partitions.partition(LogId { topic, partition: 0 }).unwrap();
+    on_node(&data_dir, async |node, reactor| {
+        node.internal_topics.ensure(reactor, &OFFSETS).await.unwrap();
+        let topic = create_topic(&node.metadata, reactor, "t", 1).await;
+        let partition = node.partitions.partition(LogId { topic, partition: 0 }).unwrap();
         let mut batch = BatchBuilder::new();
         (0..5).for_each(|_| batch.record(now_ms(), None, Some(b"x"), &[]));
         let taken =
             partition.append_own(batch.build().as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap();
         reactor.until(taken.position).await.unwrap();
-        commit_offset(&reactor.node.group_coordinator, reactor, "g", "t", 2).await.unwrap();
+        commit_offset(&node.group_coordinator, reactor, "g", "t", 2).await.unwrap();
     });
-    on_node(&data_dir, async |reactor| {
+    on_node(&data_dir, async |node, reactor| {
         let lag = async || {
-            let text = metrics::scrape(&reactor.node, false, None).await;
+            let text = metrics::scrape(node, false, None).await;
             let line = text.lines().find_map(|line| {
                 line.strip_prefix("chronik_group_lag_records{group=\"g\",topic=\"t\",partition=\"0\"} ")
             });
             line.map(str::to_owned)
         };
         assert_eq!(lag().await, None, "nothing was read yet");
-        assert!(reactor.node.group_coordinator.load_all(reactor).await);
+        assert!(node.group_coordinator.load_all(reactor).await);
         assert_eq!(lag().await.as_deref(), Some("3"));
-        let topic = reactor.node.metadata.image().topic("t").unwrap().id;
-        let partition = reactor.node.partitions.partition(LogId { topic, partition: 0 }).unwrap();
+        let topic = node.metadata.image().topic("t").unwrap().id;
+        let partition = node.partitions.partition(LogId { topic, partition: 0 }).unwrap();
         for (log_start_offset, left) in [(4, "1"), (5, "0")] {
             partition.log.advance_log_start(log_start_offset).unwrap();
             assert_eq!(lag().await.as_deref(), Some(left), "the log begins at {log_start_offset}");

@@ -14,45 +14,30 @@ use chronik_runtime::reactor::Position;
 use chronik_runtime::task::contained;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
-use tokio::sync::mpsc;
 
-use super::Reactor;
-use crate::node::Node;
+use crate::controller::testing::{self, MetadataFixture};
 use crate::replica::partition::Partition;
-use crate::start;
+use crate::replica::partition::appender::{self, Appender};
+use crate::replica::testing::ReplicaFixture;
 
 /// Far longer than a commit takes, however busy the machine is.
 const FOR_EVER: Duration = Duration::from_secs(20);
 
-fn bring_up(data_dir: &tempfile::TempDir, reactors: usize) -> Arc<Node> {
-    let config = Config {
-        data_dir: data_dir.path().to_owned(),
-        listen: vec![([127, 0, 0, 1], 0).into()],
-        reactors,
-        sync_interval_ms: 1,
-        ..Config::default()
-    };
-    start::bring_up(config).unwrap().0
+fn bring_up(data_dir: &tempfile::TempDir, reactors: usize) -> ReplicaFixture {
+    let config = Config { reactors, sync_interval_ms: 1, ..testing::config(data_dir.path()) };
+    let fixture = ReplicaFixture::on(MetadataFixture::with_config(config, reactors).unwrap());
+    fixture.start();
+    fixture
 }
 
-/// Runs `test` on a thread of the node.
-fn on_reactor<T>(node: &Arc<Node>, index: usize, test: impl AsyncFnOnce(&Rc<Reactor>) -> T) -> T {
-    chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let reactor = Reactor::new(Arc::clone(node), index);
-        let (dealt, accepted) = mpsc::unbounded_channel();
-        let running = tokio::task::spawn_local(crate::wiring::reactors::run(
-            Arc::clone(&reactor.node),
-            Rc::clone(&reactor),
-            accepted,
-        ));
-        let result = test(&reactor).await;
-        drop(dealt);
-        running.await.unwrap();
-        result
-    })
+/// Runs `test` on the reactor with this index, beside its commit task.
+fn on_reactor<T>(fixture: &ReplicaFixture, index: usize, test: impl AsyncFnOnce(&Appender) -> T) -> T {
+    chronik_runtime::thread::event_loop()
+        .unwrap()
+        .block_on(async { test(&appender::start(Arc::clone(&fixture.commit), index)).await })
 }
 
-async fn create(reactor: &Rc<Reactor>, name: &str, sync: &str) -> Arc<Partition> {
+async fn create(fixture: &ReplicaFixture, reactor: &Appender, name: &str, sync: &str) -> Arc<Partition> {
     let topic = TopicId(random_id());
     let creatable = CreatableTopic {
         name: name.to_owned(),
@@ -63,10 +48,10 @@ async fn create(reactor: &Rc<Reactor>, name: &str, sync: &str) -> Arc<Partition>
         configs: vec![("chronik.sync".to_owned(), Some(sync.to_owned()))],
     };
     let command = CreateTopics { topics: vec![creatable], validate_only: false };
-    let metadata = &reactor.node.metadata;
+    let metadata = &fixture.metadata;
     let created = metadata.submit(reactor, |controller| controller.create_topics(&command)).await.unwrap();
     assert!(created[0].is_ok(), "{created:?}");
-    reactor.node.partitions.partition(LogId { topic, partition: 0 }).unwrap()
+    fixture.partitions.partition(LogId { topic, partition: 0 }).unwrap()
 }
 
 fn batch(sequence: i32) -> OwnedBatch {
@@ -86,7 +71,7 @@ fn append_large(partition: &Arc<Partition>, bytes: usize) -> Position {
     partition.append_own(builder.build().as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap().position
 }
 
-async fn reaches(reactor: &Reactor, position: Position) -> bool {
+async fn reaches(reactor: &Appender, position: Position) -> bool {
     tokio::time::timeout(FOR_EVER, reactor.until(position)).await.is_ok()
 }
 
@@ -106,21 +91,21 @@ fn who_finds_the_log_taken_is_not_left_asleep() {
     const REACTORS: usize = 4;
     const ROUNDS: usize = 300;
     let data_dir = tempfile::tempdir().unwrap();
-    let node = bring_up(&data_dir, REACTORS);
+    let fixture = bring_up(&data_dir, REACTORS);
     let names = ["a", "b", "c", "d"];
-    let partitions: Vec<_> = on_reactor(&node, 0, async |reactor| {
+    let partitions: Vec<_> = on_reactor(&fixture, 0, async |reactor| {
         let mut partitions = Vec::new();
         for name in names {
-            partitions.push(create(reactor, name, "commit").await);
+            partitions.push(create(&fixture, reactor, name, "commit").await);
         }
         partitions
     });
     let arrived = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for (index, partition) in partitions.iter().enumerate() {
-            let (node, arrived) = (&node, &arrived);
+            let (fixture, arrived) = (&fixture, &arrived);
             scope.spawn(move || {
-                on_reactor(node, index, async |reactor| {
+                on_reactor(fixture, index, async |reactor| {
                     for round in 0..ROUNDS {
                         let position = append(partition, round as i32);
                         let awake = reaches(reactor, position).await;
@@ -154,21 +139,21 @@ fn hand_over_large_batches(with_references: bool) {
     const REACTORS: usize = 3;
     const ROUNDS: usize = 40;
     let data_dir = tempfile::tempdir().unwrap();
-    let node = bring_up(&data_dir, REACTORS);
-    let (upkeep, writers) = (node.log_maintenance.spawn().unwrap(), node.commit.spawn_writers().unwrap());
-    let partitions: Vec<_> = on_reactor(&node, 0, async |reactor| {
+    let fixture = bring_up(&data_dir, REACTORS);
+    let (upkeep, writers) = (fixture.log_maintenance.spawn().unwrap(), fixture.commit.spawn_writers().unwrap());
+    let partitions: Vec<_> = on_reactor(&fixture, 0, async |reactor| {
         let mut partitions = Vec::new();
         for (name, sync) in [("a", "commit"), ("b", "commit"), ("c", "interval")] {
-            partitions.push(create(reactor, name, sync).await);
+            partitions.push(create(&fixture, reactor, name, sync).await);
         }
         partitions
     });
-    node.storage.allow_references(with_references);
+    fixture.storage.allow_references(with_references);
     std::thread::scope(|scope| {
         for (index, partition) in partitions.iter().enumerate() {
-            let node = &node;
+            let fixture = &fixture;
             scope.spawn(move || {
-                on_reactor(node, index, async |reactor| {
+                on_reactor(fixture, index, async |reactor| {
                     for round in 0..ROUNDS {
                         // Groups that are handed over, groups that are not, and one that comes while another is written.
                         let bytes = if (round + index) % 3 == 0 { 1_000 } else { 700_000 };
@@ -183,25 +168,25 @@ fn hand_over_large_batches(with_references: bool) {
             });
         }
     });
-    node.commit.stop_writers();
+    fixture.commit.stop_writers();
     writers.into_iter().for_each(|writer| writer.join().unwrap());
-    assert!(!node.shutdown.has_failed());
+    assert!(!fixture.shutdown.has_failed());
     // Without its thread nothing is handed over.
-    on_reactor(&node, 0, async |reactor| {
+    on_reactor(&fixture, 0, async |reactor| {
         let position = append_large(&partitions[0], 700_000);
         assert!(reaches(reactor, position).await);
     });
-    node.shutdown.stop();
+    fixture.shutdown.stop();
     upkeep.join().unwrap();
 }
 
 #[test]
 fn a_retry_is_answered_though_nobody_syncs_what_it_repeats() {
     let data_dir = tempfile::tempdir().unwrap();
-    let node = bring_up(&data_dir, 1);
-    on_reactor(&node, 0, async |reactor| {
-        let partition = create(reactor, "t", "interval").await;
-        let other = create(reactor, "u", "commit").await;
+    let fixture = bring_up(&data_dir, 1);
+    on_reactor(&fixture, 0, async |reactor| {
+        let partition = create(&fixture, reactor, "t", "interval").await;
+        let other = create(&fixture, reactor, "u", "commit").await;
         let first = append(&partition, 0);
         assert!(!first.durable && reaches(reactor, first).await);
         partition.configure(Arc::new(other.settings().as_ref().clone()));
@@ -215,15 +200,15 @@ fn a_retry_is_answered_though_nobody_syncs_what_it_repeats() {
 #[test]
 fn a_retry_is_answered_though_large_groups_keep_coming() {
     let data_dir = tempfile::tempdir().unwrap();
-    let node = bring_up(&data_dir, 1);
-    let writers = node.commit.spawn_writers().unwrap();
-    let (partition, durable, large) = on_reactor(&node, 0, async |reactor| {
-        let partition = create(reactor, "t", "interval").await;
-        (partition, create(reactor, "u", "commit").await, create(reactor, "v", "interval").await)
+    let fixture = bring_up(&data_dir, 1);
+    let writers = fixture.commit.spawn_writers().unwrap();
+    let (partition, durable, large) = on_reactor(&fixture, 0, async |reactor| {
+        let partition = create(&fixture, reactor, "t", "interval").await;
+        (partition, create(&fixture, reactor, "u", "commit").await, create(&fixture, reactor, "v", "interval").await)
     });
-    node.storage.allow_references(false);
+    fixture.storage.allow_references(false);
     // It does not run: of what it leaves undone at a commit, nothing is done by another that follows.
-    let reactor = Reactor::new(Arc::clone(&node), 0);
+    let reactor = Appender::new(Arc::clone(&fixture.commit), 0);
     let first = append(&partition, 0);
     reactor.commit().unwrap();
     assert!(reactor.reached(first));
@@ -238,62 +223,62 @@ fn a_retry_is_answered_though_large_groups_keep_coming() {
         assert!(std::time::Instant::now() < deadline, "nobody syncs it");
         std::thread::sleep(Duration::from_millis(1));
     }
-    node.commit.stop_writers();
+    fixture.commit.stop_writers();
     writers.into_iter().for_each(|writer| writer.join().unwrap());
-    assert!(!node.shutdown.has_failed());
+    assert!(!fixture.shutdown.has_failed());
 }
 
 #[test]
 fn what_was_only_written_is_synced_within_the_interval() {
     let data_dir = tempfile::tempdir().unwrap();
-    let node = bring_up(&data_dir, 1);
-    let upkeep = node.log_maintenance.spawn().unwrap();
-    on_reactor(&node, 0, async |reactor| {
-        let partition = create(reactor, "t", "interval").await;
+    let fixture = bring_up(&data_dir, 1);
+    let upkeep = fixture.log_maintenance.spawn().unwrap();
+    on_reactor(&fixture, 0, async |reactor| {
+        let partition = create(&fixture, reactor, "t", "interval").await;
         for sequence in 0..20 {
             let position = append(&partition, sequence);
             assert!(reaches(reactor, position).await);
             // Long before the next checkpoint, which would sync it too.
             let deadline = tokio::time::Instant::now() + Duration::from_secs(4);
-            while node.storage.durable_lsn() < position.lsn {
+            while fixture.storage.durable_lsn() < position.lsn {
                 assert!(tokio::time::Instant::now() < deadline, "record {sequence} is not synced");
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         }
     });
-    node.shutdown.stop();
+    fixture.shutdown.stop();
     upkeep.join().unwrap();
 }
 
 #[test]
 fn what_recovery_kept_may_be_deleted_by_age() {
     let data_dir = tempfile::tempdir().unwrap();
-    let node = bring_up(&data_dir, 1);
-    let id = on_reactor(&node, 0, async |reactor| {
-        let partition = create(reactor, "t", "commit").await;
+    let fixture = bring_up(&data_dir, 1);
+    let id = on_reactor(&fixture, 0, async |reactor| {
+        let partition = create(&fixture, reactor, "t", "commit").await;
         let position = append(&partition, 0);
         assert!(reaches(reactor, position).await);
         partition.id
     });
-    drop(node);
-    let node = bring_up(&data_dir, 1);
-    let partition = node.partitions.partition(id).unwrap();
+    drop(fixture);
+    let fixture = bring_up(&data_dir, 1);
+    let partition = fixture.partitions.partition(id).unwrap();
     assert_eq!((partition.high_watermark(), partition.log.high_watermark()), (1, 1));
 }
 
 #[test]
 fn a_very_large_request_gets_its_room_at_once() {
     let data_dir = tempfile::tempdir().unwrap();
-    let node = bring_up(&data_dir, 1);
-    let upkeep = node.log_maintenance.spawn().unwrap();
-    on_reactor(&node, 0, async |reactor| {
-        let partition = create(reactor, "t", "commit").await;
+    let fixture = bring_up(&data_dir, 1);
+    let upkeep = fixture.log_maintenance.spawn().unwrap();
+    on_reactor(&fixture, 0, async |reactor| {
+        let partition = create(&fixture, reactor, "t", "commit").await;
         let position = append(&partition, 0);
         assert!(reaches(reactor, position).await);
         // More than there can be beside anything else. Long before the next checkpoint, which would make room too.
         let deadline = tokio::time::Instant::now() + Duration::from_secs(4);
-        assert!(tokio::time::timeout_at(deadline, node.commit.wait_for_room(100 << 20)).await.is_ok());
+        assert!(tokio::time::timeout_at(deadline, fixture.commit.wait_for_room(100 << 20)).await.is_ok());
     });
-    node.shutdown.stop();
+    fixture.shutdown.stop();
     upkeep.join().unwrap();
 }

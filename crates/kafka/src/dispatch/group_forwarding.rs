@@ -11,13 +11,13 @@ use super::origin::origin_of;
 use crate::controller::client::client_port;
 use crate::controller::messages::Origin;
 use crate::kafka::api::brokers;
-use crate::kafka::context::Connection;
-use crate::node::Node;
+use crate::kafka::context::ConnectionContext;
+use crate::kafka::request::apis::KafkaApis;
 
 /// Members may wait for a rebalance for as long as they like; but a leader that is gone without a word must not hold them for ever.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(600);
 
-/// Is it the coordinator's to answer?
+/// Tells whether the group coordinator serves this API.
 pub(crate) fn is_for_coordinator(api: ApiKey) -> bool {
     matches!(
         api,
@@ -45,10 +45,10 @@ pub(crate) fn is_for_coordinator(api: ApiKey) -> bool {
 }
 
 /// The leader's answer to a request; nothing if it is away, or the client is gone.
-pub(super) async fn ask_leader(node: &Node, connection: &Connection, frame: &Bytes) -> Option<Bytes> {
-    let (gone, mut stopping) = (connection.gone(), node.shutdown.stopping());
+pub(super) async fn ask_leader(apis: &KafkaApis, connection: &ConnectionContext, frame: &Bytes) -> Option<Bytes> {
+    let (gone, mut stopping) = (connection.disconnect_signal(), apis.shutdown.stopping());
     tokio::select! {
-        answer = timeout(ANSWERED_WITHIN, ask(node, origin_of(node, connection), frame)) => answer.ok()?,
+        answer = timeout(ANSWERED_WITHIN, ask(apis, origin_of(apis, connection), frame)) => answer.ok()?,
         // This cancels the request on the leader, too.
         () = gone.wait() => None,
         // A rebalance may take minutes.
@@ -56,16 +56,16 @@ pub(super) async fn ask_leader(node: &Node, connection: &Connection, frame: &Byt
     }
 }
 
-async fn ask(node: &Node, origin: Origin, frame: &Bytes) -> Option<Bytes> {
-    if let Some(link) = node.replication.leader_link() {
+async fn ask(apis: &KafkaApis, origin: Origin, frame: &Bytes) -> Option<Bytes> {
+    if let Some(link) = apis.replication.leader_link() {
         return link.ask(frame.clone(), origin).await;
     }
     // On its client port the leader would not learn the principal.
-    if !node.cluster_client.may_use_client_port() || origin.needs_acls(&node.metadata.image()) {
+    if !apis.cluster_client.may_use_client_port() || origin.needs_acls(&apis.metadata.image()) {
         return None;
     }
-    let (host, port) = brokers::leader_of_all(node)?;
-    let answer = client_port::ask(&host, port, frame, node.settings.request_bytes_max).await;
+    let (host, port) = brokers::leader_of_all(apis)?;
+    let answer = client_port::ask(&host, port, frame, apis.settings.request_bytes_max).await;
     answer
         .map_err(|error| tracing::debug!(%host, port, "the leader did not answer a forwarded group request: {error}"))
         .ok()
