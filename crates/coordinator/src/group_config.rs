@@ -49,3 +49,34 @@ impl GroupConfigManager {
         self.live.load().acl.fingerprint(image.acls()).cast_signed()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
+    use chronik_state::metadata::{ConfigChange, ConfigOperation, IncrementalAlterConfigs, ResourceChanges};
+
+    use crate::coordinator::testing::on_coordinators;
+
+    #[test]
+    fn a_config_of_a_group_overrides_the_default_for_that_group_only() {
+        let data_dir = tempfile::tempdir().unwrap();
+        on_coordinators(data_dir.path(), async |fixture, thread| {
+            let resource = ConfigResource { kind: ConfigResourceKind::Group, name: "g".into() };
+            let change = ConfigChange {
+                name: "consumer.session.timeout.ms".into(),
+                operation: ConfigOperation::Set,
+                value: Some("50000".into()),
+            };
+            let command = IncrementalAlterConfigs {
+                resources: vec![ResourceChanges { resource, changes: vec![change] }],
+                validate_only: false,
+            };
+            let altered = fixture
+                .metadata
+                .submit_at(thread, |controller, offset| controller.incremental_alter_configs(&command, offset));
+            assert_eq!(altered.await.unwrap(), [Ok(())]);
+            let timeout_ms = |group_id| fixture.group_configs.consumer_group_settings(group_id).session_timeout_ms;
+            assert_eq!(["g", "h"].map(timeout_ms), [50_000, 45_000]);
+        });
+    }
+}

@@ -80,7 +80,7 @@ impl GroupCoordinator {
         }
     }
 
-    /// Returns the numbers of the loaded groups for metrics, without waiting for a commit.
+    /// Returns the state of the loaded groups for metrics, without waiting for a commit.
     pub(crate) fn stats(&self, with_committed: bool) -> Vec<GroupStats> {
         let shards = self.shards();
         let numbers = |groups: &Groups| -> Vec<GroupStats> {

@@ -35,6 +35,7 @@ pub(crate) enum Query {
     Run(Vec<(LogId, Command)>),
 }
 
+/// The stored state of one group, by partition.
 pub(crate) type Entries = BTreeMap<LogId, Entry>;
 
 /// Stores the progress of the share groups whose partition of `__share_group_state` this node leads, and routes the queries of

@@ -20,7 +20,9 @@ use crate::coordinator::thread::ThreadContext;
 /// A session may have this many partitions more than the cluster: a client can learn of a topic before this node does.
 const UNKNOWN_PARTITIONS_MAX: usize = 1_000;
 
+/// The acknowledgement batches of one request, by partition.
 pub(crate) type Acknowledgements = BTreeMap<LogId, Vec<Acknowledgement>>;
+/// The result of the acknowledgements for each partition.
 pub(crate) type Outcomes = BTreeMap<LogId, Result<(), CoordinatorError>>;
 
 /// An open share session, for the duration of one request.
