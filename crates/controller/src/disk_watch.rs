@@ -238,7 +238,7 @@ fn request(monitor: &DiskMonitor, standing: Standing) -> HeartbeatRequest {
 async fn connect(monitor: &DiskMonitor, member: &Member) -> Option<Channel> {
     let dns = monitor.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
     let listed: Vec<_> = std::iter::once(&member.raft).chain(&member.also).cloned().collect();
-    for place in dns::places(dns, member.node_id, dns::RAFT, &listed).await {
+    for place in dns::addresses(dns, member.node_id, dns::RAFT, &listed).await {
         if let Some(endpoint) = endpoint(&monitor.transport, &place)
             && let Ok(channel) = endpoint.connect().await
         {

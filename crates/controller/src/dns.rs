@@ -31,7 +31,7 @@ const UDP_BYTES_MAX: u16 = 1232;
 
 /// Returns the addresses to try for `port` of node `id`, the most likely first. `listed` has its addresses from the
 /// configuration or the metadata; the result is empty only if `listed` is.
-pub(crate) async fn places(dns: Option<&Dns>, id: BrokerId, port: &str, listed: &[HostPort]) -> Vec<HostPort> {
+pub(crate) async fn addresses(dns: Option<&Dns>, id: BrokerId, port: &str, listed: &[HostPort]) -> Vec<HostPort> {
     let Some(dns) = dns else { return listed.to_vec() };
     let Some(answer) = Resolver(dns).ask(&format!("_{port}._tcp.{}", dns.service), TYPE::SRV).await else { return listed.to_vec() };
     let mut places = Vec::new();
@@ -267,22 +267,22 @@ pub(crate) mod tests {
             ("c-10.chronik.svc", (vec![a("c-10.chronik.svc", 11)], Vec::new())),
         ]);
         let dns = serve(zone).await;
-        assert_eq!(found(&places(Some(&dns), 2, RAFT, &listed()).await), ["10.0.0.2:7000", "node2:5001"]);
-        assert_eq!(found(&places(Some(&dns), 11, RAFT, &listed()).await), ["10.0.0.11:7000", "node2:5001"], "asked for by name");
+        assert_eq!(found(&addresses(Some(&dns), 2, RAFT, &listed()).await), ["10.0.0.2:7000", "node2:5001"]);
+        assert_eq!(found(&addresses(Some(&dns), 11, RAFT, &listed()).await), ["10.0.0.11:7000", "node2:5001"], "asked for by name");
         let dns = Dns { first_node_id: 0, ..dns };
-        assert_eq!(found(&places(Some(&dns), 0, RAFT, &listed()).await), ["10.0.0.1:7000", "node2:5001"]);
+        assert_eq!(found(&addresses(Some(&dns), 0, RAFT, &listed()).await), ["10.0.0.1:7000", "node2:5001"]);
     }
 
     #[tokio::test]
     async fn without_records_it_is_looked_for_at_every_address_of_the_service() {
         let dns = serve(Zone::from([(SERVICE, (vec![a(SERVICE, 1), a(SERVICE, 2)], Vec::new()))])).await;
-        assert_eq!(found(&places(Some(&dns), 2, WAL, &listed()).await), ["node2:5001", "10.0.0.1:5001", "10.0.0.2:5001"]);
+        assert_eq!(found(&addresses(Some(&dns), 2, WAL, &listed()).await), ["node2:5001", "10.0.0.1:5001", "10.0.0.2:5001"]);
     }
 
     #[tokio::test]
     async fn what_stands_beside_an_answer_is_no_answer() {
         let dns = serve(Zone::from([(SERVICE, (vec![a(SERVICE, 1)], vec![a("ns.svc", 53)]))])).await;
-        assert_eq!(found(&places(Some(&dns), 2, WAL, &listed()).await), ["node2:5001", "10.0.0.1:5001"]);
+        assert_eq!(found(&addresses(Some(&dns), 2, WAL, &listed()).await), ["node2:5001", "10.0.0.1:5001"]);
     }
 
     #[tokio::test]
@@ -290,7 +290,7 @@ pub(crate) mod tests {
         const RECORDS: &str = "_raft._tcp.chronik.svc";
         let records = (7000..7020).map(|port| srv(RECORDS, "c-1.svc", port)).collect();
         let dns = serve(Zone::from([(RECORDS, (records, Vec::new())), ("c-1.svc", (vec![a("c-1.svc", 2)], Vec::new()))])).await;
-        assert_eq!(found(&places(Some(&dns), 2, RAFT, &listed()).await), ["10.0.0.2:7000", "node2:5001"]);
+        assert_eq!(found(&addresses(Some(&dns), 2, RAFT, &listed()).await), ["10.0.0.2:7000", "node2:5001"]);
     }
 
     #[tokio::test]
@@ -299,14 +299,14 @@ pub(crate) mod tests {
         let targets = (0..30).map(|ordinal| &*Box::leak(format!("c-{ordinal}.chronik.svc").into_boxed_str()));
         let records = targets.map(|target| srv(RECORDS, target, 7000)).collect();
         let dns = serve(Zone::from([(RECORDS, (records, vec![a("c-29.chronik.svc", 30)]))])).await;
-        assert_eq!(found(&places(Some(&dns), 30, RAFT, &listed()).await)[0], "10.0.0.30:7000");
+        assert_eq!(found(&addresses(Some(&dns), 30, RAFT, &listed()).await)[0], "10.0.0.30:7000");
     }
 
     #[tokio::test]
     async fn without_an_answer_the_list_holds() {
         let nobody = UdpSocket::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
         let dns = Dns { service: SERVICE.to_owned(), servers: vec![nobody], first_node_id: 1 };
-        assert_eq!(places(Some(&dns), 2, RAFT, &listed()).await, listed());
-        assert_eq!(places(None, 2, RAFT, &listed()).await, listed());
+        assert_eq!(addresses(Some(&dns), 2, RAFT, &listed()).await, listed());
+        assert_eq!(addresses(None, 2, RAFT, &listed()).await, listed());
     }
 }

@@ -77,7 +77,7 @@ impl MetadataFixture {
         let mut created = None;
         let fixture = Self::load(config, 2, storage, identity, outbox, |metadata| {
             let (cluster_id, directory_id) = (identity.cluster_id.clone(), directory_id(&identity.directory_id));
-            let end_offset = metadata.reached().log_end_offset;
+            let end_offset = metadata.log_progress().log_end_offset;
             let last_run =
                 chronik_state::metadata::LastRun { stopped_epoch: None, metadata_end_offset: Some(end_offset) };
             created = Some(Arc::new(Cluster::new(

@@ -26,7 +26,7 @@ struct Said {
 
 impl Versions {
     /// Records the report of a broker.
-    pub(crate) fn heard(&self, broker: BrokerId, broker_epoch: i64, levels: LevelRange, program: String) {
+    pub(crate) fn record(&self, broker: BrokerId, broker_epoch: i64, levels: LevelRange, program: String) {
         self.by_broker.lock().insert(broker, Said { broker_epoch, levels, program });
     }
 
@@ -38,7 +38,7 @@ impl Versions {
     }
 
     /// Returns the supported levels of each registered broker that has reported them.
-    pub(crate) fn understood(&self, image: &Image, own: BrokerId) -> BTreeMap<BrokerId, LevelRange> {
+    pub(crate) fn supported_levels(&self, image: &Image, own: BrokerId) -> BTreeMap<BrokerId, LevelRange> {
         let by_broker = self.by_broker.lock();
         let levels = |id: BrokerId, epoch: i64| match by_broker.get(&id) {
             _ if id == own => Some(LevelRange::OURS),

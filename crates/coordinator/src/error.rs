@@ -4,7 +4,7 @@ use chronik_state::group::GroupError;
 use chronik_state::share::AcknowledgeError;
 use chronik_wire::ErrorCode;
 
-use crate::controller::metadata::NoProducerId;
+use crate::controller::metadata::ProducerIdError;
 use crate::replica::partition::append::Refused;
 use crate::replica::partition::read::NotGiven;
 
@@ -18,7 +18,7 @@ pub(crate) enum CoordinatorError {
     /// The partition of the internal topic has rejected the batch.
     Append(Refused),
     /// The node could not allocate a producer id.
-    ProducerId(NoProducerId),
+    ProducerId(ProducerIdError),
     /// The share partition has rejected the acknowledgements.
     Acknowledge(AcknowledgeError),
     /// The records of the share partition could not be read.

@@ -13,7 +13,7 @@ use chronik_state::share;
 use chronik_wire::{DecodeError, EncodeError, ErrorCode, FrameError};
 
 use crate::controller::client::CreateTopicError;
-use crate::controller::metadata::{NoProducerId, SubmitError};
+use crate::controller::metadata::{ProducerIdError, SubmitError};
 use crate::coordinator::error::CoordinatorError;
 use crate::coordinator::internal_topic::InternalTopicError;
 use crate::replica::partition::append::Refused;
@@ -186,11 +186,11 @@ impl From<CreateTopicError> for Failure {
     }
 }
 
-impl From<NoProducerId> for Failure {
-    fn from(error: NoProducerId) -> Self {
+impl From<ProducerIdError> for Failure {
+    fn from(error: ProducerIdError) -> Self {
         match error {
-            NoProducerId::Submit(error) => error.into(),
-            NoProducerId::Refused(error) => error.into(),
+            ProducerIdError::Submit(error) => error.into(),
+            ProducerIdError::Refused(error) => error.into(),
         }
     }
 }

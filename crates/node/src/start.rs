@@ -449,7 +449,7 @@ impl Prepared {
         let addresses = addresses.map(|peer| (peer.id, peer.raft.clone())).collect();
         let cluster = match peers {
             Some(listener) => {
-                let first_offset = metadata.reached().log_end_offset;
+                let first_offset = metadata.log_progress().log_end_offset;
                 // Before anybody speaks to this node.
                 let found_end = match mark::REGISTERS.leave_smallest(storage.disk(), &config.data_dir, first_offset) {
                     // A node starts on a full disk, too. One that is there already is not written again.

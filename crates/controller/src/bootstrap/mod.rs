@@ -148,7 +148,7 @@ fn check_peers_of_single(introduced: &[IntroduceResponse], config: &Config) -> R
         let (why, fix) = if !answer.cluster_id.is_empty() {
             let fix = "give this node an empty data directory, or start it without peers. Only one node can bring its data: of a leader and its followers, the leader";
             (format!("Node {id} holds the data of cluster {}.", answer.cluster_id), fix)
-        } else if !Levels::said(peer.levels).contains(LevelRange::OURS.max) {
+        } else if !Levels::of_sender(peer.levels).contains(LevelRange::OURS.max) {
             (format!("Node {id} runs an earlier version of chronik-server."), "run the same version on all nodes")
         } else {
             continue;
@@ -262,7 +262,7 @@ async fn gather(
             Some(IntroduceResponse { refusal: Some(refusal), .. }) => {
                 format!("the cluster already exists, but does not know this data directory: {refusal}")
             }
-            Some(answer) if !Levels::said(answer.from.as_ref().and_then(|from| from.levels)).contains(members::LEVEL) => {
+            Some(answer) if !Levels::of_sender(answer.from.as_ref().and_then(|from| from.levels)).contains(members::LEVEL) => {
                 "the cluster already exists, but does not know this data directory, and its version cannot add or replace \
                  nodes: start this node with the directory of its last run, or upgrade the other nodes".to_owned()
             }
@@ -313,7 +313,7 @@ async fn ask(
     request: &IntroduceRequest,
 ) -> Option<IntroduceResponse> {
     let mut stranger = None;
-    for place in dns::places(cluster.dns.as_ref(), peer.id, dns::RAFT, std::slice::from_ref(&peer.raft)).await {
+    for place in dns::addresses(cluster.dns.as_ref(), peer.id, dns::RAFT, std::slice::from_ref(&peer.raft)).await {
         match ask_at(transport, &place, request).await {
             Some(answer) if answer.from.as_ref().is_some_and(|from| from.node_id == peer.id) => return Some(answer),
             answer if place == peer.raft => stranger = answer,
@@ -344,7 +344,7 @@ fn begin(
     let mut mixed = nodes.iter().fold([0; 16], |mixed: [u8; 16], (_, id)| std::array::from_fn(|at| mixed[at] ^ id[at]));
     // The newest level that all of them understand. Should two disagree, as one was started anew with another version meanwhile, they have
     // founded different clusters, and find that out.
-    let level = nodes.iter().map(|(node, _)| Levels::said(node.levels).max).min().unwrap_or_default();
+    let level = nodes.iter().map(|(node, _)| Levels::of_sender(node.levels).max).min().unwrap_or_default();
     mixed[15] ^= level as u8;
     let mut cluster_id = format_id(mixed);
     if cluster_id.starts_with('-') {

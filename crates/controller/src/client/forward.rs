@@ -118,7 +118,7 @@ impl ClusterClient {
             return outcomes(command, answer);
         }
         let results = self.metadata.submit(reactor, |controller| controller.create_topics(command)).await?;
-        self.until_seen().await;
+        self.until_applied_by_all().await;
         Ok(results.into_iter().map(|result| result.map(|_| ()).map_err(CreateTopicError::from)).collect())
     }
 }

@@ -64,9 +64,9 @@ impl ClusterClient {
     }
 
     /// On the metadata leader: returns once every unfenced broker has applied all changes so far, or after a second.
-    pub(crate) async fn until_seen(&self) {
+    pub(crate) async fn until_applied_by_all(&self) {
         if let Some(cluster) = &self.cluster {
-            cluster.until_seen(self.config.node_id, self.metadata.applied_index()).await;
+            cluster.until_applied_by_all(self.config.node_id, self.metadata.applied_index()).await;
         }
     }
 

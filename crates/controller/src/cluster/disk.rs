@@ -29,7 +29,7 @@ impl DiskState {
 
     /// Returns whether the node refuses connections: other nodes lead all its partitions while the disk hangs, or
     /// `applied_index` has not reached that change yet.
-    pub(crate) fn sends_clients_away(&self, applied_index: u64) -> bool {
+    pub(crate) fn refuses_clients(&self, applied_index: u64) -> bool {
         let relieved_at = self.relieved_at.load(Ordering::Acquire);
         relieved_at > 0
             && match self.hangs() {
@@ -51,15 +51,15 @@ mod tests {
     #[test]
     fn clients_are_let_in_again_once_the_node_knows_what_was_decided() {
         let disk = DiskState::default();
-        assert!(!disk.sends_clients_away(0));
+        assert!(!disk.refuses_clients(0));
         disk.hangs.store(true, Ordering::Release);
-        assert!(!disk.sends_clients_away(0), "nobody else leads yet");
+        assert!(!disk.refuses_clients(0), "nobody else leads yet");
         disk.relieved(&Relief { kept: 2, applied_index: 70 });
-        assert!(!disk.sends_clients_away(60), "it leads what only it has");
+        assert!(!disk.refuses_clients(60), "it leads what only it has");
         disk.relieved(&Relief { kept: 0, applied_index: 80 });
-        assert!(disk.sends_clients_away(90));
+        assert!(disk.refuses_clients(90));
         disk.hangs.store(false, Ordering::Release);
-        assert!(disk.sends_clients_away(79));
-        assert!(!disk.sends_clients_away(80));
+        assert!(disk.refuses_clients(79));
+        assert!(!disk.refuses_clients(80));
     }
 }

@@ -72,7 +72,7 @@ pub(crate) struct Cluster {
     pub(crate) applied: watch::Sender<u64>,
     /// Counts how often no metadata leader answered for so long that this node disconnected its clients (ADR 0024).
     /// A connection that was accepted at a lower count closes.
-    pub(crate) dismissals: AtomicU32,
+    pub(crate) isolations: AtomicU32,
     /// The changes of the metadata leader, and the times without one.
     pub(crate) elections: Elections,
     /// Whether the disk of this node answers.
@@ -134,7 +134,7 @@ impl Cluster {
             contacts: Mutex::new(Contacts::since(Instant::now())),
             shortages: Mutex::default(),
             applied: watch::Sender::new(0),
-            dismissals: AtomicU32::new(0),
+            isolations: AtomicU32::new(0),
             elections: Elections::default(),
             disk: Arc::default(),
         }
@@ -233,7 +233,7 @@ impl Cluster {
     }
 
     /// Notes that this node has applied its own registration.
-    pub(crate) fn has_joined(&self) {
+    pub(crate) fn set_joined(&self) {
         self.joined.send_replace(true);
     }
 
@@ -295,7 +295,7 @@ impl Cluster {
     }
 
     /// Returns once every unfenced broker has applied `index`, or after a second.
-    pub(crate) async fn until_seen(&self, own_id: BrokerId, index: u64) {
+    pub(crate) async fn until_applied_by_all(&self, own_id: BrokerId, index: u64) {
         let seen = async {
             loop {
                 let heard = self.heard.notified();

@@ -17,7 +17,7 @@ pub(super) async fn run(control: Rc<Control>) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let image = control.cluster.known();
-        let understood = control.versions.understood(&image, controller_id);
+        let understood = control.versions.supported_levels(&image, controller_id);
         // A node that is down may be on its way back to the old program.
         let levels = image.brokers().map(|broker| Some(understood.get(&broker.id).filter(|_| broker.may_lead())?.max));
         let level = levels.min().flatten().filter(|level| *level > image.chronik_version() && control.cluster.leads());
@@ -26,7 +26,7 @@ pub(super) async fn run(control: Rc<Control>) {
         let raise = |controller: &Controller| {
             let direction = Some(FeatureDirection::Upgrade);
             let updates = vec![FeatureUpdate { name: CHRONIK_VERSION.to_owned(), level, direction }];
-            let understood = control.versions.understood(controller.image(), controller_id);
+            let understood = control.versions.supported_levels(controller.image(), controller_id);
             controller.update_features(&UpdateFeatures { updates, validate_only: false, controller_id, understood })
         };
         // After a failure the next look tries again.

@@ -10,18 +10,18 @@ use tokio::time::Instant;
 const AGAIN_WITHIN: Duration = Duration::from_secs(60);
 
 /// The time since a metadata leader answered.
-pub(super) struct Dismissals {
+pub(super) struct IsolationTimer {
     first: Duration,
     pause: Duration,
     due: Instant,
     looked: Instant,
 }
 
-impl Dismissals {
+impl IsolationTimer {
     /// Answered now. Who hears nothing for `session_timeout` is given up by the others, who then have as long to find new leaders.
     pub(super) fn after(session_timeout: Duration, answered: Instant) -> Self {
         let first = 2 * session_timeout;
-        Dismissals { first, pause: first, due: answered + first, looked: answered }
+        IsolationTimer { first, pause: first, due: answered + first, looked: answered }
     }
 
     /// Answered again.
@@ -49,24 +49,24 @@ mod tests {
     use super::*;
 
     /// The seconds in which clients are to go, of those in which it is asked.
-    fn due_in(dismissals: &mut Dismissals, begun: Instant, seconds: std::ops::Range<u64>) -> Vec<u64> {
-        seconds.filter(|second| dismissals.is_due(begun + Duration::from_secs(*second))).collect()
+    fn due_in(isolation: &mut IsolationTimer, begun: Instant, seconds: std::ops::Range<u64>) -> Vec<u64> {
+        seconds.filter(|second| isolation.is_due(begun + Duration::from_secs(*second))).collect()
     }
 
     #[test]
     fn clients_go_after_two_sessions_and_ever_more_seldom() {
         let begun = Instant::now();
-        let mut dismissals = Dismissals::after(Duration::from_secs(3), begun);
-        assert_eq!(due_in(&mut dismissals, begun, 0..200), [6, 18, 42, 90, 150]);
-        dismissals.answered(begun + Duration::from_secs(200));
-        assert_eq!(due_in(&mut dismissals, begun, 200..220), [206, 218]);
+        let mut isolation = IsolationTimer::after(Duration::from_secs(3), begun);
+        assert_eq!(due_in(&mut isolation, begun, 0..200), [6, 18, 42, 90, 150]);
+        isolation.answered(begun + Duration::from_secs(200));
+        assert_eq!(due_in(&mut isolation, begun, 200..220), [206, 218]);
     }
 
     #[test]
     fn a_process_that_stood_still_asks_first() {
         let begun = Instant::now();
-        let mut dismissals = Dismissals::after(Duration::from_secs(3), begun);
-        assert_eq!(due_in(&mut dismissals, begun, 0..5), [0_u64; 0]);
-        assert_eq!(due_in(&mut dismissals, begun, 60..70), [66]);
+        let mut isolation = IsolationTimer::after(Duration::from_secs(3), begun);
+        assert_eq!(due_in(&mut isolation, begun, 0..5), [0_u64; 0]);
+        assert_eq!(due_in(&mut isolation, begun, 60..70), [66]);
     }
 }

@@ -21,7 +21,7 @@ use tracing::{info, warn};
 use super::members::removal;
 use crate::controller::bootstrap::introduction;
 use crate::controller::cluster::rpc_timeout;
-use crate::controller::control::isolation::Dismissals;
+use crate::controller::control::isolation::IsolationTimer;
 use crate::controller::control::{Control, Leader, metadata_leader};
 use crate::controller::messages::*;
 use crate::controller::waiting::Waiting;
@@ -57,17 +57,17 @@ pub(super) async fn live(control: Rc<Control>) {
     let every = control.session_timeout() / 10;
     let mut applied = control.cluster.applied.subscribe();
     let mut synced = Synced::default();
-    let mut dismissals = Dismissals::after(control.session_timeout(), Instant::now());
+    let mut isolation = IsolationTimer::after(control.session_timeout(), Instant::now());
     loop {
         let answer = beat(&control, false, &mut synced).await;
         if answer.is_some_and(|answer| answer.refusal() != Refusal::NotController) {
-            dismissals.answered(Instant::now());
-        } else if dismissals.is_due(Instant::now()) {
+            isolation.answered(Instant::now());
+        } else if isolation.is_due(Instant::now()) {
             warn!(
                 "no metadata leader answers this node, and other nodes may lead its partitions now: disconnecting \
                    clients so that they reconnect to another node"
             );
-            control.cluster.dismissals.fetch_add(1, Ordering::Relaxed);
+            control.cluster.isolations.fetch_add(1, Ordering::Relaxed);
         }
         let news = async {
             let _ = applied.changed().await;

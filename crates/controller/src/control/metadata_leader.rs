@@ -36,7 +36,7 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
     let lives = |epoch| control.cluster.sessions.lock().is_alive(id, epoch, timeout, now);
     let start =
         ClusterStart { cluster_id: control.cluster.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
-    let levels = Levels::said(request.from.as_ref().and_then(|from| from.levels));
+    let levels = Levels::of_sender(request.from.as_ref().and_then(|from| from.levels));
     let last_run = LastRun { stopped_epoch: request.stopped_epoch, metadata_end_offset: request.metadata_end_offset };
     let decided = control.metadata.submit_at(&control.reactor, |controller, offset| {
         if !controller.image().is_member(id, registration.directory_id) {
@@ -66,7 +66,12 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
             info!(node = id, broker_epoch, "broker registered");
             warn_of_minimums(&control.cluster.known());
             control.cluster.sessions.lock().heard(id, broker_epoch, 0, Instant::now());
-            control.versions.heard(id, broker_epoch, levels, request.from.map(|from| from.program).unwrap_or_default());
+            control.versions.record(
+                id,
+                broker_epoch,
+                levels,
+                request.from.map(|from| from.program).unwrap_or_default(),
+            );
             RegisterResponse { refusal: Refusal::None.into(), broker_epoch }
         }
         Ok(Err(refusal)) => refuse(refusal),
@@ -119,7 +124,7 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
             request.directory_id.as_slice().try_into().is_ok_and(|directory_id| !image.is_member(id, directory_id));
         return refuse(if is_removed { Refusal::NoMember } else { Refusal::StaleBrokerEpoch });
     };
-    control.versions.heard(id, epoch, Levels::said(request.levels), request.program.clone());
+    control.versions.record(id, epoch, Levels::of_sender(request.levels), request.program.clone());
     let shortages = {
         let mut sessions = control.cluster.sessions.lock();
         sessions.heard(id, epoch, request.applied_index, Instant::now());
@@ -407,7 +412,7 @@ pub(super) async fn forwarded(control: &Control, request: ForwardRequest) -> For
     match control.serve_request(request.origin.unwrap_or_default(), frame).await {
         Some(frame) => {
             // As for a client of this node's own: who is answered may ask any broker.
-            control.cluster.until_seen(control.node_config.node_id, control.metadata.applied_index()).await;
+            control.cluster.until_applied_by_all(control.node_config.node_id, control.metadata.applied_index()).await;
             let applied_index = control.metadata.applied_index();
             ForwardResponse { refusal: Refusal::None.into(), frame, applied_index }
         }

@@ -183,7 +183,7 @@ async fn run(control: Rc<Control>, inbox: Inbox) {
     control.attend_all(events, messages, outbox).await;
     // A round of the Raft group that has begun ends first, and no other begins: the tasks that are dropped below may be in one.
     let metadata = &control.metadata;
-    let _quiet = metadata.quiet().await;
+    let _quiet = metadata.lock_raft().await;
     for task in [living, watching, proposing, balancing, reconciling, watching_removal, finalizing, looking, standing] {
         task.abort();
     }

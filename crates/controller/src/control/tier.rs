@@ -36,5 +36,5 @@ async fn decide(control: &Control, change: TierChange) -> AlterTierResponse {
         Err(_) => Outcome::Refused,
     };
     let is_committed = (outcome != Outcome::Unanswered).then_some(outcome == Outcome::Committed);
-    AlterTierResponse { is_committed, applied_index: control.metadata.quiet().await.applied_index() }
+    AlterTierResponse { is_committed, applied_index: control.metadata.lock_raft().await.applied_index() }
 }

@@ -81,7 +81,7 @@ impl Levels {
     pub(crate) const OURS: Levels = Levels { min: LevelRange::OURS.min as i32, max: LevelRange::OURS.max as i32 };
 
     /// Returns the levels of a message's sender. A message without levels comes from version 0.1.
-    pub(crate) fn said(levels: Option<Levels>) -> LevelRange {
+    pub(crate) fn of_sender(levels: Option<Levels>) -> LevelRange {
         let narrow = |level| i16::try_from(level).unwrap_or(i16::MAX);
         levels.map_or(LevelRange::RELEASED, |Levels { min, max }| LevelRange { min: narrow(min), max: narrow(max) })
     }

@@ -349,7 +349,7 @@ fn member_settings(own_id: u64, cluster: Option<&ClusterConfig>) -> MemberSettin
 }
 
 /// The host with which a node registers if it has no advertised address.
-pub(crate) const UNTOLD_HOST: &str = "localhost";
+pub(crate) const UNADVERTISED_HOST: &str = "localhost";
 
 /// What this process says of itself; alone it has caught up with itself.
 fn registration(config: &Config, identity: &Identity) -> BrokerRegistration {
@@ -357,7 +357,7 @@ fn registration(config: &Config, identity: &Identity) -> BrokerRegistration {
     let (host, port) = match &config.advertise {
         Advertise::Fixed { host, port } => (host.clone(), *port),
         // Clients are told the address they came by; what stands here is for the record.
-        Advertise::FollowConnection => (UNTOLD_HOST.to_owned(), port),
+        Advertise::FollowConnection => (UNADVERTISED_HOST.to_owned(), port),
     };
     BrokerRegistration {
         id: config.node_id,
@@ -473,7 +473,7 @@ mod tests {
                 let image = fixture.metadata.image();
                 let names: Vec<_> = image.topics().map(|topic| topic.name.to_string()).collect();
                 assert_eq!(names, ["t1", "t2", "t3"], "with a snapshot: {with_snapshot}");
-                assert!(fixture.metadata.reached().term > 4, "a new leader has a new term");
+                assert!(fixture.metadata.log_progress().term > 4, "a new leader has a new term");
                 epochs.push(fixture.metadata.broker_epoch());
                 fixture.storage.close(now_ms()).unwrap();
             }

@@ -38,9 +38,9 @@ pub(crate) use chronik_state::metadata::members::raft_id;
 
 pub use load::LoadError;
 pub(crate) use load::{
-    MetadataHandles, TICK_MS, UNTOLD_HOST, directory_id, is_of_single_node, is_untouched, log_config,
+    MetadataHandles, TICK_MS, UNADVERTISED_HOST, directory_id, is_of_single_node, is_untouched, log_config,
 };
-pub(crate) use producer_ids::NoProducerId;
+pub(crate) use producer_ids::ProducerIdError;
 pub(crate) use publish::MetadataPublisher;
 
 /// Holds this node's copy of the metadata log and its current image, and commits changes on the metadata leader.
@@ -84,7 +84,7 @@ pub(crate) struct Metadata {
 
 /// The progress of the metadata log on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Reached {
+pub(crate) struct LogProgress {
     /// The newest term that is known.
     pub(crate) term: LeaderEpoch,
     /// The offset that the next record gets.
@@ -145,7 +145,7 @@ impl Metadata {
     /// Returns once [`Metadata::is_current`] is true.
     pub(crate) async fn until_current(&self) {
         // The sender lives as long as `self`.
-        let _ = self.published().wait_for(|()| self.is_current()).await;
+        let _ = self.subscribe().wait_for(|()| self.is_current()).await;
     }
 
     fn set_current(&self) {
@@ -155,12 +155,12 @@ impl Metadata {
     }
 
     /// Returns a receiver that changes with each new image.
-    pub(crate) fn published(&self) -> watch::Receiver<()> {
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         self.published.subscribe()
     }
 
     /// Locks the Raft member. No metadata change is written or applied on this node while the guard is held.
-    pub(crate) async fn quiet(&self) -> MutexGuard<'_, MetadataRaft> {
+    pub(crate) async fn lock_raft(&self) -> MutexGuard<'_, MetadataRaft> {
         self.raft.lock().await
     }
 
@@ -179,8 +179,8 @@ impl Metadata {
     }
 
     /// Returns the term, the end and the high watermark of the metadata log.
-    pub(crate) fn reached(&self) -> Reached {
-        Reached {
+    pub(crate) fn log_progress(&self) -> LogProgress {
+        LogProgress {
             term: self.term.load(Ordering::Relaxed) as LeaderEpoch,
             log_end_offset: self.log.log_end_offset(),
             high_watermark: self.log.high_watermark(),
@@ -256,7 +256,11 @@ impl Metadata {
 
     /// On a read-only follower: makes the metadata equal to the `leader`'s image. When this returns, the copy is on disk
     /// and the replicas have their roles.
-    pub(crate) async fn copy(&self, reactor: &Reactor, leader: &Image) -> Result<Result<(), NotFollowed>, SubmitError> {
+    pub(crate) async fn copy_from_leader(
+        &self,
+        reactor: &Reactor,
+        leader: &Image,
+    ) -> Result<Result<(), NotFollowed>, SubmitError> {
         let copied =
             self.decide(reactor, |controller, _| controller.copy(self.node_id, self.directory_id, leader)).await?;
         Ok(copied.map(|()| self.set_current()))
@@ -336,7 +340,7 @@ impl Metadata {
             raft.forget_entries();
         }
         let has_applied = raft.applied_index() != self.applied_index();
-        self.copy_from(raft);
+        self.cache_position(raft);
         if let Some(cluster) = &self.cluster {
             if has_applied {
                 cluster.set_quorum(raft.member.membership());
@@ -401,10 +405,10 @@ impl Metadata {
         self.is_published.store(true, Ordering::Release);
         self.publish_whole(image);
         self.set_current();
-        cluster.has_joined();
+        cluster.set_joined();
     }
 
-    fn copy_from(&self, raft: &MetadataRaft) {
+    fn cache_position(&self, raft: &MetadataRaft) {
         self.term.store(raft.standing().term, Ordering::Relaxed);
         self.applied_bytes.store(raft.applied_bytes(), Ordering::Relaxed);
         self.applied_index.store(raft.applied_index(), Ordering::Release);

@@ -230,7 +230,7 @@ async fn keep_connected(way: Rc<Way>, messages: mpsc::Receiver<Message>) {
 impl Way {
     /// Where it may be now; never empty.
     async fn endpoints(&self) -> Vec<Endpoint> {
-        let places = dns::places(self.dns.as_ref(), self.node_id, dns::RAFT, &self.listed).await;
+        let places = dns::addresses(self.dns.as_ref(), self.node_id, dns::RAFT, &self.listed).await;
         places.iter().filter_map(|address| endpoint(&self.transport, address)).collect()
     }
 

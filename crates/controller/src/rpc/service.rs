@@ -73,7 +73,7 @@ impl Service {
     /// One that does not understand what the cluster has finalized: it would not read what it is sent, and others not what it writes.
     #[allow(clippy::result_large_err, reason = "tonic's own error, as all of this service's")]
     fn check_levels(&self, levels: Option<Levels>, program: &str) -> Result<(), Status> {
-        let checked = self.known.load().check_levels(Levels::said(levels), program);
+        let checked = self.known.load().check_levels(Levels::of_sender(levels), program);
         checked.map_err(|error| Status::failed_precondition(error.to_string()))
     }
 

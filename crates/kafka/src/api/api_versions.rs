@@ -53,7 +53,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 fn tell_features(request: &Request<'_>, response: &mut ApiVersionsResponse) {
     let metadata = &request.apis.metadata;
-    response.finalized_features_epoch = metadata.reached().high_watermark - 1;
+    response.finalized_features_epoch = metadata.log_progress().high_watermark - 1;
     // Older clients cannot read a response with a level 0 in it, and are told nothing of such a feature (KAFKA-17492).
     let is_readable = |feature: &&SupportedFeature| feature.min_level > 0 || request.version() >= LEVEL_ZERO;
     let supported = SUPPORTED_FEATURES.iter().filter(is_readable).map(|feature| {

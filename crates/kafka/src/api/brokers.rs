@@ -9,7 +9,7 @@ use chronik_state::metadata::Image;
 use chronik_state::metadata::record::BrokerRecord;
 use chronik_wire::{ErrorCode, StrBytes};
 
-use crate::controller::metadata::UNTOLD_HOST;
+use crate::controller::metadata::UNADVERTISED_HOST;
 use crate::kafka::context::ConnectionContext;
 use crate::kafka::request::Request;
 use crate::kafka::request::apis::KafkaApis;
@@ -61,7 +61,7 @@ pub(crate) fn leader_of_all(apis: &KafkaApis) -> Option<(String, u16)> {
     let image = apis.metadata.image();
     let endpoint = image.broker(id)?.endpoints.iter().find(|endpoint| endpoint.name == "PLAINTEXT")?;
     // A leader that was not told what to advertise does not know where others see it.
-    let host = if endpoint.host == UNTOLD_HOST { ip.to_canonical().to_string() } else { endpoint.host.clone() };
+    let host = if endpoint.host == UNADVERTISED_HOST { ip.to_canonical().to_string() } else { endpoint.host.clone() };
     Some((host, endpoint.port))
 }
 

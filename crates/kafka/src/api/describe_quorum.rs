@@ -54,7 +54,7 @@ fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
 
 async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
     let apis = request.apis;
-    let (id, reached, image) = (apis.config.node_id, apis.metadata.reached(), apis.metadata.image());
+    let (id, reached, image) = (apis.config.node_id, apis.metadata.log_progress(), apis.metadata.image());
     let members = apis.metadata.members().await.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
         let broker =
             image.brokers().find(|broker| crate::controller::metadata::raft_id(broker.directory_id) == raft_id)?;
@@ -107,7 +107,7 @@ fn followed(request: &Request<'_>) -> DescribeQuorumResponse {
     let (apis, image) = (request.apis, request.apis.metadata.image());
     let (leader_id, silence) = (apis.replication.configured_leader_id(&image), apis.replication.leader_silence());
     let leader = leader_id.and_then(|id| image.broker(id));
-    let reached = apis.metadata.reached();
+    let reached = apis.metadata.log_progress();
     let replica = |replica_id, directory_id| {
         let mut replica = message!(ReplicaState { replica_id, log_end_offset: -1 });
         if request.version() >= 2 {

@@ -40,7 +40,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         UpdateFeatures { updates: updates.collect(), validate_only: body.validate_only, controller_id, understood: BTreeMap::new() };
     let apis = request.apis;
     let decide = |controller: &Controller| {
-        command.understood = apis.versions.understood(controller.image(), controller_id);
+        command.understood = apis.versions.supported_levels(controller.image(), controller_id);
         controller.update_features(&command)
     };
     let result: Result<(), Failure> = async {

@@ -85,7 +85,7 @@ impl Authenticator {
         if self.listeners.iter().all(|listener| listener.certificates.is_none() && listener.mechanisms.is_empty()) {
             return;
         }
-        let (mut published, admitted) = (self.metadata.published(), &self.admitted);
+        let (mut published, admitted) = (self.metadata.subscribe(), &self.admitted);
         let mut ending = Vec::new();
         let mut ticks = tokio::time::interval(INTERVAL);
         loop {

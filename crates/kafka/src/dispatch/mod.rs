@@ -43,7 +43,7 @@ pub(crate) async fn serve(apis: &Rc<KafkaApis>, connection: &mut ConnectionConte
         return Ok(Reply::Bytes(answer));
     }
     let reply = serve_locally(apis, connection, frame).await?;
-    apis.cluster_client.until_seen().await;
+    apis.cluster_client.until_applied_by_all().await;
     Ok(reply)
 }
 

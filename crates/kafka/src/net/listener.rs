@@ -65,7 +65,7 @@ impl SocketServer {
 
     /// Whose turn it is. Where the disk hangs, a thread that waits for it serves nobody; and where others lead, clients are to find them.
     fn next_reactor(&self, turn: usize, count: usize) -> Option<usize> {
-        if self.disk.sends_clients_away(self.metadata.applied_index()) {
+        if self.disk.refuses_clients(self.metadata.applied_index()) {
             return None;
         }
         let mut turns = (1..=count).map(|ahead| (turn + ahead) % count);

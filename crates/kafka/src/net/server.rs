@@ -121,7 +121,7 @@ impl SocketServer {
 
     /// Returns a number that grows each time the node disconnects its clients. Older connections have to end (ADR 0024).
     pub(super) fn disconnect_epoch(&self) -> u32 {
-        self.cluster.as_ref().map_or(0, |cluster| cluster.dismissals.load(Ordering::Relaxed))
+        self.cluster.as_ref().map_or(0, |cluster| cluster.isolations.load(Ordering::Relaxed))
     }
 }
 

@@ -132,7 +132,7 @@ fn raft(text: &mut Text, node: &Node, image: &Image) {
     text.one(&PARTITIONS_LED, f64::from(leads));
     text.one(&PARTITIONS_FOLLOWED, f64::from(follows));
     text.one(&LEADER_ID, f64::from(report::metadata_leader(node).unwrap_or(-1)));
-    text.one(&TERM, f64::from(node.metadata.reached().term));
+    text.one(&TERM, f64::from(node.metadata.log_progress().term));
     text.one(&APPLIED_INDEX, node.metadata.applied_index() as f64);
     let (elections, without) = match &node.cluster {
         Some(cluster) => (cluster.elections.leaders.value(), cluster.elections.without.snapshot()),

@@ -261,7 +261,7 @@ pub(crate) fn report(node: &Node) -> ClusterReport {
     ClusterReport {
         cluster_id: node.cluster_id.clone(),
         answered_by: node.config.node_id,
-        term: node.metadata.reached().term,
+        term: node.metadata.log_progress().term,
         chronik_version: image.chronik_version(),
         leaderless_ms: leaderless_ms(node),
         nodes: nodes.collect(),

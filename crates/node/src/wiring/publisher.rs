@@ -70,7 +70,7 @@ impl MetadataPublisher for Node {
 
 /// Takes over the defaults of topics from a changed configuration file, while no change of the metadata is under way.
 pub(crate) async fn reconfigure(node: &Node, config: &Config) {
-    let _no_change = node.metadata.quiet().await;
+    let _no_change = node.metadata.lock_raft().await;
     if node.live.replace(config) {
         node.replicas.configure_all(&node.metadata.image());
         node.cleaner.on_metadata_change();

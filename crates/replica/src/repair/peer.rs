@@ -75,7 +75,7 @@ pub(super) async fn routes(handles: &RepairHandles, broker: &BrokerRecord) -> Ve
         Vec::from_iter(handles.replication.leader_link().filter(|link| link.leader() == broker.id).map(Route::Leader));
     if let Some(listed) = wal_address(broker) {
         let dns = handles.config.cluster.as_ref().and_then(|cluster| cluster.dns.as_ref());
-        let places = dns::places(dns, broker.id, dns::WAL, &[listed]).await;
+        let places = dns::addresses(dns, broker.id, dns::WAL, &[listed]).await;
         routes.extend(places.into_iter().map(|place| Route::WalPort(broker.id, place)));
     }
     if handles.cluster_client.may_use_client_port() {

@@ -108,7 +108,7 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
     let mut at = 0;
     let observations = &hub.replication.observations;
     loop {
-        let places = dns::places(asked(&hub), id, dns::WAL, std::slice::from_ref(&address)).await;
+        let places = dns::addresses(asked(&hub), id, dns::WAL, std::slice::from_ref(&address)).await;
         let (listed, address) = (&address, &places[at % places.len()]);
         let broker_epoch = hub.peers().others.get(&id).map_or(-1, |peer| peer.broker_epoch);
         match timeout(HANDSHAKE_MAX, dial(&hub, id, address)).await.unwrap_or(Err(Refused::Slow)) {

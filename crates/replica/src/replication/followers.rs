@@ -108,7 +108,7 @@ async fn admit(hub: &Hub, address: &HostPort, greeted: &Greeted) -> Result<Follo
         fenced: true,
     };
     // In one decision: two that have the same number may come at the same moment.
-    let levels = Levels::said(greeted.levels);
+    let levels = Levels::of_sender(greeted.levels);
     let unfit = |image: &Image| image.check_levels(levels, &greeted.program).err().map(|error| error.to_string());
     let register = |controller: &Controller, offset| match taken(controller.image(), &registration, address).or_else(|| unfit(controller.image())) {
         Some(why) => Decision { records: Vec::new(), reply: Err(Parted::Refused(why)) },
@@ -118,7 +118,7 @@ async fn admit(hub: &Hub, address: &HostPort, greeted: &Greeted) -> Result<Follo
         }
     };
     let epoch = metadata.submit_at(&hub.appender, register).await??;
-    hub.versions.heard(id, epoch, levels, greeted.program.clone());
+    hub.versions.record(id, epoch, levels, greeted.program.clone());
     let image = metadata.image();
     let at_its_address = |other: &BrokerRecord| other.id != id && wal_address(other).as_ref() == Some(address);
     let in_place_of: Vec<_> = image.brokers().filter(|other| at_its_address(other)).map(|other| other.id).collect();
@@ -145,7 +145,7 @@ async fn keep_informed(hub: &Hub, follower: Follower, mut stream: NodeStream) ->
     let Follower { id, epoch } = follower;
     let patience = Duration::from_millis(hub.replication.queue.lag_max_ms.unsigned_abs());
     let heartbeat = (patience / 4).min(HEARTBEAT_MAX);
-    let mut published = hub.metadata.published();
+    let mut published = hub.metadata.subscribe();
     let mut lacked = None;
     // It may have come back with an empty directory.
     hub.cleaner.receive_report(id, &[]);

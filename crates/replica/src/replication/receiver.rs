@@ -120,7 +120,7 @@ fn check(hub: &Hub, greeting: &Greeting) -> Result<(), Parted> {
 async fn copy(hub: &Hub, records: &[u8]) -> Result<(), Parted> {
     let image = decision::image(records)
         .map_err(|error| Parted::Refused(format!("the leader's metadata cannot be decoded: {error}")))?;
-    Ok(hub.metadata.copy(&hub.appender, &image).await??)
+    Ok(hub.metadata.copy_from_leader(&hub.appender, &image).await??)
 }
 
 impl From<NotFollowed> for Parted {

@@ -154,7 +154,7 @@ pub(super) async fn run(handles: ReplicationHandles, reactor_index: usize, reque
     hub.serve().await;
     // A round of the metadata that has begun ends first, and no other begins: the tasks that end here may be in one.
     let _quiet = match &hub.config.one_leader {
-        Some(_) => Some(hub.metadata.quiet().await),
+        Some(_) => Some(hub.metadata.lock_raft().await),
         None => None,
     };
     tasks.iter().for_each(JoinHandle::abort);

@@ -135,7 +135,7 @@ async fn run(
     };
     if worker.manager.cluster.is_none() {
         // No task may be dropped in the middle of a metadata change.
-        let _quiet = worker.manager.metadata.quiet().await;
+        let _quiet = worker.manager.metadata.lock_raft().await;
         tasks.shutdown().await;
     }
     ended

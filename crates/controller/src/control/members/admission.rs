@@ -40,7 +40,7 @@ fn applicant(from: &Introduction) -> Option<Applicant> {
         id: from.node_id,
         directory_id: from.directory_id.as_slice().try_into().ok()?,
         endpoints: endpoints(from)?,
-        levels: Levels::said(from.levels),
+        levels: Levels::of_sender(from.levels),
     })
 }
 
