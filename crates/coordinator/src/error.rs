@@ -5,8 +5,8 @@ use chronik_state::share::AcknowledgeError;
 use chronik_wire::ErrorCode;
 
 use crate::controller::metadata::ProducerIdError;
-use crate::replica::partition::append::Refused;
-use crate::replica::partition::read::NotGiven;
+use crate::replica::partition::append::ProduceError;
+use crate::replica::partition::read::FetchError;
 
 /// Why a coordinator or a share partition could not serve a request. The request handler maps it to an error code.
 #[derive(Debug)]
@@ -16,13 +16,13 @@ pub(crate) enum CoordinatorError {
     /// The group has rejected the request.
     Group(GroupError),
     /// The partition of the internal topic has rejected the batch.
-    Append(Refused),
+    Append(ProduceError),
     /// The node could not allocate a producer id.
     ProducerId(ProducerIdError),
     /// The share partition has rejected the acknowledgements.
     Acknowledge(AcknowledgeError),
     /// The records of the share partition could not be read.
-    Read(NotGiven),
+    Read(FetchError),
     /// This node is a read-only follower, which serves no share consumers.
     ReadOnlyFollower,
 }

@@ -16,11 +16,11 @@ use crate::controller::client::CreateTopicError;
 use crate::controller::metadata::{ProducerIdError, SubmitError};
 use crate::coordinator::error::CoordinatorError;
 use crate::coordinator::internal_topic::InternalTopicError;
-use crate::replica::partition::append::Refused;
-use crate::replica::partition::examine;
+use crate::replica::partition::append::ProduceError;
 use crate::replica::partition::lead::NotCommitted;
-use crate::replica::partition::read::NotGiven;
+use crate::replica::partition::read::FetchError;
 use crate::replica::partition::registry::LookupError;
+use crate::replica::partition::validate;
 
 /// A code, and the words that go with it where the response has room for them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,21 +55,21 @@ pub(crate) fn denial(code: ErrorCode) -> Option<&'static str> {
     }
 }
 
-impl From<Refused> for Failure {
-    fn from(refused: Refused) -> Self {
+impl From<ProduceError> for Failure {
+    fn from(refused: ProduceError) -> Self {
         let code = match &refused {
-            Refused::Records { faults, .. } if examine::is_about_time(faults) => ErrorCode::InvalidTimestamp,
-            Refused::Invalid(_) | Refused::Records { .. } => ErrorCode::InvalidRecord,
-            Refused::Corrupt(_) => ErrorCode::CorruptMessage,
-            Refused::TooLarge { .. } | Refused::UnpacksTooLarge { .. } => ErrorCode::MessageTooLarge,
-            Refused::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
-            Refused::CompressionNotAllowed => ErrorCode::UnsupportedCompressionType,
-            Refused::NotLeader => ErrorCode::NotLeaderOrFollower,
-            Refused::Restoring => ErrorCode::LeaderNotAvailable,
-            Refused::NotEnoughReplicas(_) => ErrorCode::NotEnoughReplicas,
-            Refused::NoTransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
-            Refused::Producer(error) => producer(error),
-            Refused::Log(error) => append(error),
+            ProduceError::Records { faults, .. } if validate::has_timestamp_fault(faults) => ErrorCode::InvalidTimestamp,
+            ProduceError::Invalid(_) | ProduceError::Records { .. } => ErrorCode::InvalidRecord,
+            ProduceError::Corrupt(_) => ErrorCode::CorruptMessage,
+            ProduceError::TooLarge { .. } | ProduceError::UnpacksTooLarge { .. } => ErrorCode::MessageTooLarge,
+            ProduceError::LargerThanSegment { .. } => ErrorCode::RecordListTooLarge,
+            ProduceError::CompressionNotAllowed => ErrorCode::UnsupportedCompressionType,
+            ProduceError::NotLeader => ErrorCode::NotLeaderOrFollower,
+            ProduceError::Restoring => ErrorCode::LeaderNotAvailable,
+            ProduceError::NotEnoughReplicas(_) => ErrorCode::NotEnoughReplicas,
+            ProduceError::NoTransactionalId => ErrorCode::TransactionalIdAuthorizationFailed,
+            ProduceError::Producer(error) => producer(error),
+            ProduceError::Log(error) => append(error),
         };
         Failure { code, message: Some(refused.to_string()) }
     }
@@ -83,7 +83,7 @@ impl From<CoordinatorError> for Failure {
             CoordinatorError::Append(error) => error.into(),
             CoordinatorError::ProducerId(error) => error.into(),
             CoordinatorError::Acknowledge(error) => error.into(),
-            CoordinatorError::Read(error) => not_given(&error).into(),
+            CoordinatorError::Read(error) => fetch(&error).into(),
             CoordinatorError::ReadOnlyFollower => {
                 let why = "This node is a read-only follower. Connect share consumers to its leader.";
                 Failure { code: ErrorCode::PolicyViolation, message: Some(why.into()) }
@@ -261,14 +261,14 @@ pub(crate) fn lookup(error: LookupError) -> ErrorCode {
 }
 
 /// What a reader is told.
-pub(crate) fn not_given(error: &NotGiven) -> ErrorCode {
+pub(crate) fn fetch(error: &FetchError) -> ErrorCode {
     match error {
-        NotGiven::FencedLeaderEpoch => ErrorCode::FencedLeaderEpoch,
-        NotGiven::UnknownLeaderEpoch => ErrorCode::UnknownLeaderEpoch,
-        NotGiven::NotLeaderOrFollower => ErrorCode::NotLeaderOrFollower,
-        NotGiven::NotHereYet => ErrorCode::OffsetNotAvailable,
-        NotGiven::StoreUnavailable => ErrorCode::KafkaStorageError,
-        NotGiven::Log(error) => read(error),
+        FetchError::FencedLeaderEpoch => ErrorCode::FencedLeaderEpoch,
+        FetchError::UnknownLeaderEpoch => ErrorCode::UnknownLeaderEpoch,
+        FetchError::NotLeaderOrFollower => ErrorCode::NotLeaderOrFollower,
+        FetchError::OffsetNotAvailable => ErrorCode::OffsetNotAvailable,
+        FetchError::StoreUnavailable => ErrorCode::KafkaStorageError,
+        FetchError::Log(error) => read(error),
     }
 }
 
@@ -344,11 +344,11 @@ mod tests {
 
     #[test]
     fn a_refused_batch_gets_the_code_that_kafka_gives() {
-        let records = |kind| Refused::Records { faults: Faults { count: 1, named: vec![Fault { index: 0, kind }] }, timestamps: 0..=1 };
+        let records = |kind| ProduceError::Records { faults: Faults { count: 1, named: vec![Fault { index: 0, kind }] }, timestamps: 0..=1 };
         for (refused, code) in [
-            (Refused::LargerThanSegment { bytes: 11, limit: 10 }, ErrorCode::RecordListTooLarge),
-            (Refused::TooLarge { bytes: 11, limit: 10 }, ErrorCode::MessageTooLarge),
-            (Refused::UnpacksTooLarge { limit: 10 }, ErrorCode::MessageTooLarge),
+            (ProduceError::LargerThanSegment { bytes: 11, limit: 10 }, ErrorCode::RecordListTooLarge),
+            (ProduceError::TooLarge { bytes: 11, limit: 10 }, ErrorCode::MessageTooLarge),
+            (ProduceError::UnpacksTooLarge { limit: 10 }, ErrorCode::MessageTooLarge),
             (records(FaultKind::Timestamp(2)), ErrorCode::InvalidTimestamp),
             (records(FaultKind::WithoutKey), ErrorCode::InvalidRecord),
         ] {

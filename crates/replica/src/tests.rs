@@ -35,7 +35,8 @@ async fn written(fixture: &ReplicaFixture, appender: &Appender, policy: &str, fi
     for timestamp_ms in first_ms..first_ms + 3 {
         let mut batch = BatchBuilder::new();
         batch.record(timestamp_ms, Some(b"key"), Some(&[b'x'; 1000]), &[]);
-        let taken = partition.append_own(batch.build().as_valid(), now_ms(), false, partition.leader_epoch()).unwrap();
+        let taken =
+            partition.append_internal(batch.build().as_valid(), now_ms(), false, partition.leader_epoch()).unwrap();
         appender.show_at(taken.position, &partition, taken.end_offset);
         appender.until(taken.position).await.unwrap();
     }

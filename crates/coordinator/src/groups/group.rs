@@ -18,7 +18,7 @@ use crate::coordinator::group_config::GroupConfigManager;
 use crate::coordinator::internal_topic::{InternalTopic, OFFSETS};
 use crate::coordinator::runtime::{LoadError, Machine, Output, Shard};
 use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::append::Refused;
+use crate::replica::partition::append::ProduceError;
 
 /// The handles of the group machines.
 pub(crate) struct GroupContext {
@@ -200,12 +200,14 @@ pub(super) fn build(records: &[GroupRecord], image: &Image, timestamp_ms: Timest
 
 /// As `GroupMetadataManager.appendGroupMetadataErrorToResponseError` of Apache Kafka has it: a full disk and too few replicas in
 /// sync pass, everything else is for another node to answer.
-pub(super) fn refused(error: &Refused) -> GroupError {
+pub(super) fn refused(error: &ProduceError) -> GroupError {
     match error {
-        Refused::Log(AppendError::Full | AppendError::NoDescriptor) | Refused::NotEnoughReplicas(_) => {
+        ProduceError::Log(AppendError::Full | AppendError::NoDescriptor) | ProduceError::NotEnoughReplicas(_) => {
             GroupError::CoordinatorNotAvailable
         }
-        Refused::NotLeader | Refused::Log(AppendError::Deleted | AppendError::Fatal(_)) => GroupError::NotCoordinator,
+        ProduceError::NotLeader | ProduceError::Log(AppendError::Deleted | AppendError::Fatal(_)) => {
+            GroupError::NotCoordinator
+        }
         _ => GroupError::UnknownServerError,
     }
 }

@@ -229,7 +229,7 @@ fn what_an_earlier_leadership_decides_is_not_written_in_a_later_one() {
     with_topics(&data_dir, async |fixture, thread| {
         commit(fixture, thread, "g", "t", 1).await.unwrap();
         let partition = home(fixture, "g");
-        let shard = fixture.group_coordinator.new_shard(Arc::clone(&partition), partition.leads_in().unwrap());
+        let shard = fixture.group_coordinator.new_shard(Arc::clone(&partition), partition.epoch_as_leader().unwrap());
         shard.load(thread, || 0).await.unwrap();
         lead_anew(fixture, &partition, fixture.config.node_id);
         let end_offset = partition.log.log_end_offset();
@@ -312,7 +312,7 @@ fn whoever_looks_leaves_the_deadlines_for_the_time_keeper_to_see() {
     let data_dir = tempfile::tempdir().unwrap();
     with_topics(&data_dir, async |fixture, thread| {
         let partition = home(fixture, "g");
-        let shard = fixture.group_coordinator.new_shard(Arc::clone(&partition), partition.leads_in().unwrap());
+        let shard = fixture.group_coordinator.new_shard(Arc::clone(&partition), partition.epoch_as_leader().unwrap());
         shard.load(thread, || 0).await.unwrap();
         let joined = shard.ask(thread, 0, |groups, ticket| groups.on_join(ticket, join_request("g"), 0));
         assert!(joined.is_ok() && shard.next_deadline() < i64::MAX);

@@ -12,7 +12,7 @@ use crate::coordinator::error::CoordinatorError;
 use crate::coordinator::groups::{GroupCoordinator, group};
 use crate::coordinator::internal_topic::OFFSETS;
 use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::append::Refused;
+use crate::replica::partition::append::ProduceError;
 
 const NO_SEQUENCE: i32 = -1;
 
@@ -51,8 +51,12 @@ impl GroupCoordinator {
             if !records.is_empty() {
                 let batch = group::build(&records, &self.metadata.image(), now_ms());
                 let batch = batch.producer(id, epoch, NO_SEQUENCE).transactional().build();
-                let taken =
-                    shard.partition.append_own_transactional(batch.as_valid(), now_ms(), shard.leader_epoch, guard);
+                let taken = shard.partition.append_internal_transactional(
+                    batch.as_valid(),
+                    now_ms(),
+                    shard.leader_epoch,
+                    guard,
+                );
                 let base_offset = output.appended(taken.map_err(refused)?);
                 records.iter().zip(base_offset..).for_each(|(record, offset)| groups.stage(id, record, offset));
             }
@@ -82,7 +86,7 @@ impl GroupCoordinator {
     }
 }
 
-fn refused(error: Refused) -> CoordinatorError {
+fn refused(error: ProduceError) -> CoordinatorError {
     match group::refused(&error) {
         GroupError::UnknownServerError => CoordinatorError::Append(error),
         retriable => CoordinatorError::Group(retriable),

@@ -8,14 +8,14 @@ use chronik_state::partition::leader::Proof;
 use chronik_wire::ErrorCode;
 
 use super::{COMMIT_TIMEOUT, Machine, Shard, Shared};
-use crate::replica::partition::probe::Probing;
+use crate::replica::partition::probe::PendingProbe;
 
 /// The conditions under which an answer may be sent.
 pub(crate) struct Barrier<'a, M: Machine> {
     shard: &'a Shard<M>,
     /// The log must be committed up to here.
     end_offset: Offset,
-    probing: Option<Probing>,
+    probing: Option<PendingProbe>,
 }
 
 impl<M: Machine> Shard<M> {

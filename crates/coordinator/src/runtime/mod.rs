@@ -277,7 +277,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     /// one knew may have been decided otherwise in between.
     pub(crate) fn shard(&self, id: LogId) -> Option<Arc<Shard<M>>> {
         let partition = self.partitions.partition(id)?;
-        let Some(leader_epoch) = partition.leads_in() else {
+        let Some(leader_epoch) = partition.epoch_as_leader() else {
             self.resign(id);
             return None;
         };

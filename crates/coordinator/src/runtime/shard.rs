@@ -21,8 +21,8 @@ use super::timer::NEVER;
 use super::{LoadError, Machine, Shared};
 use crate::coordinator::error::CoordinatorError;
 use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::append::{Refused, Taken};
-use crate::replica::partition::{Partition, Waiting};
+use crate::replica::partition::append::{AppendInfo, ProduceError};
+use crate::replica::partition::{Partition, PartitionWatch};
 
 /// Bytes of log that are replayed before the thread serves other tasks.
 const LOAD_BYTES: usize = 256 << 10;
@@ -98,13 +98,13 @@ pub(crate) struct Output<'a, M: Machine> {
 impl<M: Machine> Output<'_, M> {
     /// Appends a batch and returns its base offset. After an error the log holds nothing of it. A `privileged` batch is
     /// also accepted while the disk is full.
-    pub(crate) fn append(&mut self, batch: ValidBatch<'_>, privileged: bool) -> Result<Offset, Refused> {
-        let taken = self.shard.partition.append_own(batch, now_ms(), privileged, self.shard.leader_epoch)?;
+    pub(crate) fn append(&mut self, batch: ValidBatch<'_>, privileged: bool) -> Result<Offset, ProduceError> {
+        let taken = self.shard.partition.append_internal(batch, now_ms(), privileged, self.shard.leader_epoch)?;
         Ok(self.appended(taken))
     }
 
     /// Starts the commit of a batch that the caller has appended. Returns its base offset.
-    pub(crate) fn appended(&mut self, taken: Taken) -> Offset {
+    pub(crate) fn appended(&mut self, taken: AppendInfo) -> Offset {
         self.thread.show_at(taken.position, &self.shard.partition, taken.end_offset);
         self.requests.end_offset = self.requests.end_offset.max(taken.end_offset);
         taken.base_offset
@@ -247,7 +247,7 @@ impl<M: Machine> Shard<M> {
             return Ok(());
         }
         if self.partition.high_watermark() < end_offset {
-            let waiting = Waiting::begin(&self.partition);
+            let waiting = PartitionWatch::begin(&self.partition);
             while self.partition.high_watermark() < end_offset {
                 self.check_leads()?;
                 waiting.changed().await;

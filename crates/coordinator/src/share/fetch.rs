@@ -16,7 +16,7 @@ pub(crate) use super::read::{Budget, Delivery};
 use super::session::Session;
 use crate::coordinator::error::CoordinatorError;
 use crate::replica::partition::Waiter;
-use crate::replica::partition::read::NotGiven;
+use crate::replica::partition::read::FetchError;
 
 /// How long a fetch waits for the coordinators before it serves the share partitions that are loaded.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -145,7 +145,7 @@ impl<'a> Fetch<'a> {
                 matches!(
                     failure,
                     CoordinatorError::Code(ErrorCode::NotLeaderOrFollower)
-                        | CoordinatorError::Read(NotGiven::NotLeaderOrFollower)
+                        | CoordinatorError::Read(FetchError::NotLeaderOrFollower)
                 )
             })
     }

@@ -44,7 +44,7 @@ impl LocalGroup {
         let _loading = self.loading.lock().await;
         let claims = ids.iter().filter(|id| self.ready(**id).is_none()).filter_map(|id| {
             let partition = manager.find_led(*id).ok()?;
-            let leader_epoch = self.led(*id).map(|led| led.epochs.leader).or(partition.leads_in())?;
+            let leader_epoch = self.led(*id).map(|led| led.epochs.leader).or(partition.epoch_as_leader())?;
             let end_offset = partition.high_watermark_is_known().then(|| partition.high_watermark());
             Some(Claim { partition, leader_epoch, end_offset, initial: None })
         });

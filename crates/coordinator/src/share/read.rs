@@ -15,8 +15,8 @@ use chronik_wire::ErrorCode;
 use super::group::LedShare;
 use super::session::Session;
 use crate::coordinator::error::CoordinatorError;
-use crate::replica::partition::read::NotGiven;
-use crate::replica::tier_cache::read::{Purpose, Records, no_records};
+use crate::replica::partition::read::FetchError;
+use crate::replica::tier_cache::read::{ReadPurpose, Records, no_records};
 
 /// After this many reads without a deliverable record, as in a large aborted transaction, the fetch checks its deadline.
 const EMPTY_READS_MAX: usize = 16;
@@ -117,7 +117,7 @@ impl Reader<'_> {
     }
 
     /// Reads the batches that end within `wanted`, and the batch that reaches beyond it.
-    fn read_covering(&self, wanted: &Range<Offset>, budget: &Budget) -> Result<Records, NotGiven> {
+    fn read_covering(&self, wanted: &Range<Offset>, budget: &Budget) -> Result<Records, FetchError> {
         let end_offset = self.end_offset();
         let wanted_end = wanted.end.min(end_offset);
         let (mut read, mut aborted) = self.read(wanted.start..wanted_end, budget.bytes.min(READ_BYTES_MAX), false)?;
@@ -137,10 +137,11 @@ impl Reader<'_> {
         Ok((read, aborted))
     }
 
-    fn read(&self, offsets: Range<Offset>, max_bytes: usize, at_least_one: bool) -> Result<Records, NotGiven> {
+    fn read(&self, offsets: Range<Offset>, max_bytes: usize, at_least_one: bool) -> Result<Records, FetchError> {
         let Range { start: offset, end: end_offset } = offsets;
         let request = ReadRequest { offset, max_bytes, end_offset, at_least_one, now_ms: now_ms() };
-        let read = self.led.partition.read_records(request, self.session.settings.read_committed, Purpose::Deliver)?;
+        let read =
+            self.led.partition.read_records(request, self.session.settings.read_committed, ReadPurpose::Deliver)?;
         // The partition wakes the fetch when tiered records are loaded.
         Ok(read.unwrap_or_else(|| no_records(offset)))
     }
@@ -150,9 +151,9 @@ impl Reader<'_> {
         if self.session.settings.read_committed { partition.last_stable_offset() } else { partition.high_watermark() }
     }
 
-    fn failed(&self, error: NotGiven) -> CoordinatorError {
+    fn failed(&self, error: FetchError) -> CoordinatorError {
         let partition = &self.led.partition;
-        if let NotGiven::Log(error @ (ReadError::Corrupt { .. } | ReadError::Io { .. })) = &error {
+        if let FetchError::Log(error @ (ReadError::Corrupt { .. } | ReadError::Io { .. })) = &error {
             tracing::error!(partition = %partition.id, "records cannot be read for a share group: {error}");
             if partition.is_replicated() {
                 // Clients retry after this error, and another replica may have the records.
@@ -164,7 +165,7 @@ impl Reader<'_> {
 }
 
 fn is_out_of_range(error: &CoordinatorError) -> bool {
-    matches!(error, CoordinatorError::Read(NotGiven::Log(ReadError::OffsetOutOfRange { .. })))
+    matches!(error, CoordinatorError::Read(FetchError::Log(ReadError::OffsetOutOfRange { .. })))
 }
 
 /// Transaction markers are delivered as in Kafka: the client acknowledges them as gaps.

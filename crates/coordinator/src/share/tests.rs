@@ -22,7 +22,9 @@ async fn create_share_partition(fixture: &CoordinatorFixture, thread: &ThreadCon
     let partition = fixture.partitions.partition(id).unwrap();
     let mut batch = BatchBuilder::new();
     (0..5).for_each(|_| batch.record(now_ms(), None, Some(b"x"), &[]));
-    let taken = partition.append_own(batch.build().as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap();
+    let taken = partition
+        .append_internal(batch.build().as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
+        .unwrap();
     thread.show_at(taken.position, &partition, taken.end_offset);
     thread.until(taken.position).await.unwrap();
     let reset = Query::Run(vec![(id, Command::Reset(Progress::new(2, Vec::new()).unwrap()))]);

@@ -20,7 +20,7 @@ use crate::controller::client::ClusterClient;
 use crate::controller::metadata::Metadata;
 use crate::coordinator::internal_topic::{InternalTopic, TRANSACTIONS};
 use crate::coordinator::runtime::{LoadError, Machine, Output};
-use crate::replica::partition::append::Refused;
+use crate::replica::partition::append::ProduceError;
 
 /// The handles of the transaction machines.
 pub(crate) struct TransactionContext {
@@ -122,7 +122,7 @@ fn append(output: &mut Output<'_, TransactionMachine>, append: &Append) -> Resul
     let privileged = append.value.as_ref().is_none_or(|value| value.state.commits().is_some());
     match output.append(batch.build().as_valid(), privileged) {
         Ok(_) => Ok(()),
-        Err(Refused::NotLeader) => Err(TransactionError::NotCoordinator),
+        Err(ProduceError::NotLeader) => Err(TransactionError::NotCoordinator),
         Err(error) => {
             tracing::warn!(partition = %output.shard.partition.id, "the state of a transaction could not be written: {error}");
             Err(TransactionError::CoordinatorNotAvailable)

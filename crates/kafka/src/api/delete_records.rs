@@ -27,7 +27,7 @@ use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
-use crate::replica::partition::probe::{NotLeader, Probing};
+use crate::replica::partition::probe::{NotLeader, PendingProbe};
 
 serves!(DeleteRecords, InHandler);
 
@@ -72,7 +72,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 struct Deletion {
     low_watermark: i64,
     lsn: Lsn,
-    followers: Option<Probing>,
+    followers: Option<PendingProbe>,
 }
 
 impl Deletion {
@@ -96,7 +96,7 @@ impl Deletion {
 
 async fn delete(apis: &KafkaApis, image: &Image, topic: &str, index: i32, offset: i64) -> Result<Deletion, ErrorCode> {
     let partition = apis.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
-    let leader_epoch = partition.leads_in().ok_or(ErrorCode::NotLeaderOrFollower)?;
+    let leader_epoch = partition.epoch_as_leader().ok_or(ErrorCode::NotLeaderOrFollower)?;
     if topic_name::is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);
     }

@@ -142,7 +142,7 @@ impl Lookup<'_> {
         }
         if self.any_replica && asked.timestamp == CLEAN_OFFSET {
             let partition = self.apis.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
-            partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
+            partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::fetch(&error))?;
             let offset = partition.log.clean_offset().map_err(|_| ErrorCode::KafkaStorageError)?;
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch: partition.leader_epoch(), ..Found::default() }));
         }
@@ -162,7 +162,7 @@ impl Lookup<'_> {
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch, is_damaged, transaction_age_ms, tier }));
         }
         let partition = self.apis.partitions.find_readable(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
-        partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
+        partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::fetch(&error))?;
         if self.read_committed && partition.rebuilds_transactions() {
             return Err(ErrorCode::LeaderNotAvailable);
         }
@@ -238,7 +238,7 @@ async fn find(lookup: &Lookup<'_>, partition: &Partition, timestamp: i64) -> Res
         MAX_TIMESTAMP => TimestampSearch::Newest,
         timestamp => TimestampSearch::Since(timestamp),
     };
-    match apis.tier.find_by_time(partition, search, end_offset, began).await.map_err(|error| errors::not_given(&error))? {
+    match apis.tier.find_by_time(partition, search, end_offset, began).await.map_err(|error| errors::fetch(&error))? {
         Some(record) => Ok(Some(found(record))),
         None => end,
     }

@@ -50,7 +50,7 @@ fn end(
     asked: &OffsetForLeaderPartition,
 ) -> Result<Option<(i32, i64)>, ErrorCode> {
     let partition = partitions.find_readable(image, topic, asked.partition).map_err(errors::lookup)?;
-    partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::not_given(&error))?;
+    partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::fetch(&error))?;
     if let Some(end) = partition.epoch_end_offset(asked.leader_epoch) {
         return Ok(Some((end.epoch, end.end_offset)));
     }

@@ -1,7 +1,7 @@
 //! Produce (key 0): takes record batches. Versions 3 to 13; advertised from 0 because librdkafka turns compression off otherwise
 //! (KAFKA-18659), and 0 to 2 are refused as Kafka does.
 //!
-//! A batch is checked before it is stored (`partition/examine.rs`). Where that takes long, because much has to be decompressed or
+//! A batch is checked before it is stored (`partition/validate.rs`). Where that takes long, because much has to be decompressed or
 //! compressed anew, the request is begun, looked into on another thread (`net/examiner.rs`), and gone on with.
 //!
 //! The request is a view over the socket's buffer; the one copy is into the log's memory. The answer is encoded at once and
@@ -39,10 +39,10 @@ use crate::kafka::context::ConnectionContext;
 use crate::kafka::errors::{self, BadRequest};
 use crate::kafka::request::apis::KafkaApis;
 use crate::replica::partition::Waiter;
-use crate::replica::partition::append::{Refused, Taken};
+use crate::replica::partition::append::{AppendInfo, ProduceError};
 use crate::replica::partition::appender::Appends;
-use crate::replica::partition::examine::{self, Effort, Origin, SHORT_BYTES, Sound};
 use crate::replica::partition::registry::PartitionRegistry;
+use crate::replica::partition::validate::{self, INLINE_VALIDATION_BYTES, ProduceParams, Validated, ValidationBudget};
 use verify::Verified;
 
 /// What became of a produce request.
@@ -64,7 +64,7 @@ pub(crate) struct PartialProduce {
     /// When it was taken up.
     pub(crate) since: Instant,
     /// Results of the checks of the partitions that follow.
-    pub(crate) examined: VecDeque<Result<Sound, Refused>>,
+    pub(crate) examined: VecDeque<Result<Validated, ProduceError>>,
     verified: Option<Box<Verified>>,
     position: Option<Position>,
     open: Vec<Open>,
@@ -89,12 +89,12 @@ pub(crate) fn examine_rest(
     frame: &[u8],
     answered: usize,
     is_wanted: impl Fn() -> bool,
-) -> VecDeque<Result<Sound, Refused>> {
+) -> VecDeque<Result<Validated, ProduceError>> {
     let mut examined = VecDeque::new();
     let Ok((header, body)) = Request::split(frame) else { return examined };
     let Ok(request) = ProduceRequest::parse(body, header.api_version) else { return examined };
     let image = metadata.image();
-    let origin = Origin { version: header.api_version, all_replicas: false, now_ms: now_ms(), effort: Effort::Any };
+    let origin = ProduceParams { version: header.api_version, all_replicas: false, now_ms: now_ms(), budget: ValidationBudget::Unlimited };
     let batches = request.topics().flat_map(|topic| {
         let id = topic_id(&image, &topic);
         topic.partitions().map(move |partition| (id, partition))
@@ -103,14 +103,14 @@ pub(crate) fn examine_rest(
     for (topic, sent) in batches.skip(answered) {
         let partition = topic.ok().and_then(|topic| partitions.partition(LogId { topic, partition: sent.index }));
         // A batch for a partition that is not here is refused before anything else is checked.
-        let sound = partition.zip(sent.records).ok_or(Refused::NotLeader).and_then(|(partition, records)| {
-            if let Some(restored) = crate::replica::partition::restore::examine(records, &partition.settings()) {
+        let sound = partition.zip(sent.records).ok_or(ProduceError::NotLeader).and_then(|(partition, records)| {
+            if let Some(restored) = crate::replica::partition::restore::validate(records, &partition.settings()) {
                 return restored;
             }
-            let sound = examine::examine(records, origin, &partition.settings())?;
+            let sound = validate::validate(records, origin, &partition.settings())?;
             Ok(sound.expect("there is time for anything").1)
         });
-        rebuilt_bytes += sound.as_ref().map_or(0, Sound::bytes);
+        rebuilt_bytes += sound.as_ref().map_or(0, Validated::bytes);
         examined.push_back(sound);
         if rebuilt_bytes > REBUILT_BYTES_MAX || !is_wanted() {
             break;
@@ -151,12 +151,12 @@ pub(crate) async fn serve(
         }
         _ => None,
     };
-    let short_bytes = Cell::new(SHORT_BYTES);
-    let origin = Origin {
+    let short_bytes = Cell::new(INLINE_VALIDATION_BYTES);
+    let origin = ProduceParams {
         version: header.api_version,
         all_replicas: request.acks() == -1,
         now_ms: now_ms(),
-        effort: Effort::Short(&short_bytes),
+        budget: ValidationBudget::Limited(&short_bytes),
     };
     let mut work = Work {
         apis,
@@ -208,12 +208,12 @@ impl From<errors::Failure> for NotTaken {
     }
 }
 
-impl From<Refused> for NotTaken {
-    fn from(refused: Refused) -> Self {
+impl From<ProduceError> for NotTaken {
+    fn from(refused: ProduceError) -> Self {
         let mut record_errors = Vec::new();
-        if let Refused::Records { faults, timestamps } = &refused {
+        if let ProduceError::Records { faults, timestamps } = &refused {
             record_errors.extend(faults.named.iter().map(|fault| {
-                let message = examine::explain(*fault, timestamps);
+                let message = validate::describe_fault(*fault, timestamps);
                 RecordError { batch_index: fault.index, message: Some(message.into_boxed_str()) }
             }));
         }
@@ -280,9 +280,9 @@ struct Work<'a> {
     image: Arc<Image>,
     /// Present if the request has a transactional id.
     verified: Option<Box<Verified>>,
-    origin: Origin<'a>,
+    origin: ProduceParams<'a>,
     /// Results of another thread's checks of the next partitions.
-    examined: VecDeque<Result<Sound, Refused>>,
+    examined: VecDeque<Result<Validated, ProduceError>>,
     /// The furthest that any batch of the request waits for.
     position: Option<Position>,
     /// What waits for other nodes.
@@ -338,13 +338,13 @@ impl Work<'_> {
     }
 
     /// Takes what was sent for one partition. None if that takes long, and nothing happened.
-    fn take(&mut self, id: LogId, records: Option<&[u8]>) -> Result<Option<(Taken, i64)>, NotTaken> {
+    fn take(&mut self, id: LogId, records: Option<&[u8]>) -> Result<Option<(AppendInfo, i64)>, NotTaken> {
         let examined = self.examined.pop_front();
         if self.apis.config.follows() {
             return Err(errors::Failure::from(SubmitError::ReadOnly).into());
         }
         let partition = self.apis.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
-        let records = records.ok_or_else(|| Refused::Invalid("a produce request must have records".to_owned()))?;
+        let records = records.ok_or_else(|| ProduceError::Invalid("a produce request must have records".to_owned()))?;
         let admission = self.verified.as_ref().map(|verified| verified.guard(id).map(Admission::Guarded)).transpose()?;
         let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
         if !taken.duplicate {
@@ -357,7 +357,7 @@ impl Work<'_> {
         }
         let log_start_offset = partition.start_offset();
         if self.origin.all_replicas && partition.is_replicated() {
-            let Taken { end_offset, leader_epoch, .. } = taken;
+            let AppendInfo { end_offset, leader_epoch, .. } = taken;
             self.open.push(Open { index: self.partitions.len(), partition, end_offset, leader_epoch });
         } else {
             self.wait_for(taken.position);

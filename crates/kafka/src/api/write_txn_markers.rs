@@ -27,8 +27,8 @@ use crate::kafka::errors::{self, BadRequest, Failure};
 use crate::kafka::reply::Reply;
 use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
-use crate::replica::partition::append::Taken;
-use crate::replica::partition::{Partition, Waiting};
+use crate::replica::partition::append::AppendInfo;
+use crate::replica::partition::{Partition, PartitionWatch};
 
 serves!(WriteTxnMarkers, InHandler);
 
@@ -39,7 +39,7 @@ const PENDING_MAX: usize = 1024;
 
 /// A marker on its way to being committed.
 enum Pending {
-    Appended(Arc<Partition>, Taken),
+    Appended(Arc<Partition>, AppendInfo),
     /// The group coordinator writes it, because it also ends the transaction's offsets.
     Offsets(JoinHandle<Result<(), ErrorCode>>),
 }
@@ -128,8 +128,13 @@ fn offsets_error(error: CoordinatorError) -> ErrorCode {
     }
 }
 
-async fn committed(apis: &KafkaApis, partition: &Partition, taken: Taken, deadline: Instant) -> Result<(), ErrorCode> {
-    let waiting = Waiting::begin(partition);
+async fn committed(
+    apis: &KafkaApis,
+    partition: &Partition,
+    taken: AppendInfo,
+    deadline: Instant,
+) -> Result<(), ErrorCode> {
+    let waiting = PartitionWatch::begin(partition);
     let mut stopping = apis.shutdown.stopping();
     loop {
         if let Some(result) = partition.committed(taken.end_offset, taken.leader_epoch) {

@@ -9,11 +9,15 @@ use std::sync::Arc;
 use super::buffer::Loan;
 use crate::kafka::api::produce;
 use crate::kafka::request::apis::KafkaApis;
-use crate::replica::partition::append::Refused;
-use crate::replica::partition::examine::Sound;
+use crate::replica::partition::append::ProduceError;
+use crate::replica::partition::validate::Validated;
 
 /// Looks into the batches of the lent request, from the one behind the first `answered` on. Given up, it ends after the next batch.
-pub(crate) async fn examine(apis: &KafkaApis, loan: Loan, answered: usize) -> (Loan, VecDeque<Result<Sound, Refused>>) {
+pub(crate) async fn examine(
+    apis: &KafkaApis,
+    loan: Loan,
+    answered: usize,
+) -> (Loan, VecDeque<Result<Validated, ProduceError>>) {
     let wanted = Arc::new(());
     let is_wanted = Arc::downgrade(&wanted);
     let (metadata, partitions) = (Arc::clone(&apis.metadata), Arc::clone(&apis.partitions));

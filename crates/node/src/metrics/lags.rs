@@ -120,7 +120,7 @@ async fn ask_leaders(node: &Node, behind: &mut [Behind], offsets_max: usize) {
     for behind in behind.iter_mut().filter(|behind| !behind.lag.is_known) {
         let is_in_sync = behind.topic.partitions.get(&behind.index).is_some_and(|partition| partition.in_sync.contains(&own));
         let held = node.partitions.partition(LogId { topic: behind.topic.id, partition: behind.index });
-        if let Some(held) = held.filter(|held| is_in_sync && held.leads_in().is_none()) {
+        if let Some(held) = held.filter(|held| is_in_sync && held.epoch_as_leader().is_none()) {
             behind.lag = held.group_lag(behind.committed);
         }
     }

@@ -194,7 +194,7 @@ fn topics(text: &mut Text, node: &Node, image: &Image) {
         if !held.is_empty() {
             sizes.push((Arc::clone(&topic.name), held.iter().map(|partition| partition.log.size_bytes()).sum::<u64>()));
         }
-        let sums = held.iter().fold([0, 0, 0], |[bytes_in, bytes_out, records], partition| match partition.traffic_so_far() {
+        let sums = held.iter().fold([0, 0, 0], |[bytes_in, bytes_out, records], partition| match partition.traffic_if_used() {
             None => [bytes_in, bytes_out, records],
             Some(traffic) => [
                 bytes_in + traffic.bytes_in.value(),

@@ -19,8 +19,12 @@ pub(super) fn write(text: &mut Text, node: &Node) {
     let failing = statuses.iter().filter(|status| status.error.is_some()).count();
     one(&TIER_FAILING, failing.max(node.tier.topic_deletion_failure().is_some().into()) as f64);
     one(&TIER_OWNER_MISSING, counters.as_ref().is_some_and(|tier| tier.is_owner_missing).into());
-    let led =
-        || replicas.iter().filter(|partition| partition.leads_in().is_some()).map(|partition| partition.tiered_log());
+    let led = || {
+        replicas
+            .iter()
+            .filter(|partition| partition.epoch_as_leader().is_some())
+            .map(|partition| partition.tiered_log())
+    };
     one(&TIER_STORED_BYTES, led().map(|log| log.bytes()).sum::<u64>() as f64);
     one(&TIER_SEGMENTS, led().map(|log| log.segment_count()).sum::<usize>() as f64);
     one(&TIER_CACHE_BYTES, counters.as_ref().map_or(0.0, |tier| tier.cache_bytes as f64));

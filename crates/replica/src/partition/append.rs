@@ -1,4 +1,4 @@
-//! Takes a producer's batch into a partition, once nothing was found wrong with it (`examine.rs`).
+//! Appends a producer's batch to a partition, after its validation (`validate.rs`).
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -15,21 +15,21 @@ use chronik_state::partition::producers::ProducerError;
 use thiserror::Error;
 
 use super::Partition;
-use super::examine::{self, Origin, Sound};
 use super::role::Role;
+use super::validate::{self, ProduceParams, Validated};
 
-/// Where a batch has got to.
+/// The result of an append on the leader, as Kafka's `LogAppendInfo`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Taken {
+pub(crate) struct AppendInfo {
     pub(crate) base_offset: i64,
     /// Exclusive.
     pub(crate) end_offset: i64,
     /// −1 unless the topic stamps the time of append.
     pub(crate) log_append_time_ms: i64,
-    /// When it may be acknowledged, as far as this node goes.
+    /// The position of the write-ahead log from which this node's copy may be acknowledged.
     pub(crate) position: Position,
     pub(crate) duplicate: bool,
-    /// In which leadership it was taken.
+    /// The leader epoch of the append.
     pub(crate) leader_epoch: LeaderEpoch,
 }
 
@@ -42,15 +42,15 @@ pub(super) struct Terms {
     pub(super) admission: Admission,
 }
 
-/// Why a batch is not taken. The mapping to Kafka's codes is in `dispatch/errors.rs`.
+/// The reason why a batch was not appended. The Kafka layer maps it to an error code.
 #[derive(Debug, Error)]
-pub(crate) enum Refused {
+pub(crate) enum ProduceError {
     #[error("{0}")]
     Invalid(String),
     #[error("{0}")]
     Corrupt(BatchError),
     /// Some of its records break a rule of the topic.
-    #[error("{}", examine::explain_all(.faults, .timestamps))]
+    #[error("{}", validate::explain_all(.faults, .timestamps))]
     Records { faults: Faults, timestamps: RangeInclusive<TimestampMs> },
     #[error("the batch has {bytes} bytes, max.message.bytes is {limit}")]
     TooLarge { bytes: usize, limit: usize },
@@ -75,51 +75,51 @@ pub(crate) enum Refused {
 }
 
 impl Partition {
-    /// Appends what a producer sent for this partition: exactly one batch. `sound` is what was found out about it on another thread;
-    /// without that it is looked into here. None if there is no time for it, and nothing happened. `admission` is `None` for a request
-    /// without a transactional id.
+    /// Appends the one batch that a producer has sent for this partition. `validated` is the result of its validation on another
+    /// thread; without it the batch is validated here. Returns `None`, and changes nothing, if that exceeds the budget.
+    /// `admission` is `None` for a request without a transactional id.
     pub(crate) fn append(
         self: &Arc<Self>,
         records: &[u8],
-        origin: Origin<'_>,
-        sound: Option<Sound>,
+        params: ProduceParams<'_>,
+        validated: Option<Validated>,
         admission: Option<Admission>,
-    ) -> Result<Option<Taken>, Refused> {
+    ) -> Result<Option<AppendInfo>, ProduceError> {
         let settings = self.settings();
-        if origin.all_replicas {
+        if params.all_replicas {
             self.check_in_sync()?;
         }
         if settings.is_restoring {
-            return self.append_restored(records, sound.is_some(), origin.now_ms);
+            return self.append_restored(records, validated.is_some(), params.now_ms);
         }
-        let (batch, sound) = match sound {
-            Some(sound) => (BatchView::parse(records).and_then(BatchView::verify).map_err(Refused::Corrupt)?, sound),
-            None => match examine::examine(records, origin, &settings)? {
+        let (batch, validated) = match validated {
+            Some(validated) => (BatchView::parse(records).and_then(BatchView::verify).map_err(ProduceError::Corrupt)?, validated),
+            None => match validate::validate(records, params, &settings)? {
                 Some(examined) => examined,
                 None => return Ok(None),
             },
         };
-        let batch = sound.rebuilt.as_ref().map_or(batch, |rebuilt| rebuilt.as_valid());
+        let batch = validated.rebuilt.as_ref().map_or(batch, |rebuilt| rebuilt.as_valid());
         if batch.is_transactional() && admission.is_none() {
-            return Err(Refused::NoTransactionalId);
+            return Err(ProduceError::NoTransactionalId);
         }
         let terms = Terms { privileged: false, leader_epoch: None, admission: admission.unwrap_or(Admission::Trusted) };
-        self.append_checked(batch, sound.max_timestamp, origin.now_ms, &settings, terms).map(Some)
+        self.append_checked(batch, validated.max_timestamp, params.now_ms, &settings, terms).map(Some)
     }
 
-    /// Appends what the node itself writes, which needs no checking, as for acks=all. `privileged`: also while the disk is full.
-    /// `leader_epoch`: only in that leadership; what was decided in an earlier one may not stand behind what another leader wrote.
-    pub(crate) fn append_own(
+    /// Appends a batch that the node has built itself, without validation, as for acks=all. `privileged`: also while the disk is
+    /// full. Fails unless this node has led since `leader_epoch`: the batch must not follow records of another leader.
+    pub(crate) fn append_internal(
         self: &Arc<Self>,
         batch: ValidBatch<'_>,
         now_ms: i64,
         privileged: bool,
         leader_epoch: LeaderEpoch,
-    ) -> Result<Taken, Refused> {
+    ) -> Result<AppendInfo, ProduceError> {
         self.append_on_terms(batch, now_ms, Terms { privileged, leader_epoch: Some(leader_epoch), admission: Admission::Trusted })
     }
 
-    pub(super) fn append_on_terms(self: &Arc<Self>, batch: ValidBatch<'_>, now_ms: i64, terms: Terms) -> Result<Taken, Refused> {
+    pub(super) fn append_on_terms(self: &Arc<Self>, batch: ValidBatch<'_>, now_ms: i64, terms: Terms) -> Result<AppendInfo, ProduceError> {
         self.check_in_sync()?;
         self.append_checked(batch, batch.max_timestamp(), now_ms, &self.settings(), terms)
     }
@@ -133,15 +133,15 @@ impl Partition {
         now_ms: i64,
         settings: &TopicSettings,
         Terms { privileged, leader_epoch: wanted_epoch, admission }: Terms,
-    ) -> Result<Taken, Refused> {
+    ) -> Result<AppendInfo, ProduceError> {
         let durable = settings.confirms() == SyncPolicy::Commit;
         let sync = if durable { SyncClass::Commit } else { SyncClass::Interval };
         let link = self.link.get();
         let mut role = self.role.lock();
         if wanted_epoch.is_some_and(|wanted| !self.is_led_since(&role, wanted)) {
-            return Err(Refused::NotLeader);
+            return Err(ProduceError::NotLeader);
         }
-        let Role::Leader(leader) = &mut *role else { return Err(Refused::NotLeader) };
+        let Role::Leader(leader) = &mut *role else { return Err(ProduceError::NotLeader) };
         let leader_epoch = leader.leader_epoch();
         let appended = self.log.append_checked(batch, max_timestamp, Append { leader_epoch, now_ms, sync, privileged }, admission)?;
         if let Some(link) = link.filter(|_| !appended.duplicate) {
@@ -150,7 +150,7 @@ impl Partition {
             drop(role);
             self.is_ready(link);
         }
-        Ok(Taken {
+        Ok(AppendInfo {
             leader_epoch,
             base_offset: appended.base_offset,
             end_offset: appended.last_offset + 1,
@@ -161,11 +161,11 @@ impl Partition {
     }
 }
 
-impl From<AppendError> for Refused {
+impl From<AppendError> for ProduceError {
     fn from(error: AppendError) -> Self {
         match error {
-            AppendError::Producer(error) => Refused::Producer(error),
-            other => Refused::Log(other),
+            AppendError::Producer(error) => ProduceError::Producer(error),
+            other => ProduceError::Log(other),
         }
     }
 }

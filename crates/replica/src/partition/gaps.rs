@@ -17,8 +17,8 @@ use chronik_state::ids::Offset;
 use chronik_state::partition::stream::BatchBounds;
 
 use super::Partition;
-use super::read::NotGiven;
-use crate::replica::tier_cache::read::{Purpose, Records, no_records};
+use super::read::FetchError;
+use crate::replica::tier_cache::read::{ReadPurpose, Records, no_records};
 
 /// A run of empty batches is searched for its end in steps of this size.
 const SKIP_BYTES: usize = 32 << 10;
@@ -40,8 +40,8 @@ impl Partition {
         &self,
         request: ReadRequest,
         read_committed: bool,
-        purpose: Purpose,
-    ) -> Result<Option<Records>, NotGiven> {
+        purpose: ReadPurpose,
+    ) -> Result<Option<Records>, FetchError> {
         match self.read_records(request, read_committed, purpose)? {
             Some(read) if read.0.may_have_empty_batches() => self.leave_gaps(read, request, read_committed, purpose),
             read => Ok(read),
@@ -54,8 +54,8 @@ impl Partition {
         (mut outcome, mut aborted): Records,
         request: ReadRequest,
         read_committed: bool,
-        purpose: Purpose,
-    ) -> Result<Option<Records>, NotGiven> {
+        purpose: ReadPurpose,
+    ) -> Result<Option<Records>, FetchError> {
         // Repeats only if compaction empties the batch that the search has found.
         while outcome.bytes > 0 {
             let mut kept = self.non_empty(&outcome)?;
@@ -81,10 +81,10 @@ impl Partition {
         Ok(Some(no_records(request.offset)))
     }
 
-    fn end_of_run(&self, mut offset: Offset, request: ReadRequest) -> Result<RunEnd, NotGiven> {
+    fn end_of_run(&self, mut offset: Offset, request: ReadRequest) -> Result<RunEnd, FetchError> {
         while offset < request.end_offset {
             let step = ReadRequest { offset, max_bytes: SKIP_BYTES, at_least_one: true, ..request };
-            let Some((outcome, _)) = self.read_records(step, false, Purpose::Count)? else {
+            let Some((outcome, _)) = self.read_records(step, false, ReadPurpose::Count)? else {
                 return Ok(RunEnd::Loading);
             };
             match self.non_empty(&outcome)?.offsets() {
@@ -103,11 +103,11 @@ impl Partition {
         mut start: Offset,
         end_offset: Offset,
         request: ReadRequest,
-    ) -> Result<Option<Records>, NotGiven> {
+    ) -> Result<Option<Records>, FetchError> {
         let mut covering = None;
         for _ in 0..STEPS_BACK_MAX {
             let one = ReadRequest { offset: start - 1, max_bytes: 0, end_offset: start, at_least_one: true, ..request };
-            let mut kept = match self.read_records(one, false, Purpose::Count) {
+            let mut kept = match self.read_records(one, false, ReadPurpose::Count) {
                 Ok(Some((outcome, _))) => self.non_empty(&outcome)?,
                 Ok(None) => return Ok(None),
                 // The log begins here, or has a fault that concerns no record of this fetch.
@@ -135,15 +135,15 @@ impl Partition {
         ReadOutcome { bytes: bytes.len(), pieces: vec![Piece::Copied(bytes.into())], next_offset: last_offset + 1 }
     }
 
-    fn extend(&self, kept: &mut NonEmptyBatches, end_offset: Offset) -> Result<bool, NotGiven> {
+    fn extend(&self, kept: &mut NonEmptyBatches, end_offset: Offset) -> Result<bool, FetchError> {
         kept.extend_to(end_offset, self.epochs().epoch_at(end_offset - 1)).map_err(|error| self.unreadable(error))
     }
 
-    fn non_empty(&self, outcome: &ReadOutcome) -> Result<NonEmptyBatches, NotGiven> {
+    fn non_empty(&self, outcome: &ReadOutcome) -> Result<NonEmptyBatches, FetchError> {
         outcome.non_empty_batches().map_err(|error| self.unreadable(error))
     }
 
-    fn unreadable(&self, source: io::Error) -> NotGiven {
-        NotGiven::Log(ReadError::Io { path: self.log.directory(), source })
+    fn unreadable(&self, source: io::Error) -> FetchError {
+        FetchError::Log(ReadError::Io { path: self.log.directory(), source })
     }
 }

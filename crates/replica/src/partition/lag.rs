@@ -19,7 +19,7 @@ impl Partition {
 
     /// The same, and unknown where this node does not lead the partition, or does not know its high watermark yet.
     pub(crate) fn group_lag_as_leader(&self, offset: Offset) -> OffsetLag {
-        let knows = self.leads_in().is_some() && self.high_watermark_is_known();
+        let knows = self.epoch_as_leader().is_some() && self.high_watermark_is_known();
         if knows { self.group_lag(offset) } else { OffsetLag::default() }
     }
 }

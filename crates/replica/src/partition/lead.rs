@@ -14,7 +14,7 @@ use chronik_state::partition::leader::{Effects, Lag, NotEnoughReplicas, Outcome,
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
 
-use super::append::Refused;
+use super::append::ProduceError;
 use super::role::Role;
 use super::{NOBODY_SENT, Partition};
 
@@ -88,7 +88,7 @@ pub(crate) enum Shipment {
     Over,
 }
 
-/// A record that was taken is not committed, and will not be in this leadership.
+/// The reason why appended records cannot be acknowledged with acks=all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub(crate) enum NotCommitted {
     #[error("another broker has become the leader of the partition")]
@@ -100,16 +100,15 @@ pub(crate) enum NotCommitted {
 }
 
 impl Partition {
-    /// May a write with acks=all begin?
-    pub(crate) fn check_in_sync(&self) -> Result<(), Refused> {
+    /// Checks that this node leads, and that the in-sync set is large enough for a write with acks=all.
+    pub(crate) fn check_in_sync(&self) -> Result<(), ProduceError> {
         match &*self.role.lock() {
             Role::Leader(leader) => Ok(leader.check_in_sync()?),
-            _ => Err(Refused::NotLeader),
+            _ => Err(ProduceError::NotLeader),
         }
     }
 
-    /// Whether this node has led since `leader_epoch` without following anybody in between: a replica that goes ends a leadership, also if the
-    /// same node leads on.
+    /// Returns whether this node has led without interruption since `leader_epoch`. The epoch also changes when a replica is removed.
     pub(crate) fn leads_since(&self, leader_epoch: LeaderEpoch) -> bool {
         self.is_led_since(&self.role.lock(), leader_epoch)
     }
@@ -120,7 +119,7 @@ impl Partition {
         matches!(role, Role::Leader(leader) if leader.leader_epoch() == leader_epoch || leader_epoch >= led_from_epoch)
     }
 
-    /// What became of records up to `end_offset` that were taken in `leader_epoch`; none while that is open.
+    /// Returns whether the records before `end_offset`, appended in `leader_epoch`, are committed; `None` while that is undecided.
     pub(crate) fn committed(&self, end_offset: Offset, leader_epoch: LeaderEpoch) -> Option<Result<(), NotCommitted>> {
         let role = self.role.lock();
         match &*role {
@@ -154,15 +153,15 @@ impl Partition {
     }
 
     /// The in-sync followers that hold the record at `offset`, with how far they are (KIP-392); none if this node does not lead.
-    pub(crate) fn holders_of(&self, offset: Offset) -> Vec<(BrokerId, Offset)> {
+    pub(crate) fn in_sync_followers_at(&self, offset: Offset) -> Vec<(BrokerId, Offset)> {
         let Role::Leader(leader) = &*self.role.lock() else { return Vec::new() };
         let known = |id: BrokerId| Some((id, leader.confirmed(id)?.written));
         leader.in_sync().skip(1).filter_map(known).filter(|(_, end)| *end >= offset).collect()
     }
 
-    /// Whether a reader of `offset` may be sent to `follower`. Not if one has just been: it has come back, as that one's log may begin
-    /// later, where the leader before this one had it begin. It would be sent to and fro until this one does, too.
-    pub(crate) fn sends_away(&self, follower: BrokerId, offset: Offset) -> bool {
+    /// Returns whether a consumer of `offset` may be redirected to `follower`. A consumer that has just been redirected and has
+    /// come back is not: the log of that follower may begin later, and the consumer would alternate between the two.
+    pub(crate) fn may_redirect(&self, follower: BrokerId, offset: Offset) -> bool {
         let Some(link) = self.link.get() else { return true };
         let reader = offset.wrapping_mul(0x9e37_79b9).wrapping_add(follower.into());
         let last = &link.sent_away[reader.unsigned_abs() as usize % link.sent_away.len()];

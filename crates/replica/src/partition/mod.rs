@@ -7,7 +7,7 @@
 pub(crate) mod append;
 pub(crate) mod appender;
 mod copy_source;
-pub(crate) mod examine;
+pub(crate) mod validate;
 pub(crate) mod follow;
 mod gaps;
 mod lag;
@@ -46,7 +46,7 @@ use queue::ReplicationQueue;
 use role::Role;
 pub(crate) use role::Assignment;
 pub(crate) use waiters::{Waiter, Waiters};
-pub(crate) use waiting::Waiting;
+pub(crate) use waiting::PartitionWatch;
 
 /// `replica_lag_max_ms` of a node on its own.
 pub(crate) const LAG_MAX_MS: i64 = 10_000;
@@ -129,13 +129,13 @@ impl Partition {
         }
     }
 
-    /// The epoch of the leadership that this node knows of, whoever leads.
+    /// Returns the current leader epoch, in any role.
     pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
         self.role.lock().leader_epoch()
     }
 
-    /// The epoch in which this node leads it, if it does.
-    pub(crate) fn leads_in(&self) -> Option<LeaderEpoch> {
+    /// Returns the leader epoch if this node leads the partition.
+    pub(crate) fn epoch_as_leader(&self) -> Option<LeaderEpoch> {
         match &*self.role.lock() {
             Role::Leader(leader) => Some(leader.leader_epoch()),
             _ => None,
@@ -155,7 +155,7 @@ impl Partition {
         }
     }
 
-    /// What holds for its topic.
+    /// Returns the resolved configs of its topic.
     pub(crate) fn settings(&self) -> arc_swap::Guard<Arc<TopicSettings>> {
         self.settings.load()
     }
@@ -256,13 +256,13 @@ impl Partition {
         }
     }
 
-    /// What comes and goes is counted here.
+    /// Returns the counters of produced and fetched records.
     pub(crate) fn traffic(&self) -> &Traffic {
         &self.used.get_or_init(Box::default).traffic
     }
 
-    /// What has come and gone; none if nothing has.
-    pub(crate) fn traffic_so_far(&self) -> Option<&Traffic> {
+    /// As [`Partition::traffic`]; `None` for a partition that has not been used, which has no counters.
+    pub(crate) fn traffic_if_used(&self) -> Option<&Traffic> {
         self.used.get().map(|used| &used.traffic)
     }
 
@@ -271,7 +271,7 @@ impl Partition {
         self.waiters.add(waiter, number);
     }
 
-    /// Forgets what was said once with the same arguments.
+    /// Undoes [`Partition::wait`] with the same arguments.
     pub(crate) fn stop_waiting(&self, waiter: &Arc<Waiter>, number: usize) {
         self.waiters.remove(waiter, number);
     }

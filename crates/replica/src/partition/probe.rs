@@ -10,13 +10,13 @@ use chronik_state::partition::leader::{Effects, Proof};
 use chronik_state::partition::stream::SessionId;
 
 use super::role::Role;
-use super::{Aftermath, Partition, Waiting};
+use super::{Aftermath, Partition, PartitionWatch};
 
 /// A change of the in-sync set can complete a proof, and wakes no waiter.
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
-/// A probe that is on its way.
-pub(crate) struct Probing {
+/// A probe of the followers whose echoes the leader waits for.
+pub(crate) struct PendingProbe {
     partition: Arc<Partition>,
     proof: Proof,
     /// The leadership that has to last.
@@ -41,8 +41,8 @@ pub(crate) enum Readiness {
 
 impl Partition {
     /// Probes the followers of the leadership that began in `since_epoch`. Needs level 6.
-    pub(crate) fn probe(self: &Arc<Self>, proof: Proof, since_epoch: LeaderEpoch) -> Probing {
-        let mut probing = Probing { partition: Arc::clone(self), proof, since_epoch, sent: None };
+    pub(crate) fn probe(self: &Arc<Self>, proof: Proof, since_epoch: LeaderEpoch) -> PendingProbe {
+        let mut probing = PendingProbe { partition: Arc::clone(self), proof, since_epoch, sent: None };
         probing.check();
         probing
     }
@@ -75,11 +75,11 @@ impl Partition {
     }
 }
 
-impl Probing {
+impl PendingProbe {
     /// Returns when the echoes give the proof. The caller limits the time.
     pub(crate) async fn proven(mut self) -> Result<(), NotLeader> {
         let partition = Arc::clone(&self.partition);
-        let waiting = Waiting::begin(&partition);
+        let waiting = PartitionWatch::begin(&partition);
         loop {
             if let Some(outcome) = self.check() {
                 return outcome;

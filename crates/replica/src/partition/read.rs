@@ -11,7 +11,7 @@ use chronik_state::partition::producers::AbortedTransaction;
 
 use super::Partition;
 use super::role::Role;
-use crate::replica::tier_cache::read::Purpose;
+use crate::replica::tier_cache::read::ReadPurpose;
 
 #[cfg(any(test, feature = "harness"))]
 thread_local! {
@@ -19,9 +19,9 @@ thread_local! {
     pub(crate) static READS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
-/// What a reader wants of one partition.
+/// The parameters of a fetch from one partition.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct FetchParams {
     pub(crate) offset: Offset,
     /// The most bytes of this partition.
     pub(crate) bytes_max: usize,
@@ -39,8 +39,8 @@ pub(crate) struct Wanted {
     pub(crate) is_repair: bool,
 }
 
-/// What it got.
-pub(crate) struct Given {
+/// The records and offsets that a fetch from one partition returns, as Kafka's `LogReadResult`.
+pub(crate) struct FetchedData {
     pub(crate) pieces: Vec<Piece>,
     pub(crate) bytes: usize,
     /// Where the next read of this partition begins.
@@ -56,21 +56,21 @@ pub(crate) struct Given {
     pub(crate) log_start_offset: Offset,
     /// Where the reader's log leaves this one: epoch and end offset.
     pub(crate) diverging: Option<(LeaderEpoch, Offset)>,
-    /// Who is nearer to the reader, and to be asked instead.
+    /// The preferred read replica (KIP-392).
     pub(crate) preferred: Option<BrokerId>,
 }
 
-/// Why it got nothing.
+/// The reason why a fetch from a partition has failed. The Kafka layer maps it to an error code.
 #[derive(Debug)]
-pub(crate) enum NotGiven {
+pub(crate) enum FetchError {
     /// The reader's epoch is behind: it must refresh its metadata.
     FencedLeaderEpoch,
     /// The reader knows an epoch that this node does not yet.
     UnknownLeaderEpoch,
-    /// Another node is to be asked, and metadata says which.
+    /// This replica does not serve the client, which must refresh its metadata.
     NotLeaderOrFollower,
-    /// A follower that may be behind: it will come, or the leader knows why not (KAFKA-14255).
-    NotHereYet,
+    /// The replica cannot serve the offset yet, for example a follower that is behind (KAFKA-14255). The client retries.
+    OffsetNotAvailable,
     /// Tiered records cannot be read now.
     StoreUnavailable,
     Log(ReadError),
@@ -78,51 +78,51 @@ pub(crate) enum NotGiven {
 
 impl Partition {
     /// Compares the epoch that a client believes in with ours (KIP-320).
-    pub(crate) fn check_epoch(&self, believed: LeaderEpoch) -> Result<(), NotGiven> {
+    pub(crate) fn check_epoch(&self, believed: LeaderEpoch) -> Result<(), FetchError> {
         compare_epochs(believed, self.leader_epoch())
     }
 
     /// May it be read here? True if this node leads.
-    fn check_reader(&self, wanted: Wanted) -> Result<bool, NotGiven> {
+    fn check_reader(&self, wanted: FetchParams) -> Result<bool, FetchError> {
         let role = self.role.lock();
         compare_epochs(wanted.current_leader_epoch, role.leader_epoch())?;
         match &*role {
             Role::Leader(_) => Ok(true),
             Role::Follower(_) if wanted.of_any_replica => Ok(false),
-            Role::Follower(_) | Role::Nobody { .. } => Err(NotGiven::NotLeaderOrFollower),
+            Role::Follower(_) | Role::Nobody { .. } => Err(FetchError::NotLeaderOrFollower),
         }
     }
 
-    /// True if this replica answers such a reader.
-    pub(crate) fn serves(&self, wanted: Wanted) -> bool {
+    /// Returns whether this replica, in its current role and epoch, serves the fetch.
+    pub(crate) fn serves(&self, wanted: FetchParams) -> bool {
         self.check_reader(wanted).is_ok()
     }
 
     /// Reads whole batches below the high watermark. `must_advance`: the first batch comes even if it is larger than wanted.
-    pub(crate) fn read(&self, wanted: Wanted, must_advance: bool, now_ms: i64) -> Result<Given, NotGiven> {
-        self.read_for(Purpose::Deliver, wanted, wanted.offset, must_advance, now_ms)
+    pub(crate) fn read(&self, wanted: FetchParams, must_advance: bool, now_ms: i64) -> Result<FetchedData, FetchError> {
+        self.read_for(ReadPurpose::Deliver, wanted, wanted.offset, must_advance, now_ms)
     }
 
     /// As [`Partition::read`], for a waiting reader that counts the bytes from `offset` on.
-    pub(crate) fn read_on(&self, wanted: Wanted, offset: Offset, must_advance: bool, now_ms: i64) -> Result<Given, NotGiven> {
-        self.read_for(Purpose::Count, wanted, offset, must_advance, now_ms)
+    pub(crate) fn read_on(&self, wanted: FetchParams, offset: Offset, must_advance: bool, now_ms: i64) -> Result<FetchedData, FetchError> {
+        self.read_for(ReadPurpose::Count, wanted, offset, must_advance, now_ms)
     }
 
-    fn read_for(&self, purpose: Purpose, wanted: Wanted, offset: Offset, must_advance: bool, now_ms: i64) -> Result<Given, NotGiven> {
+    fn read_for(&self, purpose: ReadPurpose, wanted: FetchParams, offset: Offset, must_advance: bool, now_ms: i64) -> Result<FetchedData, FetchError> {
         #[cfg(any(test, feature = "harness"))]
         READS.set(READS.get() + 1);
         let leads = self.check_reader(wanted)?;
         // Before the read: a reader must not learn of a high watermark that its records do not go up to.
         let high_watermark = self.high_watermark();
         if (wanted.read_committed && self.rebuilds_transactions()) || self.settings().is_restoring {
-            return Err(NotGiven::NotHereYet);
+            return Err(FetchError::OffsetNotAvailable);
         }
         let last_stable_offset = self.log.last_stable_offset(high_watermark);
         let end_offset = if wanted.read_committed { last_stable_offset } else { high_watermark };
         let end_offset = if wanted.is_repair { self.log.log_end_offset() } else { end_offset };
         let log_start_offset = self.start_offset();
-        let diverging = self.divergence(wanted, log_start_offset).map_err(NotGiven::Log)?;
-        let mut given = Given {
+        let diverging = self.divergence(wanted, log_start_offset).map_err(FetchError::Log)?;
+        let mut given = FetchedData {
             pieces: Vec::new(),
             bytes: 0,
             next_offset: offset,
@@ -148,10 +148,10 @@ impl Partition {
                 false => self.read_with_gaps(request, wanted.read_committed, purpose),
             };
             let read = read.map_err(|error| match error {
-                NotGiven::Log(ReadError::OffsetOutOfRange { offset, log_end_offset, .. }) if !leads && offset > log_end_offset => NotGiven::NotHereYet,
+                FetchError::Log(ReadError::OffsetOutOfRange { offset, log_end_offset, .. }) if !leads && offset > log_end_offset => FetchError::OffsetNotAvailable,
                 error => error,
             })?;
-            let Some((outcome, aborted)) = read else { return Ok(Given { is_loading: true, ..given }) };
+            let Some((outcome, aborted)) = read else { return Ok(FetchedData { is_loading: true, ..given }) };
             given.aborted = aborted;
             given.pieces = outcome.pieces;
             given.bytes = outcome.bytes;
@@ -164,7 +164,7 @@ impl Partition {
 
     /// Where the reader's log leaves this one. Of an epoch that this log knows nothing of that cannot be said, and not before its start:
     /// both are out of range, as in `Partition.readRecords` of Apache Kafka.
-    fn divergence(&self, wanted: Wanted, log_start_offset: Offset) -> Result<Option<(LeaderEpoch, Offset)>, ReadError> {
+    fn divergence(&self, wanted: FetchParams, log_start_offset: Offset) -> Result<Option<(LeaderEpoch, Offset)>, ReadError> {
         if wanted.last_fetched_epoch < 0 {
             return Ok(None);
         }
@@ -179,11 +179,11 @@ impl Partition {
     }
 }
 
-fn compare_epochs(believed: LeaderEpoch, known: LeaderEpoch) -> Result<(), NotGiven> {
+fn compare_epochs(believed: LeaderEpoch, known: LeaderEpoch) -> Result<(), FetchError> {
     match believed.cmp(&known) {
         _ if believed < 0 => Ok(()),
-        std::cmp::Ordering::Less => Err(NotGiven::FencedLeaderEpoch),
+        std::cmp::Ordering::Less => Err(FetchError::FencedLeaderEpoch),
         std::cmp::Ordering::Equal => Ok(()),
-        std::cmp::Ordering::Greater => Err(NotGiven::UnknownLeaderEpoch),
+        std::cmp::Ordering::Greater => Err(FetchError::UnknownLeaderEpoch),
     }
 }

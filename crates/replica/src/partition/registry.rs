@@ -44,7 +44,7 @@ impl PartitionRegistry {
         index: PartitionIndex,
     ) -> Result<Arc<Partition>, LookupError> {
         let replica = self.find_replica(image, topic, index)?;
-        match replica.leads_in() {
+        match replica.epoch_as_leader() {
             Some(_) => Ok(replica),
             None if self.is_read_only_follower => Err(LookupError::ReadOnlyFollower),
             None => Err(LookupError::NotLeaderOrFollower),
@@ -87,7 +87,7 @@ impl PartitionRegistry {
         self.shard(&partition.id).write().insert(partition.id, partition);
     }
 
-    /// Takes it out; who still holds it finishes what it does.
+    /// Removes the partition. Requests that hold it run to their end.
     pub(crate) fn remove(&self, id: LogId) -> Option<Arc<Partition>> {
         self.shard(&id).write().remove(&id)
     }

@@ -14,17 +14,18 @@ use chronik_state::backup::{REQUEST_BATCHES_MAX, batches_present};
 use chronik_state::metadata::configs::TopicSettings;
 
 use super::Partition;
-use super::append::{Refused, Taken};
-use super::examine::Sound;
+use super::append::{AppendInfo, ProduceError};
 use super::role::Role;
+use super::validate::Validated;
 
 /// Checks the records of restored batches; `None` for other requests. Runs on the examiner's thread.
-pub(crate) fn examine(records: &[u8], settings: &TopicSettings) -> Option<Result<Sound, Refused>> {
+pub(crate) fn validate(records: &[u8], settings: &TopicSettings) -> Option<Result<Validated, ProduceError>> {
     let check = || {
         for batch in parse(records)? {
-            check_restored(&batch, settings.max_unpacked_bytes).map_err(|error| Refused::Invalid(error.to_string()))?;
+            check_restored(&batch, settings.max_unpacked_bytes)
+                .map_err(|error| ProduceError::Invalid(error.to_string()))?;
         }
-        Ok(Sound { max_timestamp: -1, rebuilt: None })
+        Ok(Validated { max_timestamp: -1, rebuilt: None })
     };
     (settings.is_restoring && records.starts_with(RESTORE_PREFIX)).then(check)
 }
@@ -37,7 +38,7 @@ impl Partition {
         records: &[u8],
         is_examined: bool,
         now_ms: i64,
-    ) -> Result<Option<Taken>, Refused> {
+    ) -> Result<Option<AppendInfo>, ProduceError> {
         if !is_examined && records.starts_with(RESTORE_PREFIX) {
             return Ok(None);
         }
@@ -45,10 +46,10 @@ impl Partition {
         let offsets: Vec<_> =
             batches.iter().map(|batch| batch.base_offset()..batch.last_offset().saturating_add(1)).collect();
         let mut role = self.role.lock();
-        let Role::Leader(leader) = &mut *role else { return Err(Refused::NotLeader) };
+        let Role::Leader(leader) = &mut *role else { return Err(ProduceError::NotLeader) };
         let (base_offset, leader_epoch) = (self.log.log_end_offset(), leader.leader_epoch());
         let present = batches_present(&offsets, base_offset).ok_or_else(|| {
-            Refused::Invalid(format!("the restored batches do not continue the log at offset {base_offset}"))
+            ProduceError::Invalid(format!("the restored batches do not continue the log at offset {base_offset}"))
         })?;
         // A repetition does not wait for the disk. The command checks the high watermark before it ends the restore.
         let mut position = Position { lsn: 0, durable: true, needs_segments: false };
@@ -65,19 +66,19 @@ impl Partition {
             self.is_ready(link);
         }
         result?;
-        Ok(Some(Taken { base_offset, end_offset, log_append_time_ms: -1, position, duplicate, leader_epoch }))
+        Ok(Some(AppendInfo { base_offset, end_offset, log_append_time_ms: -1, position, duplicate, leader_epoch }))
     }
 }
 
-fn parse(records: &[u8]) -> Result<Vec<ValidBatch<'_>>, Refused> {
-    let batches =
-        batch::batches(records.strip_prefix(RESTORE_PREFIX).ok_or(Refused::Restoring)?).take(REQUEST_BATCHES_MAX + 1);
+fn parse(records: &[u8]) -> Result<Vec<ValidBatch<'_>>, ProduceError> {
+    let batches = batch::batches(records.strip_prefix(RESTORE_PREFIX).ok_or(ProduceError::Restoring)?)
+        .take(REQUEST_BATCHES_MAX + 1);
     let batches = batches
         .map(|batch| batch.and_then(BatchView::verify))
         .collect::<Result<Vec<_>, _>>()
-        .map_err(Refused::Corrupt)?;
+        .map_err(ProduceError::Corrupt)?;
     if batches.len() > REQUEST_BATCHES_MAX || batches.iter().any(|batch| batch.is_control()) {
-        return Err(Refused::Invalid(format!(
+        return Err(ProduceError::Invalid(format!(
             "a restore sends at most {REQUEST_BATCHES_MAX} batches at a time, and no control records"
         )));
     }

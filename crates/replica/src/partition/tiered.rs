@@ -13,10 +13,10 @@ use chronik_state::partition::producers::Producers;
 use chronik_state::tier::{LocalLog, Retention, Span, TieredLog};
 
 use super::follow::Following;
-use super::read::NotGiven;
+use super::read::FetchError;
 use super::role::Role;
 use super::{Aftermath, Partition};
-use crate::replica::tier_cache::read::{Purpose, Records};
+use crate::replica::tier_cache::read::{ReadPurpose, Records};
 use crate::replica::tier_cache::{Tiered, Unavailable};
 
 /// The source from which a follower takes its next records.
@@ -91,29 +91,29 @@ impl Partition {
         &self,
         request: ReadRequest,
         read_committed: bool,
-        purpose: Purpose,
-    ) -> Result<Option<Records>, NotGiven> {
+        purpose: ReadPurpose,
+    ) -> Result<Option<Records>, FetchError> {
         let local = match read_committed {
             true => self.log.read_with_aborted(request),
             false => self.log.read(request).map(|outcome| (outcome, Vec::new())),
         };
         // Before the tiered log is loaded, so that it has all records that local retention has deleted.
         let (offset, local_start) = (request.offset, self.log.log_start_offset());
-        let Some(tiered) = self.tiered() else { return local.map(Some).map_err(NotGiven::Log) };
+        let Some(tiered) = self.tiered() else { return local.map(Some).map_err(FetchError::Log) };
         let (log_start_offset, log_end_offset) = (tiered.log.readable_from(local_start), self.log.log_end_offset());
         if offset < log_start_offset {
-            return Err(NotGiven::Log(ReadError::OffsetOutOfRange { offset, log_start_offset, log_end_offset }));
+            return Err(FetchError::Log(ReadError::OffsetOutOfRange { offset, log_start_offset, log_end_offset }));
         }
         // Also if the read has succeeded: local retention may have dropped its aborted transactions meanwhile.
         if offset >= local_start {
-            return local.map(Some).map_err(NotGiven::Log);
+            return local.map(Some).map_err(FetchError::Log);
         }
         if offset >= tiered.log.end_offset() {
             // A follower's metadata is behind. On a leader, a recovery has lost the commits of these uploads.
-            self.leads_in().ok_or(NotGiven::NotHereYet)?;
+            self.epoch_as_leader().ok_or(FetchError::OffsetNotAvailable)?;
             return self.read_records(ReadRequest { offset: local_start, ..request }, read_committed, purpose);
         }
-        let read = tiered.read(request, purpose).map_err(|Unavailable| NotGiven::StoreUnavailable)?;
+        let read = tiered.read(request, purpose).map_err(|Unavailable| FetchError::StoreUnavailable)?;
         Ok(read.map(|(outcome, aborted)| (outcome, if read_committed { aborted } else { Vec::new() })))
     }
 

@@ -11,7 +11,7 @@ use chronik_state::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use chronik_state::partition::producers::{Guard, Marker, ProducerBatch};
 
 use super::Partition;
-use super::append::{Refused, Taken, Terms};
+use super::append::{AppendInfo, ProduceError, Terms};
 
 impl Partition {
     /// The exclusive end of the records that a `read_committed` consumer may get.
@@ -21,7 +21,7 @@ impl Partition {
 
     /// For how long the oldest transaction has been open, if there is one and this node leads.
     pub(crate) fn transaction_age_ms(&self) -> Option<u64> {
-        let open = self.log.oldest_open_transaction().filter(|_| self.leads_in().is_some())?;
+        let open = self.log.oldest_open_transaction().filter(|_| self.epoch_as_leader().is_some())?;
         Some(u64::try_from(now_ms().saturating_sub(open.start_ms)).unwrap_or(0))
     }
 
@@ -33,8 +33,8 @@ impl Partition {
         producer_epoch: ProducerEpoch,
         first_sequence: i32,
         bumps_epoch: bool,
-    ) -> Result<Option<Guard>, Refused> {
-        self.leads_in().filter(|_| !self.rebuilds_transactions()).ok_or(Refused::NotLeader)?;
+    ) -> Result<Option<Guard>, ProduceError> {
+        self.epoch_as_leader().filter(|_| !self.rebuilds_transactions()).ok_or(ProduceError::NotLeader)?;
         let batch = ProducerBatch {
             producer_id,
             producer_epoch,
@@ -45,14 +45,14 @@ impl Partition {
         Ok(self.log.begin_verification(&batch, bumps_epoch)?)
     }
 
-    /// As [`Partition::append_own`], for a batch without a sequence that belongs to a producer's transaction.
-    pub(crate) fn append_own_transactional(
+    /// As [`Partition::append_internal`], for a batch without a sequence that belongs to a producer's transaction.
+    pub(crate) fn append_internal_transactional(
         self: &Arc<Self>,
         batch: ValidBatch<'_>,
         now_ms: i64,
         leader_epoch: LeaderEpoch,
         guard: Option<Guard>,
-    ) -> Result<Taken, Refused> {
+    ) -> Result<AppendInfo, ProduceError> {
         let terms = Terms { privileged: false, leader_epoch: Some(leader_epoch), admission: Admission::Guarded(guard) };
         self.append_on_terms(batch, now_ms, terms)
     }
@@ -63,10 +63,10 @@ impl Partition {
         marker: Marker,
         now_ms: i64,
         leader_epoch: Option<LeaderEpoch>,
-    ) -> Result<Taken, Refused> {
+    ) -> Result<AppendInfo, ProduceError> {
         // A wrong producer epoch would refuse the marker for good. A marker would take an offset of a restored record.
         if self.rebuilds_transactions() || self.settings().is_restoring {
-            return Err(Refused::NotLeader);
+            return Err(ProduceError::NotLeader);
         }
         let terms = Terms { privileged: true, leader_epoch, admission: Admission::Marker(marker) };
         self.append_on_terms(marker_batch(&marker, now_ms).as_valid(), now_ms, terms)

@@ -5,16 +5,16 @@ use std::sync::Arc;
 use super::{Partition, Waiter};
 
 /// A waiter that is registered with the partition until this is dropped.
-pub(crate) struct Waiting<'a> {
+pub(crate) struct PartitionWatch<'a> {
     partition: &'a Partition,
     waiter: Arc<Waiter>,
 }
 
-impl<'a> Waiting<'a> {
+impl<'a> PartitionWatch<'a> {
     pub(crate) fn begin(partition: &'a Partition) -> Self {
         let waiter = Arc::default();
         partition.wait(&waiter, 0);
-        Waiting { partition, waiter }
+        PartitionWatch { partition, waiter }
     }
 
     pub(crate) async fn changed(&self) {
@@ -22,7 +22,7 @@ impl<'a> Waiting<'a> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PartitionWatch<'_> {
     fn drop(&mut self) {
         self.partition.stop_waiting(&self.waiter, 0);
     }

@@ -342,7 +342,7 @@ impl Channel {
     fn measure(&self, hub: &Hub, id: LogId, ack: Ack) {
         let mut delay = self.delay.borrow_mut();
         let Some(took) = delay.on_confirmed(id, ack.written_end_offset) else { return };
-        let is_in_sync = |partition: Arc<Partition>| partition.holders_of(0).iter().any(|(holder, _)| *holder == self.peer);
+        let is_in_sync = |partition: Arc<Partition>| partition.in_sync_followers_at(0).iter().any(|(holder, _)| *holder == self.peer);
         if took < NOTABLE_DELAY || hub.partition(id).is_some_and(is_in_sync) {
             delay.record(took);
         }

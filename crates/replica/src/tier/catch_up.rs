@@ -15,7 +15,7 @@ use tracing::{info, warn};
 use super::thread::{Worker, within};
 use super::work_queue::WorkQueue;
 use crate::replica::partition::Partition;
-use crate::replica::tier_cache::read::Purpose;
+use crate::replica::tier_cache::read::ReadPurpose;
 use crate::replica::tier_cache::{Tiered, Unavailable};
 
 /// A follower repeats a failed read for so long before it asks its leader.
@@ -110,7 +110,7 @@ async fn next_batches(worker: &Worker, tiered: &Tiered, offset: Offset) -> Resul
     let mut failing_since = None;
     loop {
         let (deadline, successes) = (Instant::now() + step_timeout(worker), worker.tier.cache.successes.value());
-        if let Ok((outcome, _)) = tiered.until_cached(deadline, || tiered.read(request, Purpose::Deliver)).await {
+        if let Ok((outcome, _)) = tiered.until_cached(deadline, || tiered.read(request, ReadPurpose::Deliver)).await {
             return Ok(outcome);
         }
         let goes_on = match Instant::now() >= deadline {

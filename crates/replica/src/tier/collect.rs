@@ -14,7 +14,7 @@ use futures_util::future::LocalBoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use tokio::sync::Semaphore;
 
-use super::status::{ROOT, Work};
+use super::status::{ROOT, TierWork};
 use super::thread::Worker;
 use super::{TierManager, random};
 
@@ -44,7 +44,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             stream::iter(due).map(|(log, version)| collector.sweep(log).map(move |result| (log, version, result)));
         let (mut sweeps, mut failed) = (sweeps.buffer_unordered(worker.tier.concurrency), 0);
         while let Some((log, version, result)) = sweeps.next().await {
-            worker.tier.board.note(log, Work::Delete, result.as_ref().err());
+            worker.tier.board.note(log, TierWork::Delete, result.as_ref().err());
             match result {
                 Ok(()) => _ = swept.insert(log, version),
                 Err(_) => failed += 1,
@@ -61,7 +61,7 @@ fn duties(manager: &TierManager) -> Vec<(LogId, (i64, i64))> {
     let led = manager.replicas().into_iter().filter_map(|partition| {
         let agreed = image.partition(partition.id.topic, partition.id.partition)?;
         let start_offset = image.tier().log(partition.id).map_or(-1, |tiered| tiered.start_offset());
-        partition.leads_in().map(|_| (partition.id, (agreed.leader_epoch.into(), start_offset)))
+        partition.epoch_as_leader().map(|_| (partition.id, (agreed.leader_epoch.into(), start_offset)))
     });
     let leads_metadata = manager.cluster.as_ref().map_or(!manager.config.follows(), |cluster| cluster.leads());
     let topics = (ROOT, (root.last_generation as i64, image.tier().topic_count() as i64));

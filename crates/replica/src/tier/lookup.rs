@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::TierManager;
 use crate::replica::partition::Partition;
-use crate::replica::partition::read::NotGiven;
+use crate::replica::partition::read::FetchError;
 use crate::replica::tier_cache::{Item, Loaded, Tiered, Unavailable};
 
 /// A larger `remote.list.offsets.request.timeout.ms` could overflow the clock.
@@ -44,13 +44,13 @@ impl TierManager {
         search: TimestampSearch,
         end_offset: Offset,
         began: Instant,
-    ) -> Result<Option<TimestampOffset>, NotGiven> {
+    ) -> Result<Option<TimestampOffset>, FetchError> {
         let log = Arc::clone(&partition.log);
         let on_disk = self.blocking.run(move || match search {
             TimestampSearch::Since(timestamp_ms) => log.offset_for_timestamp(timestamp_ms, end_offset),
             TimestampSearch::Newest => log.max_timestamp(end_offset),
         });
-        let on_disk = on_disk.await.map_err(NotGiven::Log)?;
+        let on_disk = on_disk.await.map_err(FetchError::Log)?;
         // Only now, so that records which have left the disk meanwhile are searched in the store.
         let local_start = partition.log.log_start_offset();
         let Some(tiered) = partition.tiered() else { return Ok(on_disk) };
@@ -61,7 +61,7 @@ impl TierManager {
             TimestampSearch::Since(timestamp_ms) => lookup.since(timestamp_ms).await,
             TimestampSearch::Newest => lookup.newest(on_disk.map_or(0, |record| record.timestamp_ms)).await,
         };
-        Ok(in_store.map_err(|Unavailable| NotGiven::StoreUnavailable)?.or(on_disk))
+        Ok(in_store.map_err(|Unavailable| FetchError::StoreUnavailable)?.or(on_disk))
     }
 }
 

@@ -12,7 +12,7 @@ use chronik_runtime::reactor::Position;
 use chronik_runtime::turn::Turns;
 use chronik_state::tier::{Action, Change, Span, TierSettings};
 
-use super::status::Work;
+use super::status::TierWork;
 use super::thread::Worker;
 use crate::replica::partition::Partition;
 
@@ -28,7 +28,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
         let (mut uploading, mut last_lsn, mut turns) = (BTreeSet::new(), None, Turns::default());
         for partition in worker.manager.replicas() {
             let Some(settings) = partition.settings().tier else { continue };
-            let (tiered, leads_in) = (partition.tiered_log(), partition.leads_in());
+            let (tiered, leads_in) = (partition.tiered_log(), partition.epoch_as_leader());
             uploading.extend(leads_in.filter(|_| settings.uploads).map(|_| partition.id));
             // Between retention checks the files are opened only after a change.
             let tiered_offsets = (tiered.start_offset(), tiered.end_offset().min(partition.high_watermark()));
@@ -36,7 +36,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
             if is_check || before.get(&partition.id) != Some(&state) {
                 let listed = partition.log.spans();
                 let Ok(files) =
-                    listed.map_err(|error| worker.tier.board.note(partition.id, Work::Upload, Some(&error.into())))
+                    listed.map_err(|error| worker.tier.board.note(partition.id, TierWork::Upload, Some(&error.into())))
                 else {
                     continue;
                 };
@@ -66,7 +66,7 @@ pub(super) async fn run(worker: Rc<Worker>) {
 }
 
 async fn delete_expired(worker: &Worker, partition: &Partition, settings: TierSettings, files: &[Span]) {
-    let Some(leader_epoch) = partition.leads_in() else { return };
+    let Some(leader_epoch) = partition.epoch_as_leader() else { return };
     let expired =
         partition.with_local(|local| partition.tiered_log().expired_until(settings.total, local, files, now_ms()));
     if let Some(offset) = expired {

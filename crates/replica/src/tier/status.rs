@@ -22,7 +22,7 @@ const NO_STORE: &str = "the node has no object store: set [tier] url";
 
 /// The kinds of work on the store that can fail.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Work {
+pub(crate) enum TierWork {
     Upload,
     Read,
     Delete,
@@ -37,7 +37,7 @@ pub(crate) struct TierCounters {
     /// The size of the records that followers have copied from the store since the start.
     pub(crate) copied_bytes: u64,
     /// The failures of each kind since the start.
-    pub(crate) failures: [(Work, u64); Work::ALL.len()],
+    pub(crate) failures: [(TierWork, u64); TierWork::ALL.len()],
 }
 
 /// See the module.
@@ -45,9 +45,9 @@ pub(crate) struct TierCounters {
 pub(super) struct Board {
     /// The ranges that wait for their upload, each with the time at which it became due.
     due: Mutex<BTreeMap<LogId, VecDeque<(Span, i64)>>>,
-    failures: Mutex<BTreeMap<(LogId, Work), Failure>>,
-    logged_ms: Mutex<[Option<i64>; Work::ALL.len()]>,
-    failure_counts: [Counter; Work::ALL.len()],
+    failures: Mutex<BTreeMap<(LogId, TierWork), Failure>>,
+    logged_ms: Mutex<[Option<i64>; TierWork::ALL.len()]>,
+    failure_counts: [Counter; TierWork::ALL.len()],
 }
 
 struct Failure {
@@ -56,21 +56,21 @@ struct Failure {
     is_owner_missing: bool,
 }
 
-impl Work {
-    pub(crate) const ALL: [Work; 3] = [Work::Upload, Work::Read, Work::Delete];
+impl TierWork {
+    pub(crate) const ALL: [TierWork; 3] = [TierWork::Upload, TierWork::Read, TierWork::Delete];
 
     pub(crate) fn as_str(self) -> &'static str {
         match self {
-            Work::Upload => "upload",
-            Work::Read => "read",
-            Work::Delete => "delete",
+            TierWork::Upload => "upload",
+            TierWork::Read => "read",
+            TierWork::Delete => "delete",
         }
     }
 }
 
 impl Board {
     /// Notes a success or a failure.
-    pub(super) fn note(&self, log: LogId, work: Work, error: Option<&TierError>) {
+    pub(super) fn note(&self, log: LogId, work: TierWork, error: Option<&TierError>) {
         let Some(error) = error else { return drop(self.failures.lock().remove(&(log, work))) };
         let (now_ms, text) = (steady_ms(), error.to_string().split_whitespace().collect::<Vec<_>>().join(" "));
         self.failure_counts[work as usize].add(1);
@@ -113,7 +113,7 @@ impl Board {
     pub(super) fn expire(&self, uploading: &BTreeSet<LogId>) {
         self.due.lock().retain(|log, _| uploading.contains(log));
         self.failures.lock().retain(|(log, work), failure| {
-            steady_ms() - failure.at_ms < FAILURE_SHOWN_MS && (*work != Work::Upload || uploading.contains(log))
+            steady_ms() - failure.at_ms < FAILURE_SHOWN_MS && (*work != TierWork::Upload || uploading.contains(log))
         });
     }
 }
@@ -126,7 +126,7 @@ impl TierManager {
             is_owner_missing: tier.board.is_owner_missing(),
             cache_bytes: tier.cache.cache_bytes(),
             copied_bytes: tier.copied_bytes.value(),
-            failures: Work::ALL.map(|work| (work, tier.board.failure_counts[work as usize].value())),
+            failures: TierWork::ALL.map(|work| (work, tier.board.failure_counts[work as usize].value())),
         })
     }
 
@@ -140,7 +140,7 @@ impl TierManager {
             status.lag_ms = status.lag_ms.max(steady_ms().abs_diff(*since_ms));
         }
         let failures = tier.board.failures.lock();
-        status.error = Work::ALL
+        status.error = TierWork::ALL
             .iter()
             .find_map(|work| failures.get(&(partition.id, *work)))
             .map(|failure| self.on_node(&failure.text));
@@ -150,7 +150,7 @@ impl TierManager {
     /// Returns the failure to delete the objects of deleted topics, which belongs to no partition.
     pub(crate) fn topic_deletion_failure(&self) -> Option<String> {
         let failures = self.tier.as_ref()?.board.failures.lock();
-        failures.get(&(ROOT, Work::Delete)).map(|failure| self.on_node(&failure.text))
+        failures.get(&(ROOT, TierWork::Delete)).map(|failure| self.on_node(&failure.text))
     }
 
     fn on_node(&self, text: &str) -> String {

@@ -13,7 +13,7 @@ use chronik_state::tier::{Action, Change, Outcome, SegmentId, next_upload};
 use chronik_tier::segment::{Retry, SegmentUpload, TierError, UploadBudget, Uploaded, claim, names};
 use futures_util::FutureExt;
 
-use super::status::Work;
+use super::status::TierWork;
 use super::thread::Worker;
 use super::work_queue::WorkQueue;
 use super::{TierManager, random};
@@ -58,13 +58,13 @@ async fn attempt(worker: &Worker, budget: &Arc<UploadBudget>, log: LogId, failur
     let Some(partition) = worker.manager.partitions.partition(log) else { return Ended::Idle };
     match upload_next(worker, budget, &partition).await {
         Ok(Outcome::Committed) => {
-            worker.tier.board.note(log, Work::Upload, None);
+            worker.tier.board.note(log, TierWork::Upload, None);
             Ended::Advanced
         }
         // Retention, a deletion or another leader has made the upload unnecessary.
         Ok(_) | Err(TierError::Log(ReadError::Deleted | ReadError::OffsetOutOfRange { .. })) => Ended::Idle,
         Err(error) => {
-            worker.tier.board.note(log, Work::Upload, Some(&error));
+            worker.tier.board.note(log, TierWork::Upload, Some(&error));
             worker.pause(failures).await;
             Ended::Failed
         }
@@ -77,7 +77,7 @@ async fn upload_next(
     partition: &Arc<Partition>,
 ) -> Result<Outcome, TierError> {
     // Before the log is looked at: the commit is refused if the leadership has ended since.
-    let Some(leader_epoch) = partition.leads_in() else { return Ok(Outcome::NotSent) };
+    let Some(leader_epoch) = partition.epoch_as_leader() else { return Ok(Outcome::NotSent) };
     let (log, image) = (partition.id, worker.manager.metadata.image());
     let (offset, stable_offset) = (partition.first_untiered_offset(), partition.last_stable_offset());
     if offset >= worker.tier.board.due_until(log).min(stable_offset) {
@@ -127,8 +127,8 @@ async fn upload_next(
 fn retry(worker: &Worker, partition: &Arc<Partition>, epoch: LeaderEpoch, offset: Offset) -> Retry {
     let (tier, partition) = (Arc::clone(&worker.tier), Arc::clone(partition));
     Retry(Arc::new(move |error: Option<&TierError>| {
-        tier.board.note(partition.id, Work::Upload, error);
-        partition.leads_in() == Some(epoch) && offset < tier.board.due_until(partition.id)
+        tier.board.note(partition.id, TierWork::Upload, error);
+        partition.epoch_as_leader() == Some(epoch) && offset < tier.board.due_until(partition.id)
     }))
 }
 
@@ -136,7 +136,7 @@ fn retry(worker: &Worker, partition: &Arc<Partition>, epoch: LeaderEpoch, offset
 async fn commit_upload(worker: &Worker, partition: &Partition, change: &Change) -> Outcome {
     loop {
         let outcome = worker.manager.cluster_client.alter_tier(&worker.appender, change).await;
-        if outcome != Outcome::Unanswered || partition.leads_in() != Some(change.leader_epoch) {
+        if outcome != Outcome::Unanswered || partition.epoch_as_leader() != Some(change.leader_epoch) {
             return outcome;
         }
         worker.pause(0).await;

@@ -20,7 +20,7 @@ pub(crate) type Records = (ReadOutcome, Vec<AbortedTransaction>);
 
 /// The use of a read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum ReadPurpose {
     /// The batches go to the reader.
     Deliver,
     /// A waiting request counts them, and will read them again.
@@ -43,7 +43,7 @@ pub(crate) fn no_records(offset: Offset) -> Records {
 
 impl Tiered {
     /// Reads from one segment. Returns `None` while the first batch is being loaded.
-    pub(crate) fn read(&self, request: ReadRequest, purpose: Purpose) -> Result<Option<Records>, Unavailable> {
+    pub(crate) fn read(&self, request: ReadRequest, purpose: ReadPurpose) -> Result<Option<Records>, Unavailable> {
         let (mut outcome, mut aborted) = no_records(request.offset);
         if request.max_bytes == 0 && !request.at_least_one {
             return Ok(Some((outcome, aborted)));
@@ -70,7 +70,7 @@ impl Tiered {
                 break;
             }
             let is_finished = next_offset >= entry.end_offset;
-            if purpose == Purpose::Deliver {
+            if purpose == ReadPurpose::Deliver {
                 let continues = loaded.next_offset.swap(next_offset, Relaxed) == rest.offset;
                 is_sequential |= is_finished && (range.start == 0 || continues);
                 let unfinished = if continues { Served::Part } else { Served::Sample };

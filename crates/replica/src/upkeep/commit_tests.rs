@@ -61,14 +61,20 @@ fn batch(sequence: i32) -> OwnedBatch {
 }
 
 fn append(partition: &Arc<Partition>, sequence: i32) -> Position {
-    partition.append_own(batch(sequence).as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap().position
+    partition
+        .append_internal(batch(sequence).as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
+        .unwrap()
+        .position
 }
 
 /// A record of so many bytes.
 fn append_large(partition: &Arc<Partition>, bytes: usize) -> Position {
     let mut builder = BatchBuilder::new();
     builder.record(now_ms(), None, Some(&vec![7; bytes]), &[]);
-    partition.append_own(builder.build().as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap().position
+    partition
+        .append_internal(builder.build().as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
+        .unwrap()
+        .position
 }
 
 async fn reaches(reactor: &Appender, position: Position) -> bool {

@@ -96,7 +96,7 @@ impl LogMaintenance {
 
     /// Applies retention to the partitions that this node leads. Their followers adopt the new log start offset.
     pub(crate) fn apply_retention(&self, now_ms: i64) -> Result<(), UpkeepError> {
-        let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.leads_in().is_some());
+        let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.epoch_as_leader().is_some());
         self.storage.retention(now_ms, leads)
     }
 }

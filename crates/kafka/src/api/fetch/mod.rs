@@ -33,7 +33,7 @@ use crate::kafka::reply::{Reply, Run};
 use crate::kafka::request::apis::KafkaApis;
 use crate::kafka::request::{Request, serves};
 use crate::replica::partition::Partition;
-use crate::replica::partition::read::{Given, NotGiven, Wanted};
+use crate::replica::partition::read::{FetchError, FetchParams, FetchedData};
 use sessions::{Exchange, Target};
 
 serves!(Fetch, InHandler);
@@ -146,9 +146,9 @@ impl Elsewhere {
             let broker = self.image.broker(id);
             broker.is_some_and(|broker| broker.may_lead() && broker.rack.as_deref() == Some(&*self.rack))
         };
-        let holders = partition.holders_of(offset).into_iter().filter(|(id, _)| stands_there(*id));
+        let holders = partition.in_sync_followers_at(offset).into_iter().filter(|(id, _)| stands_there(*id));
         let nearer = holders.max_by_key(|(_, end_offset)| *end_offset).map(|(id, _)| id);
-        nearer.filter(|id| partition.sends_away(*id, offset))
+        nearer.filter(|id| partition.may_redirect(*id, offset))
     }
 }
 
@@ -167,7 +167,7 @@ struct Reading<'a> {
 /// One pass over all partitions.
 struct Round {
     /// In the order of the targets.
-    partitions: Vec<Result<Given, ErrorCode>>,
+    partitions: Vec<Result<FetchedData, ErrorCode>>,
     bytes: usize,
     /// Something must be told at once, or nothing that comes could be added.
     urgent: bool,
@@ -204,26 +204,26 @@ impl Reading<'_> {
         is_tiered(partition, offset) && self.apis.dynamic.charge_tiered(0)
     }
 
-    fn read_one(&self, target: &Target, bytes_left: usize, must_advance: bool, now_ms: i64) -> Result<Given, ErrorCode> {
+    fn read_one(&self, target: &Target, bytes_left: usize, must_advance: bool, now_ms: i64) -> Result<FetchedData, ErrorCode> {
         let partition = target.partition.as_ref().map_err(|error| *error)?;
         let preferred = self.elsewhere.as_ref().and_then(|elsewhere| elsewhere.nearer(partition, target.wanted.offset));
         // Who is sent elsewhere gets nothing here.
         let is_withheld = preferred.is_some() || self.exceeds_tiered_rate(partition, target.wanted.offset);
         let bytes_max = if is_withheld { 0 } else { target.wanted.bytes_max.min(bytes_left) };
-        let wanted = Wanted { bytes_max, ..target.wanted };
+        let wanted = FetchParams { bytes_max, ..target.wanted };
         let given = partition.read(wanted, must_advance && !is_withheld, now_ms);
-        given.map(|given| Given { preferred, is_limited: given.is_limited && !is_withheld, ..given }).map_err(|error| {
-            if let NotGiven::Log(error @ (chronik_log::ReadError::Corrupt { .. } | chronik_log::ReadError::Io { .. })) = &error {
+        given.map(|given| FetchedData { preferred, is_limited: given.is_limited && !is_withheld, ..given }).map_err(|error| {
+            if let FetchError::Log(error @ (chronik_log::ReadError::Corrupt { .. } | chronik_log::ReadError::Io { .. })) = &error {
                 tracing::error!(partition = %partition.id, offset = wanted.offset, "records cannot be read for a fetch request: {error}");
             }
             if !target.exists(&self.apis.metadata) {
                 // Deleted while the request waited. As Kafka, also where the request names topics by id.
                 return ErrorCode::UnknownTopicOrPartition;
             }
-            let is_damage = matches!(error, NotGiven::Log(chronik_log::ReadError::Corrupt { .. }));
+            let is_damage = matches!(error, FetchError::Log(chronik_log::ReadError::Corrupt { .. }));
             // Another replica may have them, and lead soon: clients ask again, where CORRUPT_MESSAGE would be given to their users.
             let is_mended = is_damage && partition.is_replicated() && partition.log.is_damaged();
-            if is_mended { ErrorCode::KafkaStorageError } else { errors::not_given(&error) }
+            if is_mended { ErrorCode::KafkaStorageError } else { errors::fetch(&error) }
         })
     }
 }
@@ -232,7 +232,7 @@ impl Reading<'_> {
 const NO_REPLICA: BrokerId = -1;
 
 /// What the response says of one partition.
-fn partition_response(index: i32, result: &Result<Given, ErrorCode>, committed_only: bool) -> FetchPartition {
+fn partition_response(index: i32, result: &Result<FetchedData, ErrorCode>, committed_only: bool) -> FetchPartition {
     let given = match result {
         Ok(given) => given,
         Err(error) => {

@@ -25,7 +25,7 @@ use crate::kafka::errors;
 use crate::kafka::request::Request;
 use crate::kafka::request::apis::KafkaApis;
 use crate::replica::partition::Partition;
-use crate::replica::partition::read::{Given, Wanted};
+use crate::replica::partition::read::{FetchParams, FetchedData};
 use crate::replica::partition::registry::PartitionRegistry;
 use crate::replica::repair::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 
@@ -41,7 +41,7 @@ const WITHOUT_SESSION: i32 = -1;
 /// One partition that is to be read.
 pub(crate) struct Target {
     pub(crate) partition: Result<Arc<Partition>, ErrorCode>,
-    pub(crate) wanted: Wanted,
+    pub(crate) wanted: FetchParams,
     slot: Slot,
     topic: FetchTopic,
     index: i32,
@@ -88,7 +88,7 @@ impl<'a> Exchange<'a> {
         for (slot, key, position) in context.partitions() {
             targets.push(Target {
                 partition: topics.find(&key.topic).and_then(|topic| find(&apis.partitions, topic, key.partition)),
-                wanted: Wanted { is_repair, ..wanted(position, request.version(), apis.config.follows(), body.isolation_level == 1, as_stored) },
+                wanted: FetchParams { is_repair, ..wanted(position, request.version(), apis.config.follows(), body.isolation_level == 1, as_stored) },
                 slot,
                 topic: key.topic.clone(),
                 index: key.partition,
@@ -125,7 +125,7 @@ impl<'a> Exchange<'a> {
     /// The response, and the records of each of its partitions.
     pub(crate) async fn finish(
         mut self,
-        results: Vec<Result<Given, ErrorCode>>,
+        results: Vec<Result<FetchedData, ErrorCode>>,
         committed_only: bool,
         turns: &mut Turns,
     ) -> (FetchResponse, Vec<Vec<Piece>>) {
@@ -244,8 +244,8 @@ fn find(partitions: &PartitionRegistry, topic: &Topic, index: i32) -> Result<Arc
 const DEBUGGING_CONSUMER_ID: i32 = -2;
 
 /// `reads_copies`: of a node that its clients take for the leader.
-fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool, as_stored: bool) -> Wanted {
-    Wanted {
+fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_committed: bool, as_stored: bool) -> FetchParams {
+    FetchParams {
         offset: position.fetch_offset,
         bytes_max: position.max_bytes.max(0) as usize,
         current_leader_epoch: position.current_leader_epoch,
@@ -257,7 +257,7 @@ fn wanted(position: &FetchPosition, version: i16, reads_copies: bool, read_commi
     }
 }
 
-fn outcome(result: &Result<Given, ErrorCode>) -> FetchOutcome {
+fn outcome(result: &Result<FetchedData, ErrorCode>) -> FetchOutcome {
     match result {
         Ok(given) => FetchOutcome {
             high_watermark: given.high_watermark,

@@ -34,8 +34,9 @@ async fn append(apis: &Rc<KafkaApis>, topic: TopicId, partition: i32, batches: u
     for _ in 0..batches {
         let mut builder = BatchBuilder::new();
         builder.record(now_ms(), None, Some(&[7; RECORD_BYTES]), &[]);
-        let taken =
-            partition.append_own(builder.build().as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap();
+        let taken = partition
+            .append_internal(builder.build().as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
+            .unwrap();
         apis.thread.show_at(taken.position, &partition, taken.end_offset);
         assert!(apis.thread.until(taken.position).await.is_ok());
         // A reader that waits has its turn.

@@ -14,7 +14,7 @@ use super::sessions::Target;
 use super::{Reading, Round};
 use crate::kafka::request::Request;
 use crate::replica::partition::Waiter;
-use crate::replica::partition::read::Wanted;
+use crate::replica::partition::read::FetchParams;
 
 impl Reading<'_> {
     /// Returns when there is enough to answer, at `deadline`, when the client has gone, or when the node stops. `round` is what
@@ -60,7 +60,7 @@ impl Reading<'_> {
         let part = readable.parts.entry(number).or_insert(Part { next_offset: target.wanted.offset, bytes: 0 });
         let bytes_max =
             target.wanted.bytes_max.saturating_sub(part.bytes).min(self.bytes_max.saturating_sub(readable.bytes));
-        let wanted = Wanted { bytes_max, ..target.wanted };
+        let wanted = FetchParams { bytes_max, ..target.wanted };
         // An error is found again when the answer is read, and told then.
         let Ok(more) = partition.read_on(wanted, part.next_offset, readable.bytes == 0, now_ms()) else { return true };
         *part = Part { next_offset: more.next_offset, bytes: part.bytes + more.bytes };

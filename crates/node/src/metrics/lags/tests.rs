@@ -17,8 +17,9 @@ fn lag_is_told_before_a_client_asks_and_only_of_records_that_are_there() {
         let partition = node.partitions.partition(LogId { topic, partition: 0 }).unwrap();
         let mut batch = BatchBuilder::new();
         (0..5).for_each(|_| batch.record(now_ms(), None, Some(b"x"), &[]));
-        let taken =
-            partition.append_own(batch.build().as_valid(), now_ms(), false, partition.leads_in().unwrap()).unwrap();
+        let taken = partition
+            .append_internal(batch.build().as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
+            .unwrap();
         reactor.until(taken.position).await.unwrap();
         commit_offset(&node.group_coordinator, reactor, "g", "t", 2).await.unwrap();
     });

@@ -4,7 +4,7 @@ mod moving;
 mod node;
 mod peer;
 
-use crate::replica::partition::append::Refused;
+use crate::replica::partition::append::ProduceError;
 use crate::replica::partition::lead::NotCommitted;
 use crate::replica::testing::cluster::{ALL, LAG_MAX, ONE, Produce};
 use node::{Cluster, NotWritten};
@@ -275,7 +275,7 @@ fn three_replicas_of_many_partitions() {
         // On a busy machine the other replica may be out of sync for a moment: the leader refuses the record then, as it should.
         cluster.wait("a record is taken", |cluster| {
             let answer = cluster.produce(leader, *log, ALL);
-            assert!(matches!(answer, Ok(_) | Err(NotWritten::Refused(Refused::NotEnoughReplicas(_)))), "{answer:?}");
+            assert!(matches!(answer, Ok(_) | Err(NotWritten::ProduceError(ProduceError::NotEnoughReplicas(_)))), "{answer:?}");
             answer.is_ok()
         });
     }

@@ -50,7 +50,7 @@ fn nobody_sends_again_because_a_follower_goes() {
         assert!(!parked.is_finished(), "node 2 is waited for");
         let before = cluster.partition(1, log).leader_epoch();
         cluster.reassign("t", &[1, 3]);
-        assert_eq!(cluster.partition(1, log).leads_in(), Some(before + 1));
+        assert_eq!(cluster.partition(1, log).epoch_as_leader(), Some(before + 1));
         cluster.wait("the write is answered", |_| parked.is_finished());
         let answer = parked.join().unwrap();
         assert!(answer.is_ok(), "{answer:?}: the partition was on {begins_on:?} first");

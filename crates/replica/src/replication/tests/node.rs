@@ -17,11 +17,11 @@ use tokio::time::timeout;
 
 use crate::controller::messages::Origin as Sender;
 use crate::controller::testing::MetadataFixture;
-use crate::replica::partition::append::Refused;
+use crate::replica::partition::append::ProduceError;
 use crate::replica::partition::appender::{self, Appender};
-use crate::replica::partition::examine::{Effort, Origin};
 use crate::replica::partition::lead::NotCommitted;
-use crate::replica::partition::{Partition, Waiting};
+use crate::replica::partition::validate::{ProduceParams, ValidationBudget};
+use crate::replica::partition::{Partition, PartitionWatch};
 use crate::replica::replication::requests::{PendingResponse, RequestHandler};
 use crate::replica::replication::{self, Replication, ReplicationHandles};
 use crate::replica::testing::ReplicaFixture;
@@ -34,7 +34,7 @@ type Written = Result<Offset, NotWritten>;
 
 #[derive(Debug)]
 pub(super) enum NotWritten {
-    Refused(Refused),
+    ProduceError(ProduceError),
     NotCommitted(NotCommitted),
 }
 
@@ -134,12 +134,12 @@ fn start(config: Config, cluster: &ClusterConfig) -> Running<ReplicaNode> {
 async fn write(appender: &Appender, commit: &GroupCommit, partition: &Arc<Partition>, produce: Produce) -> Written {
     let (batch, all_replicas) = (produce.batch(), produce.acks == -1);
     commit.wait_for_room(batch.len()).await;
-    let origin = Origin { version: 13, all_replicas, now_ms: now_ms(), effort: Effort::Any };
-    let taken = partition.append(&batch, origin, None, None).map_err(NotWritten::Refused)?.expect("there is time");
+    let origin = ProduceParams { version: 13, all_replicas, now_ms: now_ms(), budget: ValidationBudget::Unlimited };
+    let taken = partition.append(&batch, origin, None, None).map_err(NotWritten::ProduceError)?.expect("there is time");
     appender.show_at(taken.position, partition, taken.end_offset);
     appender.until(taken.position).await.expect("the node runs");
     if all_replicas {
-        let waiting = Waiting::begin(partition);
+        let waiting = PartitionWatch::begin(partition);
         let committed = async {
             loop {
                 match partition.committed(taken.end_offset, taken.leader_epoch) {

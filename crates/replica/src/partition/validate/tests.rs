@@ -18,9 +18,9 @@ fn batch(keys: &[Option<&[u8]>]) -> Vec<u8> {
     builder.build().bytes().to_vec()
 }
 
-fn take(bytes: &[u8], settings: &TopicSettings) -> Result<Sound, Refused> {
-    let origin = Origin { version: 9, all_replicas: true, now_ms: NOW_MS, effort: Effort::Any };
-    examine(bytes, origin, settings).map(|examined| examined.expect("there is time").1)
+fn take(bytes: &[u8], settings: &TopicSettings) -> Result<Validated, ProduceError> {
+    let params = ProduceParams { version: 9, all_replicas: true, now_ms: NOW_MS, budget: ValidationBudget::Unlimited };
+    validate(bytes, params, settings).map(|examined| examined.expect("there is time").1)
 }
 
 /// `bytes` with one changed, and the checksum made to fit.
@@ -51,16 +51,19 @@ fn packed(attributes: u8, count: i32, records: &[u8]) -> Vec<u8> {
 
 /// A batch that the topic's settings had compressed by this codec.
 fn compressed(bytes: &[u8], codec: &str) -> Vec<u8> {
-    let sound = take(bytes, &settings(&[("compression.type", codec)])).unwrap();
-    sound.rebuilt.expect("it was plain").bytes().to_vec()
+    let validated = take(bytes, &settings(&[("compression.type", codec)])).unwrap();
+    validated.rebuilt.expect("it was plain").bytes().to_vec()
 }
 
 #[test]
 fn a_sound_batch_is_taken() {
     let bytes = batch(&[None, Some(b"key")]);
-    assert!(take(&bytes, &settings(&[])).is_ok_and(|sound| sound.rebuilt.is_none()));
+    assert!(take(&bytes, &settings(&[])).is_ok_and(|validated| validated.rebuilt.is_none()));
     for codec in ["gzip", "snappy", "lz4", "zstd"] {
-        assert!(take(&compressed(&bytes, codec), &settings(&[])).is_ok_and(|sound| sound.rebuilt.is_none()), "{codec}");
+        assert!(
+            take(&compressed(&bytes, codec), &settings(&[])).is_ok_and(|validated| validated.rebuilt.is_none()),
+            "{codec}"
+        );
     }
 }
 
@@ -82,12 +85,12 @@ fn what_the_header_or_the_records_belie_is_refused_as_kafka_does() {
         ("plain records marked as zstd", changed(good.clone(), 22, 4)),
     ];
     for (what, bytes) in invalid {
-        assert!(matches!(take(&bytes, &settings(&[])), Err(Refused::Invalid(_))), "{what}");
+        assert!(matches!(take(&bytes, &settings(&[])), Err(ProduceError::Invalid(_))), "{what}");
     }
     let mut flipped = good.clone();
     *flipped.last_mut().unwrap() ^= 1;
     for (what, bytes) in [("a flipped bit", flipped), ("magic 3", changed(good, 16, 3))] {
-        assert!(matches!(take(&bytes, &settings(&[])), Err(Refused::Corrupt(_))), "{what}");
+        assert!(matches!(take(&bytes, &settings(&[])), Err(ProduceError::Corrupt(_))), "{what}");
     }
 }
 
@@ -96,24 +99,24 @@ fn a_compressed_batch_holds_as_many_records_as_it_says() {
     let bytes = compressed(&batch(&[None; 3]), "gzip");
     let records = &bytes[61..];
     for count in [2, 4, i32::MAX] {
-        assert!(matches!(take(&packed(1, count, records), &settings(&[])), Err(Refused::Invalid(_))), "{count}");
+        assert!(matches!(take(&packed(1, count, records), &settings(&[])), Err(ProduceError::Invalid(_))), "{count}");
     }
     assert!(take(&packed(1, 3, records), &settings(&[])).is_ok());
-    assert!(matches!(take(&packed(1, 1, b""), &settings(&[])), Err(Refused::Invalid(_))));
+    assert!(matches!(take(&packed(1, 1, b""), &settings(&[])), Err(ProduceError::Invalid(_))));
 }
 
 #[test]
 fn bounds_are_the_topics() {
     let bytes = batch(&[None]);
     let small = settings(&[("max.message.bytes", "10")]);
-    assert!(matches!(take(&bytes, &small), Err(Refused::TooLarge { limit: 10, .. })));
+    assert!(matches!(take(&bytes, &small), Err(ProduceError::TooLarge { limit: 10, .. })));
     let short_segments = settings(&[("internal.segment.bytes", "10")]);
     let refused = take(&bytes, &short_segments).unwrap_err();
-    assert!(matches!(refused, Refused::LargerThanSegment { limit: 10, .. }), "{refused:?}");
+    assert!(matches!(refused, ProduceError::LargerThanSegment { limit: 10, .. }), "{refused:?}");
     let unpacked = settings(&[("max.decompressed.message.bytes", "10")]);
     assert!(take(&bytes, &unpacked).is_ok(), "it was never compressed");
     let refused = take(&compressed(&bytes, "lz4"), &unpacked).unwrap_err();
-    assert!(matches!(refused, Refused::UnpacksTooLarge { limit: 10 }), "{refused:?}");
+    assert!(matches!(refused, ProduceError::UnpacksTooLarge { limit: 10 }), "{refused:?}");
 }
 
 #[test]
@@ -126,9 +129,9 @@ fn every_records_time_counts_and_is_named() {
         assert!(take(&bytes, &settings(&[])).is_ok());
         assert!(take(&bytes, &settings(&[("message.timestamp.type", "LogAppendTime")])).is_ok());
         let refused = take(&bytes, &strict).unwrap_err();
-        let Refused::Records { faults, .. } = &refused else { panic!("{refused:?}") };
+        let ProduceError::Records { faults, .. } = &refused else { panic!("{refused:?}") };
         assert_eq!(faults.named.iter().map(|fault| fault.index).collect::<Vec<_>>(), [1, 3]);
-        assert!(is_about_time(faults));
+        assert!(has_timestamp_fault(faults));
     }
 }
 
@@ -148,7 +151,7 @@ fn the_newest_time_is_that_of_the_records() {
 fn a_compacted_topic_names_the_records_without_key() {
     let compacted = settings(&[("cleanup.policy", "compact")]);
     let named = |bytes: &[u8]| match take(bytes, &compacted) {
-        Err(Refused::Records { faults, .. }) => {
+        Err(ProduceError::Records { faults, .. }) => {
             (faults.count, faults.named.iter().map(|fault| fault.index).collect::<Vec<_>>())
         }
         other => panic!("{other:?}"),
@@ -174,7 +177,7 @@ fn the_topic_says_how_records_are_compressed() {
         }
     }
     let small = settings(&[("compression.type", "uncompressed"), ("max.message.bytes", "200")]);
-    assert!(matches!(take(&packed, &small), Err(Refused::TooLarge { .. } | Refused::UnpacksTooLarge { .. })));
+    assert!(matches!(take(&packed, &small), Err(ProduceError::TooLarge { .. } | ProduceError::UnpacksTooLarge { .. })));
 }
 
 #[test]
@@ -196,8 +199,9 @@ fn the_topic_says_how_hard_records_are_compressed() {
 fn what_takes_long_is_left_for_another_thread() {
     let bytes = compressed(&batch(&[Some(&[b'k'; 1_000])]), "zstd");
     let left = Cell::new(1_500);
-    let origin = Origin { version: 9, all_replicas: true, now_ms: NOW_MS, effort: Effort::Short(&left) };
-    let is_done = |bytes: &[u8], settings: &TopicSettings| examine(bytes, origin, settings).unwrap().is_some();
+    let params =
+        ProduceParams { version: 9, all_replicas: true, now_ms: NOW_MS, budget: ValidationBudget::Limited(&left) };
+    let is_done = |bytes: &[u8], settings: &TopicSettings| validate(bytes, params, settings).unwrap().is_some();
     assert!(is_done(&bytes, &settings(&[])));
     assert!(!is_done(&bytes, &settings(&[])), "{} bytes are left", left.get());
     assert!(is_done(&batch(&[None]), &settings(&[])), "plain records are no effort");

@@ -1,4 +1,4 @@
-//! Everything that may be wrong with a producer's batch by itself, found before the log sees it.
+//! Validates a producer's batch before the log sees it.
 //!
 //! Rules: `LogValidator` and `ProduceRequest.validateRecords` of Apache Kafka; KIP-98 for sequences, KIP-937 for timestamps. The
 //! header is read, the checksum computed, and one walk goes along the lengths of all records, which are decompressed in pieces for
@@ -12,65 +12,66 @@ use chronik_log::records::{self, Codec, Fault, FaultKind, Faults, OwnedBatch, Re
 use chronik_state::ids::TimestampMs;
 use chronik_state::metadata::configs::{CompressionType, TimestampType, TopicSettings};
 
-use super::append::Refused;
+use super::append::ProduceError;
 
-/// How much of a request's records may be decompressed on the thread that took it: a few milliseconds' worth.
-pub(crate) const SHORT_BYTES: usize = 1 << 20;
+/// The bytes of one request that a reactor may decompress itself, which takes a few milliseconds.
+pub(crate) const INLINE_VALIDATION_BYTES: usize = 1 << 20;
 
-/// How much time there is for a request.
+/// The work that the validation of a request may do on the current thread.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Effort<'a> {
-    /// Others wait for the thread: so many bytes may still be decompressed.
-    Short(&'a Cell<usize>),
-    /// All that it takes.
-    Any,
+pub(crate) enum ValidationBudget<'a> {
+    /// On a reactor: the bytes that may still be decompressed.
+    Limited(&'a Cell<usize>),
+    /// On a blocking thread.
+    Unlimited,
 }
 
-/// What a request says about all of its batches.
+/// The parameters of a produce request that apply to all of its batches.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Origin<'a> {
+pub(crate) struct ProduceParams<'a> {
     pub(crate) version: i16,
     /// True for acks=all.
     pub(crate) all_replicas: bool,
     pub(crate) now_ms: i64,
-    pub(crate) effort: Effort<'a>,
+    pub(crate) budget: ValidationBudget<'a>,
 }
 
-/// What was found out about a batch that may be stored.
+/// The result of the successful validation of a batch.
 #[derive(Debug)]
-pub(crate) struct Sound {
+pub(crate) struct Validated {
     /// The time of its newest record, whatever its header says.
     pub(super) max_timestamp: TimestampMs,
     /// The same records, compressed as the topic wants them; none if they are so already.
     pub(super) rebuilt: Option<OwnedBatch>,
 }
 
-impl Sound {
+impl Validated {
     /// Bytes of memory that it holds.
     pub(crate) fn bytes(&self) -> usize {
         self.rebuilt.as_ref().map_or(0, |batch| batch.bytes().len())
     }
 }
 
-/// Looks into what was sent for one partition: exactly one batch. None if that takes longer than there is time for.
-pub(crate) fn examine<'a>(
+/// Validates the one batch that a producer has sent for a partition, as Kafka's `LogValidator` does. Returns `None` if that
+/// exceeds the budget.
+pub(crate) fn validate<'a>(
     records: &'a [u8],
-    origin: Origin<'_>,
+    params: ProduceParams<'_>,
     settings: &TopicSettings,
-) -> Result<Option<(ValidBatch<'a>, Sound)>, Refused> {
-    let view = check_header(records, origin, settings)?;
-    let batch = view.verify().map_err(Refused::Corrupt)?;
+) -> Result<Option<(ValidBatch<'a>, Validated)>, ProduceError> {
+    let view = check_header(records, params, settings)?;
+    let batch = view.verify().map_err(ProduceError::Corrupt)?;
     let compression = view.compression().map_err(refuse_layout)?;
     let codec = codec(settings).filter(|codec| codec.compression() != compression);
-    let short = match origin.effort {
-        Effort::Short(left) => Some(left),
-        Effort::Any => None,
+    let short = match params.budget {
+        ValidationBudget::Limited(left) => Some(left),
+        ValidationBudget::Unlimited => None,
     };
     if codec.is_some() && short.is_some() {
         return Ok(None);
     }
     let short = short.filter(|left| compression != Compression::None && left.get() < settings.max_unpacked_bytes);
-    let timestamps = timestamps(origin.now_ms, settings);
+    let timestamps = timestamps(params.now_ms, settings);
     let rules = Rules {
         timestamps: timestamps.clone(),
         key_required: settings.compact,
@@ -96,16 +97,16 @@ pub(crate) fn examine<'a>(
         left.set(left.get() - checked.unpacked_bytes);
     }
     if checked.faults.count > 0 {
-        return Err(Refused::Records { faults: checked.faults, timestamps });
+        return Err(ProduceError::Records { faults: checked.faults, timestamps });
     }
     let bytes = rebuilt.as_ref().map_or(records.len(), |batch| batch.bytes().len());
     if bytes > settings.max_message_bytes {
-        return Err(Refused::TooLarge { bytes, limit: settings.max_message_bytes });
+        return Err(ProduceError::TooLarge { bytes, limit: settings.max_message_bytes });
     }
     if bytes as u64 > settings.segment_bytes {
-        return Err(Refused::LargerThanSegment { bytes, limit: settings.segment_bytes });
+        return Err(ProduceError::LargerThanSegment { bytes, limit: settings.segment_bytes });
     }
-    Ok(Some((batch, Sound { max_timestamp: checked.max_timestamp, rebuilt })))
+    Ok(Some((batch, Validated { max_timestamp: checked.max_timestamp, rebuilt })))
 }
 
 /// How the topic wants its records; none for as they come.
@@ -121,15 +122,19 @@ fn codec(settings: &TopicSettings) -> Option<Codec> {
 }
 
 /// What the header alone can tell.
-fn check_header<'a>(records: &'a [u8], origin: Origin<'_>, settings: &TopicSettings) -> Result<BatchView<'a>, Refused> {
-    let invalid = |why: &str| Err(Refused::Invalid(why.to_owned()));
+fn check_header<'a>(
+    records: &'a [u8],
+    params: ProduceParams<'_>,
+    settings: &TopicSettings,
+) -> Result<BatchView<'a>, ProduceError> {
+    let invalid = |why: &str| Err(ProduceError::Invalid(why.to_owned()));
     let view = BatchView::parse(records).map_err(refuse_layout)?;
     let bytes = view.bytes().len();
     if bytes != records.len() {
         return invalid("a produce request may contain only one batch for each partition");
     }
     if bytes > settings.max_message_bytes {
-        return Err(Refused::TooLarge { bytes, limit: settings.max_message_bytes });
+        return Err(ProduceError::TooLarge { bytes, limit: settings.max_message_bytes });
     }
     if view.is_control() {
         return invalid("only brokers can write control records");
@@ -148,7 +153,7 @@ fn check_header<'a>(records: &'a [u8], origin: Origin<'_>, settings: &TopicSetti
     }
     match view.compression() {
         Err(_) => invalid("the batch has an unknown compression type"),
-        Ok(Compression::Zstd) if origin.version < 7 => Err(Refused::CompressionNotAllowed),
+        Ok(Compression::Zstd) if params.version < 7 => Err(ProduceError::CompressionNotAllowed),
         Ok(_) => Ok(view),
     }
 }
@@ -164,27 +169,27 @@ fn timestamps(now_ms: TimestampMs, settings: &TopicSettings) -> RangeInclusive<T
     }
 }
 
-fn refuse_layout(error: BatchError) -> Refused {
+fn refuse_layout(error: BatchError) -> ProduceError {
     match error {
-        BatchError::Magic(0 | 1) => {
-            Refused::Invalid("produce requests of version 3 and later carry record batches of magic 2 only".to_owned())
-        }
-        BatchError::Magic(_) | BatchError::Checksum { .. } => Refused::Corrupt(error),
+        BatchError::Magic(0 | 1) => ProduceError::Invalid(
+            "produce requests of version 3 and later carry record batches of magic 2 only".to_owned(),
+        ),
+        BatchError::Magic(_) | BatchError::Checksum { .. } => ProduceError::Corrupt(error),
         BatchError::Truncated { .. } | BatchError::Length(_) | BatchError::Field(_) => {
-            Refused::Invalid(error.to_string())
+            ProduceError::Invalid(error.to_string())
         }
     }
 }
 
-fn refuse_records(error: RecordError) -> Refused {
+fn refuse_records(error: RecordError) -> ProduceError {
     match error {
-        RecordError::TooLarge { bytes_max } => Refused::UnpacksTooLarge { limit: bytes_max },
-        _ => Refused::Invalid(error.to_string()),
+        RecordError::TooLarge { bytes_max } => ProduceError::UnpacksTooLarge { limit: bytes_max },
+        _ => ProduceError::Invalid(error.to_string()),
     }
 }
 
-/// What a record did wrong, in words.
-pub(crate) fn explain(fault: Fault, timestamps: &RangeInclusive<TimestampMs>) -> String {
+/// Returns the error message for one record (KIP-467).
+pub(crate) fn describe_fault(fault: Fault, timestamps: &RangeInclusive<TimestampMs>) -> String {
     let index = fault.index;
     match fault.kind {
         FaultKind::WithoutKey => {
@@ -199,17 +204,17 @@ pub(crate) fn explain(fault: Fault, timestamps: &RangeInclusive<TimestampMs>) ->
     }
 }
 
-/// As [`explain`], for all of them.
+/// As [`describe_fault`], for all of them.
 pub(super) fn explain_all(faults: &Faults, timestamps: &RangeInclusive<TimestampMs>) -> String {
-    let first = faults.named.first().map_or_else(String::new, |fault| explain(*fault, timestamps));
+    let first = faults.named.first().map_or_else(String::new, |fault| describe_fault(*fault, timestamps));
     match faults.count {
         1 => first,
         count => format!("{count} records of the batch violate a rule of the topic; {first}"),
     }
 }
 
-/// True if a time is among what is wrong.
-pub(crate) fn is_about_time(faults: &Faults) -> bool {
+/// Returns whether one of the named records has a timestamp outside the allowed range.
+pub(crate) fn has_timestamp_fault(faults: &Faults) -> bool {
     faults.named.iter().any(|fault| matches!(fault.kind, FaultKind::Timestamp(_)))
 }
 
