@@ -14,8 +14,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 mod calls;
-pub(crate) mod frugal;
-pub(crate) mod gather;
 mod real;
 
 pub use calls::DiskCalls;

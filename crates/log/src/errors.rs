@@ -4,11 +4,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use chronik_state::ids::Offset;
-
 use chronik_state::partition::producers::ProducerError;
 
 use crate::disk::{is_full, lacks_descriptors};
-use crate::wal::ReserveError;
 
 /// The storage has stopped for good: what is on disk can no longer be known. The node must end; the next start
 /// reads what is there.
@@ -201,4 +199,15 @@ impl StorageError {
         let path = path.to_owned();
         move |source| StorageError::Io { doing, path, source }
     }
+}
+
+/// Why an entry found no place.
+#[derive(Debug, Clone, thiserror::Error)]
+pub(crate) enum ReserveError {
+    #[error("no disk space left for the write-ahead log")]
+    Full,
+    #[error("no file descriptor left for the write-ahead log")]
+    NoDescriptor,
+    #[error(transparent)]
+    Fatal(#[from] Fatal),
 }

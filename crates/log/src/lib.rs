@@ -3,6 +3,15 @@
 //! A [`Storage`] holds all logs of a node; each [`PartitionLog`] appends through the one write-ahead log and
 //! reads from its segments and its tail. Nothing here starts a thread or waits for anyone: `commit`,
 //! `upkeep` and `retention` are called by those who drive it.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `batch`, `disk`, `mutation`
+//! - `chunk`, `committed`, `damage`, `errors`, `identity`, `mark`, `records`, `snapshot`, `vote`
+//! - `gather`, `wal`
+//! - `checkpoint`, `options`
+//! - `partition`
+//! - `storage`
 
 pub mod batch;
 mod checkpoint;
@@ -11,8 +20,11 @@ pub mod committed;
 mod damage;
 pub mod disk;
 mod errors;
+mod gather;
 mod identity;
 pub mod mark;
+mod mutation;
+mod options;
 mod partition;
 pub mod records;
 pub mod snapshot;
@@ -23,12 +35,13 @@ mod wal;
 pub use chunk::ChunkSlice;
 pub use damage::DamagedSegment;
 pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError};
+pub use options::StorageOptions;
 pub use partition::{Admission, NonEmptyBatches, first_in_batch};
 pub use partition::{Append, Appended, Behind, Checked, FileRange, LogConfig, MendError, PartitionLog, Piece, Place, ReadOutcome, ReadRequest, Replicate, TimestampOffset};
 pub use partition::{Compact, CompactError, Compacted, Inspected, RepairTerms, SegmentCopy, Throttle};
 #[cfg(feature = "mutations")]
-pub use storage::Mutation;
-pub use storage::{Pressure, Recovered, Storage, StorageOptions, wal_file_bytes};
+pub use mutation::Mutation;
+pub use storage::{Pressure, Recovered, Storage, wal_file_bytes};
 pub use wal::commit::Commit;
 pub use wal::{Lsn, SyncClass};
 pub use identity::{Identity, IdentityError};

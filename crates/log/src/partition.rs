@@ -11,8 +11,8 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Weak};
 
 use chronik_state::ids::{LeaderEpoch, LogId, Offset, TimestampMs};
 use chronik_state::partition::epochs::{EpochEnd, LeaderEpochs};
@@ -21,8 +21,12 @@ use parking_lot::Mutex;
 
 use crate::checkpoint::ActiveRow;
 use crate::chunk::ChunkSlice;
-use crate::storage::Shared;
+use crate::partition::shared::Shared;
 use crate::wal::{Lsn, SyncClass};
+use adopt::ReplayedEnd;
+use index::IndexBuilder;
+use reference::Referring;
+use segment::{Bounds, ReadContext, SegmentView};
 
 mod aborted;
 mod adopt;
@@ -44,6 +48,7 @@ mod repair;
 mod reset;
 mod retain;
 mod segment;
+pub(crate) mod shared;
 mod tier;
 mod time;
 mod transactions;
@@ -59,12 +64,8 @@ pub(crate) use cut::Prune;
 pub(crate) use files::OpenFiles;
 pub(crate) use recover::{Captured, sync_captured};
 pub use read::{FileRange, Piece, ReadOutcome, ReadRequest};
-use index::IndexBuilder;
-use adopt::ReplayedEnd;
 pub(crate) use adopt::Verifier;
-use reference::Referring;
 pub(crate) use segment::Segment;
-use segment::{Bounds, ReadContext, SegmentView};
 pub use time::{TimestampOffset, first_in_batch};
 pub use transactions::Admission;
 

@@ -4,131 +4,34 @@
 //! when `pressure` says so, and `retention` from time to time.
 
 use std::any::Any;
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use chronik_state::ids::{LogId, Offset};
-use parking_lot::{Condvar, Mutex, RwLock};
-use rustc_hash::{FxHashMap, FxHashSet};
+use parking_lot::RwLock;
+use rustc_hash::FxHashMap;
 
-use crate::chunk::ChunkPool;
-use crate::damage::{DamagedSegment, Damages};
-use crate::disk::gather::LARGE_WRITE_BYTES;
+use crate::damage::DamagedSegment;
 use crate::disk::{Disk, DiskSpace};
-use crate::errors::{Fatal, UpkeepError};
-use crate::partition::{LogConfig, OpenFiles, PartitionLog, Prune};
+use crate::errors::{Fatal, ReserveError, UpkeepError};
+use crate::partition::shared::Shared;
+use crate::partition::{LogConfig, PartitionLog};
+use crate::wal::Lsn;
 use crate::wal::commit::Commit;
-use crate::wal::{Lsn, ReserveError, Wal};
 
 mod checkpointer;
 mod compact;
 mod ease;
 mod flush;
-mod mutation;
+mod frugal;
 mod open;
 mod references;
-mod release;
 mod remove;
 mod replay;
 mod upkeep;
 
-pub(crate) use checkpointer::Checkpointer;
 pub use compact::wal_file_bytes;
-use ease::Ease;
-#[cfg_attr(not(feature = "mutations"), allow(unreachable_pub))]
-pub use mutation::Mutation;
-use references::References;
-pub(crate) use references::Referred;
-use release::Removed;
 pub use upkeep::Pressure;
-
-/// How the storage is laid out. The defaults are right for a server; tests make everything small.
-#[derive(Debug, Clone)]
-pub struct StorageOptions {
-    /// Where everything lies.
-    pub data_directory: PathBuf,
-    /// Size of a file of the write-ahead log.
-    pub wal_file_bytes: u64,
-    /// What each such file keeps for metadata when the disk is full.
-    pub wal_reserve_bytes: u64,
-    /// A checkpoint is due when this much has been appended since the last.
-    pub checkpoint_distance_bytes: u64,
-    /// Appends wait when so much has been appended since the last checkpoint.
-    pub wal_bytes_max: u64,
-    /// The tail is moved to segments when it is this large.
-    pub materialise_bytes: u64,
-    /// What one step of [`Storage::ease`] writes at least.
-    pub step_bytes_min: u64,
-    /// Appends wait when the tail is this large.
-    pub tail_bytes_max: u64,
-    /// Appends are refused when the file system has less left.
-    pub disk_reserve_bytes: u64,
-    /// Batches from this size on are written to their segment only, where that is allowed.
-    pub reference_bytes_min: u64,
-    /// One round writes about so many bytes of such batches before it syncs and acknowledges them.
-    pub round_bytes: u64,
-    /// At most so much space is reserved for such batches behind the end of a segment.
-    pub segment_space_bytes: u64,
-    /// Writes to a segment from this size on are made of whole blocks, which need no page cache.
-    pub direct_write_bytes: usize,
-    /// A segment's index gets an entry about every so many bytes.
-    pub index_interval_bytes: u64,
-    /// Batches from this size on are so placed in memory that whole blocks of them can be written to segments without a copy.
-    pub aligned_batch_bytes: usize,
-    /// Memory is taken in pieces of this size.
-    pub chunk_bytes: usize,
-    /// Batches stay in memory behind their move to a segment while no more than this is taken in all.
-    pub recent_bytes_max: usize,
-    /// No more pieces than this are kept for reuse while there is traffic.
-    pub chunks_kept: usize,
-    /// No more descriptors than this are held for segments, apart from those that somebody reads.
-    pub open_files_max: usize,
-    /// An orderly stop leaves the logs that have changed since the last checkpoint to the next start if there are more of them.
-    pub logs_at_stop_max: usize,
-    /// The directory has been that of a log: if there is none in it, it was lost, and is not begun anew.
-    pub must_exist: bool,
-    /// Tells the files of this start from those of others; best a random number.
-    pub seed: u64,
-    /// Takes a rule out, to see that its absence is noticed.
-    #[cfg(feature = "mutations")]
-    pub mutation: Option<Mutation>,
-}
-
-impl StorageOptions {
-    /// The defaults, with data under `data_directory`.
-    pub fn new(data_directory: impl Into<PathBuf>) -> Self {
-        StorageOptions {
-            data_directory: data_directory.into(),
-            wal_file_bytes: 64 << 20,
-            wal_reserve_bytes: 256 << 10,
-            checkpoint_distance_bytes: 64 << 20,
-            wal_bytes_max: 512 << 20,
-            materialise_bytes: 8 << 20,
-            step_bytes_min: 256 << 10,
-            tail_bytes_max: 64 << 20,
-            disk_reserve_bytes: 64 << 20,
-            reference_bytes_min: 256 << 10,
-            round_bytes: 8 << 20,
-            segment_space_bytes: 64 << 20,
-            direct_write_bytes: LARGE_WRITE_BYTES,
-            index_interval_bytes: 4096,
-            aligned_batch_bytes: 32 << 10,
-            chunk_bytes: 2 << 20,
-            recent_bytes_max: 48 << 20,
-            chunks_kept: 48,
-            open_files_max: 1_536,
-            logs_at_stop_max: 2_000,
-            must_exist: false,
-            seed: 0,
-            #[cfg(feature = "mutations")]
-            mutation: None,
-        }
-    }
-}
 
 /// What opening found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -147,94 +50,9 @@ pub struct Recovered {
     pub clean: bool,
 }
 
-/// What all logs share.
-pub(crate) struct Shared {
-    pub(crate) disk: Arc<dyn Disk>,
-    pub(crate) options: StorageOptions,
-    pub(crate) wal: Wal,
-    pub(crate) pool: Arc<ChunkPool>,
-    pub(crate) references: References,
-    /// Batches that are in segments and still in memory, by log, in the order in which they moved.
-    recent: Mutex<VecDeque<(LogId, usize)>>,
-    /// Held by whoever writes a checkpoint, before any lock of a log.
-    pub(crate) checkpointer: Mutex<Checkpointer>,
-    lists: Mutex<Lists>,
-    /// A move of the tails that is done bit by bit.
-    ease: Mutex<Ease>,
-    /// The files of a deleted log are gone, or could not be removed.
-    removed_one: Condvar,
-    /// Bytes that are only in memory and in the write-ahead log.
-    tail_bytes: AtomicU64,
-    /// How much had been placed in the write-ahead log when the tails were last moved, and at the last checkpoint.
-    moved_at: AtomicU64,
-    checkpoint_at: AtomicU64,
-    /// The next move of the tails is due when they hold so much memory.
-    pass_bytes: AtomicU64,
-    /// How far the write-ahead log was written at the last early sync.
-    flushed_lsn: AtomicU64,
-    removed: Removed,
-    /// What the start found in the write-ahead log.
-    replayed: u64,
-    pub(crate) damages: Damages,
-    /// The files of segments that are open.
-    pub(crate) open_files: Arc<OpenFiles>,
-    /// Where the log ended when upkeep was last forced, and when that was: an idle node is one where it still does.
-    forced_lsn: AtomicU64,
-    forced_ms: AtomicI64,
-    /// An idle node has given back what it does not need.
-    rested: AtomicBool,
-    /// Where the first deletion ends of those whose files are still there; `u64::MAX` if there are none. And how many there are.
-    deleted_lsn: AtomicU64,
-    leaving: AtomicUsize,
-    /// How many logs and removals wait for a checkpoint.
-    unsettled: AtomicUsize,
-    /// The disk has no room: appends are refused.
-    full: AtomicBool,
-    /// Half of what is kept free is taken, too.
-    scarce: AtomicBool,
-}
-
-/// Which logs something has to be done for: nothing ever walks over all of them to find out.
-#[derive(Default)]
-struct Lists {
-    /// Changed since their row in the checkpoint.
-    dirty: Vec<LogId>,
-    /// With a tail.
-    ripe: Vec<LogId>,
-    /// With open files.
-    opened: Vec<LogId>,
-    /// With segments to be removed.
-    prunes: Vec<Prune>,
-    /// Deleted, with files to be removed when that is durable. Topic by topic.
-    deleted: BTreeMap<LogId, Leaving>,
-    /// Whose files are being removed at this moment.
-    removing: FxHashSet<LogId>,
-    /// Deletions that no checkpoint knows yet, and where at the earliest their entries lie, oldest first.
-    deletions: FxHashMap<LogId, Vec<Lsn>>,
-    /// Removed; the next checkpoint says so.
-    removed: Vec<LogId>,
-}
-
-/// A deleted log whose files are still there.
-struct Leaving {
-    /// None if it was deleted before this start.
-    log: Option<Arc<PartitionLog>>,
-    lsn: Lsn,
-}
-
-impl Lists {
-    /// Where the entry of the oldest deletion may lie whose files are not gone: replay must not start behind it.
-    fn first_pending_deletion(&self) -> Option<Lsn> {
-        let mut done: FxHashMap<LogId, usize> = FxHashMap::default();
-        self.removed.iter().for_each(|id| *done.entry(*id).or_default() += 1);
-        let pending = self.deletions.iter().filter_map(|(id, lsns)| lsns.get(done.get(id).copied().unwrap_or(0)));
-        pending.min().copied()
-    }
-}
-
 /// See the module.
 pub struct Storage {
-    shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     logs: RwLock<FxHashMap<LogId, Arc<PartitionLog>>>,
     _lock: Box<dyn Any + Send + Sync>,
 }
@@ -415,107 +233,5 @@ impl Drop for Storage {
         // They know what all logs share, which knows them.
         self.shared.lists.lock().deleted.clear();
         self.shared.references.clear();
-    }
-}
-
-impl Shared {
-    pub(crate) fn is_scarce(&self) -> bool {
-        self.scarce.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn is_full(&self) -> bool {
-        self.full.load(Ordering::Relaxed)
-    }
-
-    /// A log has changed for the first time since its row was written.
-    pub(crate) fn note_dirty(&self, id: LogId) {
-        self.lists.lock().dirty.push(id);
-        self.unsettled.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// A log's tail has grown; `newly_ripe` if it was empty.
-    pub(crate) fn note_tail(&self, id: LogId, bytes: u64, newly_ripe: bool) {
-        self.tail_bytes.fetch_add(bytes, Ordering::Relaxed);
-        if newly_ripe {
-            self.note_ripe(id);
-        }
-    }
-
-    /// A log's tail waits to be moved.
-    pub(crate) fn note_ripe(&self, id: LogId) {
-        self.lists.lock().ripe.push(id);
-    }
-
-    /// A log's tail has shrunk.
-    pub(crate) fn note_moved(&self, bytes: u64) {
-        self.tail_bytes.fetch_sub(bytes, Ordering::Relaxed);
-    }
-
-    /// A log has so many batches in memory that are in segments too.
-    pub(crate) fn note_recent(&self, id: LogId, count: usize) {
-        self.recent.lock().push_back((id, count));
-        self.rested.store(false, Ordering::Relaxed);
-    }
-
-    /// A log has open files now, which an idle node closes.
-    pub(crate) fn note_opened(&self, id: LogId) {
-        self.lists.lock().opened.push(id);
-        self.rested.store(false, Ordering::Relaxed);
-    }
-
-    /// Segments of a log may be removed once `lsn` is durable.
-    pub(crate) fn note_prune(&self, log: LogId, lsn: Lsn) {
-        self.lists.lock().prunes.push(Prune { log, lsn });
-        self.unsettled.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// A log is about to be deleted by an entry at or after `not_before`.
-    pub(crate) fn note_deletion(&self, id: LogId, not_before: Lsn) {
-        self.lists.lock().deletions.entry(id).or_default().push(not_before);
-    }
-
-    /// The oldest deletion of this log is over: a checkpoint knows it, or it did not take place.
-    pub(crate) fn end_deletion(&self, id: LogId) {
-        let mut lists = self.lists.lock();
-        if let Entry::Occupied(mut lsns) = lists.deletions.entry(id) {
-            lsns.get_mut().remove(0);
-            if lsns.get().is_empty() {
-                lsns.remove();
-            }
-        }
-    }
-
-    pub(crate) fn note_removed(&self, id: LogId) {
-        self.lists.lock().removed.push(id);
-        self.unsettled.fetch_add(1, Ordering::Relaxed);
-    }
-
-    /// The files of a log are to be removed once `lsn` is durable.
-    fn note_deleted(&self, id: LogId, log: Option<Arc<PartitionLog>>, lsn: Lsn) {
-        self.lists.lock().deleted.insert(id, Leaving { log, lsn });
-        self.deleted_lsn.fetch_min(lsn, Ordering::Relaxed);
-        self.leaving.fetch_add(1, Ordering::Relaxed);
-        self.unsettled.fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn settled(&self, count: usize) {
-        self.unsettled.fetch_sub(count, Ordering::Relaxed);
-    }
-
-    /// A failed sync, whatever the reason: the system forgets what it could not write, so the next one would succeed without it.
-    pub(crate) fn sync_error(&self, path: &Path, error: &io::Error) -> UpkeepError {
-        self.wal.stop(Fatal::io("syncing", path, error)).into()
-    }
-
-    /// A failed write: full disks pass, everything else stops the storage.
-    pub(crate) fn upkeep_error(&self, doing: &str, path: &Path, error: io::Error) -> UpkeepError {
-        match UpkeepError::of(doing, path, &error) {
-            UpkeepError::Full => {
-                self.full.store(true, Ordering::Relaxed);
-                UpkeepError::Full
-            }
-            UpkeepError::NoDescriptor => UpkeepError::NoDescriptor,
-            UpkeepError::Fatal(fatal) => self.wal.stop(fatal).into(),
-        }
     }
 }

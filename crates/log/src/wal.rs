@@ -19,7 +19,10 @@ use parking_lot::Mutex;
 
 use crate::chunk::{BlockWriter, ChunkPool, ChunkRange, ChunkSlice, ChunkWriter, SealedBlock};
 use crate::disk::{BLOCK_BYTES, Disk, DiskCalls};
-use crate::errors::Fatal;
+use crate::errors::{Fatal, ReserveError};
+use entry::{BLOCK_HEADER_BYTES, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES};
+use files::{Spare, WalFile};
+use reference::SegmentMarks;
 
 pub(crate) mod commit;
 pub(crate) mod entry;
@@ -28,9 +31,6 @@ pub(crate) mod recover;
 pub(crate) mod reference;
 
 pub use entry::Lsn;
-use entry::{BLOCK_HEADER_BYTES, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES};
-use files::{Spare, WalFile};
-use reference::SegmentMarks;
 
 /// When an append counts as acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -172,17 +172,6 @@ pub(crate) struct Written {
     pub(crate) payload: ChunkSlice,
     /// What must be durable for the entry to be: where it ends.
     pub(crate) end_lsn: Lsn,
-}
-
-/// Why an entry found no place.
-#[derive(Debug, Clone, thiserror::Error)]
-pub(crate) enum ReserveError {
-    #[error("no disk space left for the write-ahead log")]
-    Full,
-    #[error("no file descriptor left for the write-ahead log")]
-    NoDescriptor,
-    #[error(transparent)]
-    Fatal(#[from] Fatal),
 }
 
 impl Wal {

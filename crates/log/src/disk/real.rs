@@ -402,7 +402,7 @@ fn rest_of_first<'a>(buffers: &'a [IoSlice<'_>], written: usize) -> &'a [u8] {
 mod tests {
     use super::*;
     use crate::chunk::ChunkPool;
-    use crate::disk::gather::{LARGE_WRITE_BYTES, write_gathered};
+    use crate::gather::{LARGE_WRITE_BYTES, write_gathered};
 
     /// Bytes that differ from place to place.
     fn bytes(length: usize, seed: usize) -> Vec<u8> {

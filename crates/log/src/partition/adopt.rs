@@ -13,12 +13,12 @@ use super::cut::Cut;
 use super::{PartitionLog, Segment, State};
 use crate::batch::{BatchView, total_bytes};
 use crate::disk::{FileHandle, OpenMode, cannot_be_opened};
-use crate::errors::StorageError;
-use crate::storage::Mutation;
+use crate::errors::{ReserveError, StorageError};
+use crate::mutation::Mutation;
+use crate::wal::Lsn;
 use crate::wal::entry::EntryKind;
 use crate::wal::recover::ReplayedEntry;
 use crate::wal::reference::Reference;
-use crate::wal::{Lsn, ReserveError};
 
 /// The last replayed entry that says where the segments of a log end.
 #[derive(Debug, Clone, Copy)]

@@ -12,8 +12,8 @@ use super::{PartitionLog, State, TailBatch};
 use crate::batch::{self, ValidBatch};
 use crate::disk::BLOCK_BYTES;
 use crate::errors::AppendError;
+use crate::mutation::Mutation;
 use crate::records::filler;
-use crate::storage::Mutation;
 use crate::wal::entry::EntryKind;
 use crate::wal::{Lsn, NewEntry, SyncClass};
 

@@ -7,17 +7,17 @@ use std::sync::Arc;
 use chronik_state::ids::{OFFSET_MAX, Offset, TimestampMs};
 use chronik_state::partition::compaction::truncation_drops_log;
 
-use super::segment::{Bounds, Segment, SegmentError, SegmentView};
 use super::adopt::ReplayedEnd;
 use super::mend::is_damage;
+use super::segment::{Bounds, Segment, SegmentError, SegmentView};
 use super::{Opened, PartitionLog, State};
 use crate::checkpoint::ActiveRow;
 use crate::disk::{cannot_be_opened, sync_if_there};
-use crate::errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError};
-use crate::storage::Shared;
+use crate::errors::{AppendError, CutError, Fatal, ReadError, ReserveError, StorageError, UpkeepError};
+use crate::partition::shared::Shared;
 use crate::wal::entry::{EntryKind, offset_payload};
 use crate::wal::recover::ReplayedEntry;
-use crate::wal::{Lsn, NewEntry, ReserveError, SyncClass};
+use crate::wal::{Lsn, NewEntry, SyncClass};
 
 impl PartitionLog {
     /// Raises the log's start (retention, DeleteRecords): records before `offset` are gone, their segments follow when

@@ -12,7 +12,7 @@ use super::{Opened, PartitionLog};
 use crate::checkpoint::ActiveRow;
 use crate::disk::{OpenMode, cannot_be_opened, create_log_directory};
 use crate::errors::ReadError;
-use crate::storage::Mutation;
+use crate::mutation::Mutation;
 
 const COPY_BYTES: usize = 1 << 20;
 

@@ -11,10 +11,10 @@ use super::mend::is_damage;
 use super::segment::Segment;
 use super::{PartitionLog, State, TailBatch};
 use crate::checkpoint::ActiveRow;
-use crate::disk::gather::write_gathered;
 use crate::disk::is_full;
 use crate::errors::{ReadError, UpkeepError};
-use crate::storage::Mutation;
+use crate::gather::write_gathered;
+use crate::mutation::Mutation;
 
 /// How far a move of a tail has come.
 pub(crate) struct Progress {

@@ -18,9 +18,9 @@ use crate::batch::BatchView;
 use crate::checkpoint::Row;
 use crate::disk::sync_if_there;
 use crate::errors::{Fatal, ReadError, StorageError, UpkeepError};
-use crate::storage::Shared;
-use crate::wal::entry::{COUNT_MAX, EntryKind, read_offset_payload};
+use crate::partition::shared::Shared;
 use crate::wal::Lsn;
+use crate::wal::entry::{COUNT_MAX, EntryKind, read_offset_payload};
 use crate::wal::recover::ReplayedEntry;
 
 impl PartitionLog {

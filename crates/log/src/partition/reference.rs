@@ -20,11 +20,12 @@ use super::materialise::is_late;
 use super::{PartitionLog, Segment, State, sync_captured};
 use crate::batch::ValidBatch;
 use crate::disk::OpenMode;
-use crate::errors::{Fatal, UpkeepError};
-use crate::storage::{Mutation, Referred};
+use crate::errors::{Fatal, ReserveError, UpkeepError};
+use crate::mutation::Mutation;
+use crate::partition::shared::references::Referred;
 use crate::wal::entry::{EntryKind, offset_payload};
 use crate::wal::reference::{Place, REFERENCE_BYTES, Reference};
-use crate::wal::{Lsn, NewEntry, ReserveError, SyncClass, Written};
+use crate::wal::{Lsn, NewEntry, SyncClass, Written};
 
 /// Batches below this part of `reference_bytes_min` never get a reference, however many of them arrive.
 const SMALLEST_SHARE: u64 = 64;

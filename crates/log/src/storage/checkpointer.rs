@@ -1,73 +1,16 @@
 //! Writing checkpoints: rows for the logs that have changed, when everything they say is durable.
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, TimestampMs};
 
-use super::{Mutation, Shared, Storage};
-use crate::checkpoint::{CheckpointFile, GroupInfo, RowChange};
-use crate::errors::UpkeepError;
+use super::Storage;
+use crate::checkpoint::{GroupInfo, RowChange};
+use crate::errors::{ReserveError, UpkeepError};
+use crate::mutation::Mutation;
+use crate::partition::shared::checkpointer::Checkpointer;
 use crate::partition::{Captured, PartitionLog, sync_captured};
-use crate::wal::{Lsn, ReserveError};
-
-/// The checkpoint file, and where replay would start.
-pub(crate) struct Checkpointer {
-    file: CheckpointFile,
-    replay_lsn: Lsn,
-}
-
-impl Checkpointer {
-    pub(super) fn new(file: CheckpointFile, replay_lsn: Lsn) -> Self {
-        Checkpointer { file, replay_lsn }
-    }
-
-    /// Writes an empty checkpoint if there is no file yet.
-    pub(super) fn ensure_file(&mut self) -> io::Result<()> {
-        if self.file.exists() {
-            return Ok(());
-        }
-        self.file.rewrite(GroupInfo { replay_lsn: self.replay_lsn, clean: false }, &[])
-    }
-
-    /// Gives one log a new row, for someone who has just changed what replay could not repeat.
-    pub(crate) fn write_one(
-        &mut self,
-        shared: &Shared,
-        log: &PartitionLog,
-        now_ms: TimestampMs,
-    ) -> Result<(), UpkeepError> {
-        let mut captured = log.capture(now_ms)?;
-        let written = self.write_row(shared, &mut captured);
-        if written.is_ok() {
-            log.settle(&captured);
-        }
-        // It stays on the list of those that need a row.
-        log.give_back(if written.is_ok() { Captured::default() } else { captured });
-        written
-    }
-
-    fn write_row(&mut self, shared: &Shared, captured: &mut Captured) -> Result<(), UpkeepError> {
-        sync_captured(std::iter::once(&*captured), shared, false)?;
-        shared.wal.sync_all()?;
-        self.ensure_file().map_err(|error| self.error(shared, error))?;
-        let rows: Vec<_> = captured.row.take().into_iter().map(|row| RowChange::Set(Box::new(row))).collect();
-        let info = GroupInfo { replay_lsn: self.replay_lsn, clean: false };
-        self.file.append(info, &rows).map_err(|error| self.error(shared, error))
-    }
-
-    fn write(&mut self, shared: &Shared, info: GroupInfo, rows: &[RowChange], all: bool) -> Result<(), UpkeepError> {
-        let written = if all { self.file.rewrite(info, rows) } else { self.file.append(info, rows) };
-        written.map_err(|error| self.error(shared, error))?;
-        self.replay_lsn = info.replay_lsn;
-        Ok(())
-    }
-
-    fn error(&self, shared: &Shared, error: io::Error) -> UpkeepError {
-        shared.upkeep_error("writing", self.file.path(), error)
-    }
-}
 
 impl Storage {
     /// Moves everything to segments, syncs them, and writes down that replay may start behind it.

@@ -6,43 +6,18 @@ use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, Offset, TimestampMs};
 
-use super::{Shared, Storage, StorageOptions};
+use super::Storage;
 use crate::errors::UpkeepError;
+use crate::partition::shared::ease::{Ease, Pass, is_fast};
 
 /// A step moves this part of the tails, if it is no less than the least that a step writes: the more comes in, the more goes out.
 const STEP_SHARE: u64 = 32;
-/// Where more comes in than this in a second, passes are made in one go: the disk has no time to lose between steps.
-const FAST_BYTES_PER_S: u64 = 64 << 20;
-/// A fast load on many logs is moved up to so many times later: each write to a segment costs two incomplete blocks and an index entry.
-const WIDE_FACTOR: u64 = 2;
 /// So many times the least that a step writes it writes of zeros to the next file of the write-ahead log.
 const ZEROS_FACTOR: u64 = 2;
 /// Before a checkpoint, which moves in one go what is left: this part of what is moved at other times.
 const DRAINED_SHARE: u64 = 8;
 /// And no more passes than this, if so much comes in that they do not get there.
 const DRAIN_PASSES_MAX: u32 = 4;
-
-/// What has been begun.
-#[derive(Default)]
-pub(super) struct Ease {
-    pass: Option<Pass>,
-    /// When the last pass began.
-    began_ms: TimestampMs,
-    /// So much came in before the last pass that it was made in one go.
-    is_fast: bool,
-    /// Passes that have ended since a checkpoint was wanted.
-    drain_passes: u32,
-}
-
-/// A move of all tails, as they were when it began.
-struct Pass {
-    /// Logs whose turn is to come.
-    logs: Vec<LogId>,
-    /// The one whose turn it is, and how far it is moved.
-    current: Option<(LogId, Offset)>,
-    /// What had been placed in the write-ahead log.
-    placed: u64,
-}
 
 impl Storage {
     /// Does a little of what is due: some milliseconds later there may be more, which is said by the answer. With `drain` tails are moved
@@ -118,23 +93,6 @@ impl Storage {
     }
 }
 
-impl Ease {
-    /// Notes how much has come in since the last pass began, and decides when the next one is due.
-    fn begin(&mut self, shared: &Shared, now_ms: TimestampMs) {
-        self.is_fast = is_fast(shared.tail_memory(), now_ms - self.began_ms);
-        self.began_ms = now_ms;
-        let StorageOptions { materialise_bytes, step_bytes_min, .. } = shared.options;
-        let logs = if self.is_fast { shared.lists.lock().ripe.len() as u64 } else { 1 };
-        let bytes = (logs * step_bytes_min).clamp(materialise_bytes, WIDE_FACTOR * materialise_bytes);
-        shared.pass_bytes.store(bytes, Ordering::Relaxed);
-    }
-}
-
-/// Whether so much in so short a time is moved in one go.
-fn is_fast(bytes: u64, elapsed_ms: i64) -> bool {
-    bytes.saturating_mul(1_000) / elapsed_ms.max(1) as u64 > FAST_BYTES_PER_S
-}
-
 impl Pass {
     /// The log whose turn it is, and how far its tail is moved: what is appended later is for another pass.
     fn next(&mut self, storage: &Storage) -> Option<(LogId, Offset)> {
@@ -143,40 +101,6 @@ impl Pass {
             self.current = storage.log(id).map(|log| (id, log.log_end_offset()));
         }
         self.current
-    }
-}
-
-impl Shared {
-    /// Whether the write-ahead log's next file should be made ready: when it is asked for, and `before_checkpoint` if there is none. But where
-    /// the checkpoint is due for what has come in, it gives a file back.
-    pub(super) fn wants_spare(&self, before_checkpoint: bool) -> bool {
-        let gives_none = self.checkpoint_distance() < self.options.checkpoint_distance_bytes;
-        self.wal.wants_spare() || before_checkpoint && gives_none && self.wal.needs_spare()
-    }
-
-    /// The memory of the tails from which a pass is due.
-    pub(super) fn pass_bytes(&self) -> u64 {
-        self.pass_bytes.load(Ordering::Relaxed)
-    }
-
-    /// True while so much comes in that tails are moved in one go.
-    pub(super) fn is_fast(&self) -> bool {
-        self.ease.lock().is_fast
-    }
-
-    /// Notes that a pass begins that is made in one go.
-    pub(super) fn begin_whole_pass(&self, now_ms: TimestampMs) {
-        self.end_pass();
-        self.ease.lock().begin(self, now_ms);
-    }
-
-    /// Gives what is left of a pass back to those whose tails wait.
-    pub(super) fn end_pass(&self) {
-        if let Some(pass) = self.ease.lock().pass.take() {
-            let mut lists = self.lists.lock();
-            lists.ripe.extend(pass.current.map(|(id, _)| id));
-            lists.ripe.extend(pass.logs);
-        }
     }
 }
 

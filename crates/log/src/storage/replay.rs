@@ -8,12 +8,13 @@ use std::sync::Arc;
 use chronik_state::ids::LogId;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::{Mutation, Shared};
-use crate::errors::StorageError;
+use crate::errors::{ReserveError, StorageError};
+use crate::mutation::Mutation;
+use crate::partition::shared::Shared;
 use crate::partition::{LogConfig, PartitionLog, Verifier};
+use crate::wal::Lsn;
 use crate::wal::entry::EntryKind;
 use crate::wal::recover::ReplayedEntry;
-use crate::wal::{Lsn, ReserveError};
 
 pub(super) type Logs = FxHashMap<LogId, Arc<PartitionLog>>;
 

@@ -1,12 +1,12 @@
 //! What happens when nobody asks: moving the tail to segments, checkpoints, removals, retention.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, TimestampMs};
 
-use super::{Shared, Storage};
-use crate::errors::UpkeepError;
-use crate::wal::{Lsn, ReserveError};
+use super::Storage;
+use crate::errors::{ReserveError, UpkeepError};
+use crate::wal::Lsn;
 
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
 const URGENT_TAIL: u64 = 3;
@@ -244,42 +244,4 @@ impl Storage {
 /// Whether `bytes` more stay within a limit; a single request may exceed it.
 fn fits(used: u64, bytes: usize, max: u64) -> bool {
     used == 0 || used + bytes as u64 <= max
-}
-
-impl Shared {
-    /// Memory that tails hold at most: what has been placed in the write-ahead log since they were last moved.
-    pub(super) fn tail_memory(&self) -> u64 {
-        if self.tail_bytes.load(Ordering::Relaxed) == 0 {
-            return 0;
-        }
-        self.wal.placed_bytes().saturating_sub(self.moved_at.load(Ordering::Relaxed))
-    }
-
-    /// What replay would have to read.
-    pub(super) fn checkpoint_distance(&self) -> u64 {
-        self.wal.placed_bytes().saturating_sub(self.checkpoint_at.load(Ordering::Relaxed))
-    }
-
-    /// A write found no room, whatever the file system says is free.
-    pub(super) fn found_no_room(&self) {
-        self.removed.release_all();
-        self.full.store(true, Ordering::Relaxed);
-    }
-
-    /// Of [`Shared::tail_memory`] and [`Shared::checkpoint_distance`] what has come in since the start. What that found is put away in time, and
-    /// nobody who wants to append waits for it.
-    fn since_start(&self) -> (u64, u64) {
-        let found = |since: &AtomicU64| if since.load(Ordering::Relaxed) == 0 { self.replayed } else { 0 };
-        let tail = self.tail_memory().saturating_sub(found(&self.moved_at));
-        (tail, self.checkpoint_distance().saturating_sub(found(&self.checkpoint_at)))
-    }
-
-    /// Closes files of segments if too many are open.
-    pub(crate) fn limit_open(&self) -> Result<(), UpkeepError> {
-        if !self.open_files.are_too_many() {
-            return Ok(());
-        }
-        let closed = self.open_files.sync_and_close(self.disk.as_ref());
-        closed.map_err(|(path, error)| self.sync_error(&path, &error))
-    }
 }

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 
 use super::entry::{BlockHeader, EntryKind, FILE_HEADER_BYTES, Lsn};
 use super::files::WalFile;
-use super::{PlacedBlock, ReserveError, SyncClass, Wal};
+use super::{PlacedBlock, SyncClass, Wal};
 use crate::chunk::ChunkSlice;
-use crate::errors::Fatal;
+use crate::errors::{Fatal, ReserveError};
 
 /// Bytes of one write, a single block apart. All its blocks are written at once, so none can say of another that it was durable; those of the next
 /// write do, and recovery looks for them no further than twice this (`PROOF_SEARCH_BYTES` in `recover.rs`).

@@ -12,10 +12,10 @@ use std::sync::atomic::Ordering;
 
 use super::commit::Writer;
 use super::entry::{EntryKind, FILE_HEADER_BYTES, FileHeader, Lsn};
-use super::{NewEntry, ReserveError, Wal, WalOptions};
+use super::{NewEntry, Wal, WalOptions};
 use crate::chunk::ChunkPool;
 use crate::disk::{BLOCK_BYTES, Disk, FileHandle, OpenMode, is_full, lacks_descriptors};
-use crate::errors::Fatal;
+use crate::errors::{Fatal, ReserveError};
 
 /// Zeros are written in pieces of this size when a file is made ready.
 const PREWRITE_BYTES: usize = 1 << 20;

@@ -20,7 +20,7 @@ use crate::errors::{Fatal, UpkeepError};
 use crate::partition::PartitionLog;
 use crate::partition::recover::base_of;
 use crate::partition::segment::{Bounds, Segment};
-use crate::storage::Checkpointer;
+use crate::partition::shared::checkpointer::Checkpointer;
 
 pub(super) const NEW_DATA: &str = "segment.new";
 pub(super) const NEW_INDEX: &str = "index.new";

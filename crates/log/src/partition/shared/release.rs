@@ -17,7 +17,7 @@ const FILES_MAX: usize = 64;
 
 /// Segments that have no name any more, and still their space.
 #[derive(Default)]
-pub(super) struct Removed {
+pub(crate) struct Removed {
     files: Mutex<Vec<FileHandle>>,
     /// There are some; for those who take no lock.
     any: AtomicBool,
@@ -31,12 +31,12 @@ impl Removed {
         changed
     }
 
-    pub(super) fn any(&self) -> bool {
+    pub(crate) fn any(&self) -> bool {
         self.any.load(Ordering::Relaxed)
     }
 
     /// Gives back everything: there is no time for steps.
-    pub(super) fn release_all(&self) {
+    pub(crate) fn release_all(&self) {
         drop(self.change(std::mem::take));
     }
 }
@@ -67,7 +67,7 @@ impl Shared {
     }
 
     /// Gives back a little; true if there may be more.
-    pub(super) fn release_some(&self) -> bool {
+    pub(crate) fn release_some(&self) -> bool {
         let Some(file) = self.removed.change(Vec::pop) else { return false };
         // Where somebody still reads it, the last who does gives it back, all at once. And what is linked elsewhere stays.
         let is_used = Arc::strong_count(&file) > 1 || file.has_name().unwrap_or(true);

@@ -1,7 +1,5 @@
 //! Rules that the crash simulator takes out one by one, to see that it notices their absence. A node has all of them.
 
-use super::StorageOptions;
-
 /// A rule that can be taken out.
 #[cfg_attr(not(feature = "mutations"), allow(unreachable_pub, dead_code))]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,17 +36,4 @@ pub enum Mutation {
     PruneBeforeMark,
     /// The files of a log are not compared with its checkpoint, so that only a reader finds one missing.
     FilesUninspected,
-}
-
-impl StorageOptions {
-    #[cfg(feature = "mutations")]
-    pub(crate) fn lacks(&self, mutation: Mutation) -> bool {
-        self.mutation == Some(mutation)
-    }
-
-    #[cfg(not(feature = "mutations"))]
-    #[inline]
-    pub(crate) fn lacks(&self, _: Mutation) -> bool {
-        false
-    }
 }

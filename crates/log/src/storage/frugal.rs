@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{Disk, DiskSpace, FileHandle, OpenMode, lacks_descriptors};
+use crate::disk::{Disk, DiskSpace, FileHandle, OpenMode, lacks_descriptors};
 use crate::partition::OpenFiles;
 
 /// See the module.

@@ -5,7 +5,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{BLOCK_BYTES, DiskFile};
+use crate::disk::{BLOCK_BYTES, DiskFile};
 use crate::chunk::ChunkPool;
 
 /// Writes from this size on are made of whole blocks.

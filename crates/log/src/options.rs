@@ -1,0 +1,103 @@
+//! The sizes and limits of the storage.
+
+use std::path::PathBuf;
+
+use crate::gather::LARGE_WRITE_BYTES;
+use crate::mutation::Mutation;
+
+/// How the storage is laid out. The defaults are right for a server; tests make everything small.
+#[derive(Debug, Clone)]
+pub struct StorageOptions {
+    /// Where everything lies.
+    pub data_directory: PathBuf,
+    /// Size of a file of the write-ahead log.
+    pub wal_file_bytes: u64,
+    /// What each such file keeps for metadata when the disk is full.
+    pub wal_reserve_bytes: u64,
+    /// A checkpoint is due when this much has been appended since the last.
+    pub checkpoint_distance_bytes: u64,
+    /// Appends wait when so much has been appended since the last checkpoint.
+    pub wal_bytes_max: u64,
+    /// The tail is moved to segments when it is this large.
+    pub materialise_bytes: u64,
+    /// What one step of [`Storage::ease`] writes at least.
+    pub step_bytes_min: u64,
+    /// Appends wait when the tail is this large.
+    pub tail_bytes_max: u64,
+    /// Appends are refused when the file system has less left.
+    pub disk_reserve_bytes: u64,
+    /// Batches from this size on are written to their segment only, where that is allowed.
+    pub reference_bytes_min: u64,
+    /// One round writes about so many bytes of such batches before it syncs and acknowledges them.
+    pub round_bytes: u64,
+    /// At most so much space is reserved for such batches behind the end of a segment.
+    pub segment_space_bytes: u64,
+    /// Writes to a segment from this size on are made of whole blocks, which need no page cache.
+    pub direct_write_bytes: usize,
+    /// A segment's index gets an entry about every so many bytes.
+    pub index_interval_bytes: u64,
+    /// Batches from this size on are so placed in memory that whole blocks of them can be written to segments without a copy.
+    pub aligned_batch_bytes: usize,
+    /// Memory is taken in pieces of this size.
+    pub chunk_bytes: usize,
+    /// Batches stay in memory behind their move to a segment while no more than this is taken in all.
+    pub recent_bytes_max: usize,
+    /// No more pieces than this are kept for reuse while there is traffic.
+    pub chunks_kept: usize,
+    /// No more descriptors than this are held for segments, apart from those that somebody reads.
+    pub open_files_max: usize,
+    /// An orderly stop leaves the logs that have changed since the last checkpoint to the next start if there are more of them.
+    pub logs_at_stop_max: usize,
+    /// The directory has been that of a log: if there is none in it, it was lost, and is not begun anew.
+    pub must_exist: bool,
+    /// Tells the files of this start from those of others; best a random number.
+    pub seed: u64,
+    /// Takes a rule out, to see that its absence is noticed.
+    #[cfg(feature = "mutations")]
+    pub mutation: Option<Mutation>,
+}
+
+impl StorageOptions {
+    /// The defaults, with data under `data_directory`.
+    pub fn new(data_directory: impl Into<PathBuf>) -> Self {
+        StorageOptions {
+            data_directory: data_directory.into(),
+            wal_file_bytes: 64 << 20,
+            wal_reserve_bytes: 256 << 10,
+            checkpoint_distance_bytes: 64 << 20,
+            wal_bytes_max: 512 << 20,
+            materialise_bytes: 8 << 20,
+            step_bytes_min: 256 << 10,
+            tail_bytes_max: 64 << 20,
+            disk_reserve_bytes: 64 << 20,
+            reference_bytes_min: 256 << 10,
+            round_bytes: 8 << 20,
+            segment_space_bytes: 64 << 20,
+            direct_write_bytes: LARGE_WRITE_BYTES,
+            index_interval_bytes: 4096,
+            aligned_batch_bytes: 32 << 10,
+            chunk_bytes: 2 << 20,
+            recent_bytes_max: 48 << 20,
+            chunks_kept: 48,
+            open_files_max: 1_536,
+            logs_at_stop_max: 2_000,
+            must_exist: false,
+            seed: 0,
+            #[cfg(feature = "mutations")]
+            mutation: None,
+        }
+    }
+}
+
+impl StorageOptions {
+    #[cfg(feature = "mutations")]
+    pub(crate) fn lacks(&self, mutation: Mutation) -> bool {
+        self.mutation == Some(mutation)
+    }
+
+    #[cfg(not(feature = "mutations"))]
+    #[inline]
+    pub(crate) fn lacks(&self, _: Mutation) -> bool {
+        false
+    }
+}
