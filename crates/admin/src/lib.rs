@@ -1,52 +1,29 @@
 //! Speaks HTTP: health, metrics, and what a node knows of its cluster.
 //!
 //! One thread, which sleeps until somebody asks. It looks at the node through [`chronik_node::Observer`] and changes nothing.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `surface`
+//! - `answers`
+//! - `access`
+//! - `port`, `routes`
+//! - `server`
 
 mod access;
 mod answers;
+mod port;
 mod routes;
 mod server;
+mod surface;
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
 
 pub use access::Access;
 use chronik_node::Observer;
+pub use port::Port;
+pub use surface::Surface;
 use tracing::warn;
-
-/// What a port serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Surface {
-    /// Everything.
-    Whole,
-    /// `/metrics`, and nothing else.
-    Metrics,
-}
-
-/// A port that is taken, and what it is for.
-pub struct Port {
-    listener: TcpListener,
-    surface: Surface,
-    access: Access,
-}
-
-impl Port {
-    /// Takes a port. Who connects waits until [`spawn`].
-    ///
-    /// # Errors
-    /// As the system gives them.
-    pub fn bind(address: SocketAddr, surface: Surface, access: Access) -> io::Result<Port> {
-        Ok(Port { listener: chronik_node::bind(address)?, surface, access })
-    }
-
-    /// Where it is, with the port that the system gave.
-    ///
-    /// # Errors
-    /// As the system gives them.
-    pub fn address(&self) -> io::Result<SocketAddr> {
-        self.listener.local_addr()
-    }
-}
 
 /// Serves `ports` from here to the end of the process, on a thread of its own.
 ///

@@ -1,21 +1,21 @@
 //! A connection to one node.
 
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use chronik_security::{rustls::ClientConfig, tokio_rustls::TlsConnector};
-use chronik_wire::{
-    ApiKey, DecodeError, EncodeError, ErrorCode, Versions, decode_response, encode_request, message,
-    messages::{
-        ApiVersionsRequest, ApiVersionsResponse, KafkaDecode, KafkaRequest, KafkaResponse, RequestResponsePair,
-    },
-};
-use tokio::{
-    io::BufReader,
-    net::{TcpStream, ToSocketAddrs, lookup_host},
-    time::timeout,
-};
+use chronik_security::rustls::ClientConfig;
+use chronik_security::tokio_rustls::TlsConnector;
+use chronik_wire::messages::{ApiVersionsRequest, ApiVersionsResponse, KafkaRequest, RequestResponsePair};
+use chronik_wire::{ApiKey, ErrorCode, Versions, encode_request, message};
+use tokio::io::BufReader;
+use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
+use tokio::time::timeout;
 
+use crate::error::ClientError;
+use crate::response::decode_answer;
 use crate::stream::Stream;
 use crate::{AccessError, server_name};
 
@@ -32,32 +32,6 @@ pub struct Connection {
     timeout: Duration,
     correlation_id: i32,
     buffer: BytesMut,
-}
-
-/// What went wrong; the connection is of no further use.
-#[derive(Debug, thiserror::Error)]
-pub enum ClientError {
-    #[error("{}", without_number(.0))]
-    Io(#[source] io::Error),
-    #[error(transparent)]
-    Access(#[from] AccessError),
-    #[error("the host name cannot be resolved ({})", without_number(source))]
-    UnknownHost { source: io::Error },
-    /// The node accepted the connection and did not name its versions.
-    #[error("accepts connections and does not answer ({source}): it waits for other nodes, hangs, or is no broker")]
-    Unanswered { source: Box<ClientError> },
-    #[error("no answer within {0:?}")]
-    Timeout(Duration),
-    #[error(transparent)]
-    Encode(#[from] EncodeError),
-    #[error(transparent)]
-    Decode(#[from] DecodeError),
-    #[error("{}", length_text(*.0))]
-    ResponseLength(i32),
-    #[error("received the response to request {found} instead of {expected}")]
-    Correlation { expected: i32, found: i32 },
-    #[error("ApiVersions failed with {0}")]
-    ApiVersions(i16),
 }
 
 impl Connection {
@@ -186,33 +160,6 @@ fn known_versions(response: &ApiVersionsResponse) -> BTreeMap<ApiKey, Versions> 
         is_range.then(|| (api_key, Versions::new(api.min_version, api.max_version)))
     });
     known.collect()
-}
-
-/// Decodes a frame that must be the answer to the request of this number.
-pub(crate) fn decode_answer<M: KafkaResponse + KafkaDecode>(
-    frame: Bytes,
-    api_version: i16,
-    correlation_id: i32,
-) -> Result<M, ClientError> {
-    let (header, response) = decode_response(frame, api_version)?;
-    match header.correlation_id == correlation_id {
-        true => Ok(response),
-        false => Err(ClientError::Correlation { expected: correlation_id, found: header.correlation_id }),
-    }
-}
-
-/// The protocol whose first bytes stand where the length of a response should be.
-fn length_text(length: i32) -> String {
-    match length.to_be_bytes() {
-        [b'H', b'T', b'T', b'P'] => "it answers in HTTP, not in Kafka's protocol".to_owned(),
-        _ => format!("a response of {length} bytes"),
-    }
-}
-
-/// The words of the system's error, without its number.
-fn without_number(error: &io::Error) -> String {
-    let text = error.to_string();
-    text.split(" (os error").next().unwrap_or(&text).to_owned()
 }
 
 async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> Result<T, ClientError> {

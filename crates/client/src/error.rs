@@ -1,11 +1,11 @@
-//! Why a cluster did not do what it was asked for: what happened, at which broker, why.
+//! The errors of a connection, a login and a cluster: what happened, at which broker, and why.
 
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
-use chronik_wire::{ApiKey, ErrorCode, Versions};
-
-use crate::{AccessError, ClientError};
+use chronik_security::rustls;
+use chronik_wire::{ApiKey, DecodeError, EncodeError, ErrorCode, Versions};
 
 /// An error of a [`Cluster`](crate::Cluster) client. Its text names the broker and the reason.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -153,4 +153,88 @@ fn range(versions: Versions) -> String {
         Versions { min, max } if min == max => format!("version {min}"),
         Versions { min, max } => format!("versions {min} to {max}"),
     }
+}
+
+/// A failed TLS handshake or login.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    #[error("the listener requires TLS")]
+    TlsRequired,
+    #[error("the broker closed the connection during the TLS handshake")]
+    HandshakeClosed,
+    #[error("TLS failed: {0}")]
+    Tls(rustls::Error),
+    #[error("the listener requires a SASL login with one of {offered}")]
+    SaslRequired { offered: String },
+    #[error("the listener does not use SASL")]
+    SaslUnexpected,
+    #[error("the listener does not offer {wanted}, only {offered}")]
+    Mechanism { wanted: &'static str, offered: String },
+    #[error("the login {attempt} failed: {reason}")]
+    Login { attempt: String, reason: String },
+    #[error("the broker did not prove that it knows the password")]
+    BrokerProof,
+    #[error("cannot get a token from {0}")]
+    Token(String),
+}
+
+impl AccessError {
+    /// Whether a retry is useless. A broker or an identity provider that restarts causes the other errors too.
+    pub(crate) fn is_final(&self) -> bool {
+        !matches!(self, AccessError::HandshakeClosed | AccessError::Token(_))
+    }
+}
+
+impl From<io::Error> for ClientError {
+    fn from(error: io::Error) -> ClientError {
+        error.downcast::<rustls::Error>().map_or_else(ClientError::Io, |error| AccessError::Tls(error).into())
+    }
+}
+
+impl ClientError {
+    /// Whether the peer has closed the connection.
+    pub(crate) fn is_closed(&self) -> bool {
+        let kinds = [ErrorKind::UnexpectedEof, ErrorKind::ConnectionReset, ErrorKind::BrokenPipe];
+        matches!(self, ClientError::Io(error) if kinds.contains(&error.kind()))
+    }
+}
+
+/// What went wrong; the connection is of no further use.
+#[derive(Debug, thiserror::Error)]
+pub enum ClientError {
+    #[error("{}", without_number(.0))]
+    Io(#[source] io::Error),
+    #[error(transparent)]
+    Access(#[from] AccessError),
+    #[error("the host name cannot be resolved ({})", without_number(source))]
+    UnknownHost { source: io::Error },
+    /// The node accepted the connection and did not name its versions.
+    #[error("accepts connections and does not answer ({source}): it waits for other nodes, hangs, or is no broker")]
+    Unanswered { source: Box<ClientError> },
+    #[error("no answer within {0:?}")]
+    Timeout(Duration),
+    #[error(transparent)]
+    Encode(#[from] EncodeError),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error("{}", length_text(*.0))]
+    ResponseLength(i32),
+    #[error("received the response to request {found} instead of {expected}")]
+    Correlation { expected: i32, found: i32 },
+    #[error("ApiVersions failed with {0}")]
+    ApiVersions(i16),
+}
+
+/// The protocol whose first bytes stand where the length of a response should be.
+fn length_text(length: i32) -> String {
+    match length.to_be_bytes() {
+        [b'H', b'T', b'T', b'P'] => "it answers in HTTP, not in Kafka's protocol".to_owned(),
+        _ => format!("a response of {length} bytes"),
+    }
+}
+
+/// The words of the system's error, without its number.
+fn without_number(error: &io::Error) -> String {
+    let text = error.to_string();
+    text.split(" (os error").next().unwrap_or(&text).to_owned()
 }

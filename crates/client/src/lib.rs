@@ -15,6 +15,18 @@
 //!   [`Cluster::open`] opens one.
 //! - [`producer`], [`consumer`] and [`group`] write and read records, with retries, and [`records`] holds the batches.
 //! - [`Connection`] sends exactly the bytes that a test means.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `backoff`, `error`, `records`, `stream`
+//! - `response`
+//! - `login`
+//! - `security`
+//! - `connection`, `settings`
+//! - `node`
+//! - `cluster`
+//! - `group`, `leaders`
+//! - `consumer`, `producer`
 
 mod backoff;
 mod cluster;
@@ -27,6 +39,7 @@ mod login;
 mod node;
 pub mod producer;
 pub mod records;
+mod response;
 mod security;
 mod settings;
 mod stream;
@@ -36,9 +49,9 @@ pub use chronik_wire::{
     message, messages, stored_users, tier_status, transaction_age,
 };
 pub use cluster::{Broker, Cluster, ListedOffset, Metadata, OffsetQuery, Partition, To, Topic, Topics};
-pub use connection::{ClientError, Connection};
-pub use error::{ClusterError, code_text};
+pub use connection::Connection;
+pub use error::{AccessError, ClientError, ClusterError, code_text};
 pub use login::{Login, SaltedPassword, Sasl};
 pub use node::{InFlight, NodeClient};
-pub use security::{AccessError, Security, server_name};
+pub use security::{Security, server_name};
 pub use settings::Settings;

@@ -14,7 +14,7 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{ErrorCode, Versions, encode_request, message};
 
-use crate::connection::decode_answer;
+use crate::response::decode_answer;
 use crate::{AccessError, ClientError, code_text};
 
 /// From version 1 on, the SASL messages travel in SaslAuthenticate requests.

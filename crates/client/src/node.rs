@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use chronik_wire::messages::{RequestResponsePair, SaslHandshakeRequest};
 use chronik_wire::{ApiKey, ErrorCode, Versions, message};
 
-use crate::connection::decode_answer;
+use crate::response::decode_answer;
 use crate::{AccessError, ClientError, ClusterError, Connection, Login, Settings, login};
 
 /// The limit for asking a listener whether it requires SASL.

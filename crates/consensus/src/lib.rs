@@ -6,8 +6,16 @@
 //!
 //! Sources: Ongaro, "Consensus: Bridging Theory and Practice" (2014): §3 the algorithm, §4 membership, §9.6 pre-vote, §10.2.1 a leader
 //! that writes while it sends; raft-rs 0.7, `raw_node.rs`.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `entry`, `error`, `logger`, `membership`, `said`
+//! - `sound`, `store`
+//! - `work`
+//! - `member`
 
 mod entry;
+mod error;
 mod logger;
 mod member;
 mod membership;
@@ -19,7 +27,8 @@ mod tests;
 mod work;
 
 pub use entry::{Entry, Payload};
-pub use member::{BadState, Member, NotTaken, Role, Saved, Settings, Standing};
+pub use error::NotTaken;
+pub use member::{BadState, Member, Role, Saved, Settings, Standing};
 pub use membership::{Change, Membership};
 pub use raft::eraftpb::{Message, Snapshot};
 pub use said::{Stored, Voted, stored, voted};

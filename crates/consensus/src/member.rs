@@ -5,6 +5,7 @@ use raft::eraftpb::{self, Message};
 use raft::{RawNode, Ready, StateRole};
 use thiserror::Error;
 
+use crate::error::NotTaken;
 use crate::membership::{decode_change, proposal};
 use crate::store::{SavedSnapshot, Store};
 use crate::work::{Committed, Effect, HardState, Rest, Work};
@@ -57,30 +58,6 @@ pub enum BadState {
     #[error("the metadata log was created for member {0}, which is not a valid id")]
     Id(u64),
     #[error("the Raft library rejects the stored state: {0}")]
-    Library(String),
-}
-
-/// Why something was not taken.
-#[derive(Debug, Error, PartialEq, Eq)]
-pub enum NotTaken {
-    #[error("this node is not the metadata leader")]
-    NotLeader,
-    #[error("another membership change is still in progress")]
-    ChangePending,
-    #[error("the metadata leader is transferring its leadership, or has too many uncommitted entries")]
-    Busy,
-    #[error("the message is not for this member, or its sender is unknown")]
-    Foreign,
-    /// Or somebody forged the leader's word.
-    #[error("the leader relies on entries that this member has confirmed but no longer has")]
-    Lacks,
-    /// No member says such a thing; the library would panic, or keep it for ever.
-    #[error("invalid message: {0}")]
-    Unsound(&'static str),
-    /// A bug of whoever decided.
-    #[error("a record of the change needs a higher chronik.version than the cluster has finalized")]
-    AboveLevel,
-    #[error("the Raft library rejects it: {0}")]
     Library(String),
 }
 

@@ -2,6 +2,12 @@
 //!
 //! A release build optimises this crate for speed, and `chronik-cli` for size. A generic function is compiled in the
 //! crate that calls it, so the public functions that loop over records have no type parameters.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `suggest`, `timestamp`, `unescape`
+//! - `record_json`
+//! - `consume`, `produce`
 
 pub mod consume;
 pub mod produce;

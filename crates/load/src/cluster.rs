@@ -15,8 +15,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::LoadError;
 use crate::consume::Offsets;
-use crate::frames;
-use crate::target::{CLIENT_ID, Target, refused};
+use crate::target::{CLIENT_ID, FETCH, PRODUCE, Target, refused};
 
 const ANSWER: Duration = Duration::from_secs(30);
 /// How long a new topic may take until every partition has a leader that answers.
@@ -179,8 +178,8 @@ impl Cluster {
         let Some(leaders) = leaders(&described, &addresses)? else {
             return Ok(Found::NoLeader(ErrorCode::LeaderNotAvailable.code()));
         };
-        let produce_version = self.version(ApiKey::Produce, frames::PRODUCE)?;
-        let fetch_version = self.version(ApiKey::Fetch, frames::FETCH)?;
+        let produce_version = self.version(ApiKey::Produce, PRODUCE)?;
+        let fetch_version = self.version(ApiKey::Fetch, FETCH)?;
         let sasl_version =
             self.version(ApiKey::SaslAuthenticate, (Login::VERSIONS.min, Login::VERSIONS.max)).unwrap_or(0);
         let names = described.partitions.iter().filter_map(|partition| addresses.get(&partition.leader?).cloned());

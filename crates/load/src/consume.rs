@@ -2,13 +2,14 @@
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use chronik_wire::ApiKey;
 
 use crate::batch::{HEADER, stamp_of};
-use crate::end_to_end::Delivery;
+use crate::delivery::Delivery;
 use crate::frames::{self, FetchLimits, FetchedPartition};
 use crate::socket::Socket;
 use crate::target::{Target, Until, refused};

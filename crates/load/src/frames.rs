@@ -3,11 +3,6 @@
 
 use crate::Target;
 
-/// Versions of Produce that are written and read here. From 7 on zstd may be used.
-pub(crate) const PRODUCE: (i16, i16) = (3, 7);
-/// Versions of Fetch that are written and read here. From 10 on zstd may be read.
-pub(crate) const FETCH: (i16, i16) = (4, 10);
-
 const CORRELATION_ID: usize = 8;
 
 /// The frame of a Produce request up to its batch: one batch for one partition.
@@ -200,6 +195,7 @@ mod tests {
     use chronik_wire::{ApiKey, Bytes, BytesMut, Request, RequestHeader, encode_response, message};
 
     use super::*;
+    use crate::target::{FETCH, PRODUCE};
 
     fn request(frame: &[u8]) -> Request {
         assert_eq!(u32::from_be_bytes(frame[..4].try_into().unwrap()) as usize, frame.len() - 4);

@@ -10,10 +10,19 @@
 //! itself costs is mostly the kernel's part of it.
 //!
 //! Not here: a client for applications (no retries, no groups, no transactions), and any notion of which broker is better.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `errors`, `latency`, `pace`, `tls`, `turn`
+//! - `batch`, `delivery`, `socket`, `target`
+//! - `frames`, `secured`
+//! - `consume`, `produce`
+//! - `cluster`, `end_to_end`
 
 mod batch;
 mod cluster;
 mod consume;
+mod delivery;
 mod end_to_end;
 mod errors;
 mod frames;
@@ -23,6 +32,7 @@ mod produce;
 mod secured;
 mod socket;
 mod target;
+mod tls;
 mod turn;
 
 pub use batch::BatchShape;

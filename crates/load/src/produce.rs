@@ -8,13 +8,14 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use chronik_wire::ApiKey;
 
 use crate::batch::{Batch, BatchShape, Batches};
-use crate::end_to_end::Delivery;
+use crate::delivery::Delivery;
 use crate::frames::{self, ProduceHead};
 use crate::pace::Pace;
 use crate::socket::Socket;

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::ops::Range;
 use std::time::Instant;
 
-use crate::secured::Tls;
+use crate::tls::Tls;
 
 /// Longest answer that is read; a longer one is taken for nonsense.
 const ANSWER_BYTES_MAX: usize = 1 << 30;

@@ -6,11 +6,15 @@ use std::time::Duration;
 
 use chronik_client::Security;
 
-use crate::{LoadError, frames};
+use crate::LoadError;
 
 /// The client id of a load, unless the user gives another.
 pub const CLIENT_ID: &str = "chronik-bench";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+/// Versions of Produce that are written and read here. From 7 on zstd may be used.
+pub(crate) const PRODUCE: (i16, i16) = (3, 7);
+/// Versions of Fetch that are written and read here. From 10 on zstd may be read.
+pub(crate) const FETCH: (i16, i16) = (4, 10);
 
 /// A topic, who leads its partitions, and the versions in which they are asked.
 #[derive(Clone, Debug)]
@@ -37,8 +41,8 @@ impl Target {
         Target {
             topic: topic.to_owned(),
             leaders: vec![address; partitions],
-            produce_version: frames::PRODUCE.0,
-            fetch_version: frames::FETCH.0,
+            produce_version: PRODUCE.0,
+            fetch_version: FETCH.0,
             client_id: CLIENT_ID.to_owned(),
             request_timeout: REQUEST_TIMEOUT,
             security: Security::default(),

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use chronik_consensus::{Entry, Payload};
 use chronik_log::records::{self, BatchBuilder};
-use chronik_log::{Append, AppendError, Lsn, PartitionLog, ReadRequest, SyncClass, batch};
+use chronik_log::{Append, Lsn, PartitionLog, ReadRequest, SyncClass, batch};
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
 
-use crate::open::OpenError;
+use crate::error::{JournalError, OpenError};
 
 const NOTHING: u8 = 0;
 const DECISION: u8 = 1;
@@ -30,29 +30,6 @@ const READ_BYTES: usize = 4 << 20;
 /// See the module.
 pub struct Journal {
     log: Arc<PartitionLog>,
-}
-
-/// Why entries could not be written. None of them may be acknowledged.
-#[derive(Debug, thiserror::Error)]
-pub enum JournalError {
-    /// The log refuses it.
-    #[error("the metadata log cannot be written: {0}")]
-    Append(#[from] AppendError),
-    /// What the entries take the place of could not be removed.
-    #[error("the end of the metadata log cannot be truncated: {0}")]
-    Cut(#[from] chronik_log::CutError),
-    /// What stands beside them cannot be read.
-    #[error("{0}")]
-    Read(Box<OpenError>),
-    /// A bug: entries are missing in between.
-    #[error("entry {found} cannot be written at the position of entry {expected}")]
-    Gap { expected: u64, found: u64 },
-}
-
-impl From<OpenError> for JournalError {
-    fn from(error: OpenError) -> Self {
-        JournalError::Read(Box::new(error))
-    }
 }
 
 impl Journal {

@@ -12,9 +12,19 @@
 //!                ▼
 //!             Applied, decision by decision
 //! ```
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `codec`, `order`
+//! - `decision`, `error`
+//! - `journal`
+//! - `snapshot`
+//! - `raft`
+//! - `membership`, `open`
 
 pub mod codec;
 pub mod decision;
+mod error;
 mod journal;
 mod membership;
 mod open;
@@ -23,6 +33,7 @@ mod raft;
 pub mod snapshot;
 
 pub use codec::CodecError;
-pub use journal::{Journal, JournalError, each_record, index_at, offset_of};
-pub use open::{OpenError, RaftOptions, Saved, check_whole, founded_alone, saved};
+pub use error::{JournalError, OpenError};
+pub use journal::{Journal, each_record, index_at, offset_of};
+pub use open::{RaftOptions, Saved, check_whole, founded_alone, saved};
 pub use raft::{Applied, Change, MetadataRaft, MetadataRaftError, StepError};

@@ -1,63 +1,24 @@
 //! A Raft member at a start: the vote, the newest snapshot, and what the log holds behind it.
 
 use std::collections::VecDeque;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_consensus::{self as consensus, BadState, HardState, Member, Membership, Message, Payload, SavedSnapshot, Settings};
+use chronik_consensus::{HardState, Member, Membership, Message, Payload, SavedSnapshot, Settings, self as consensus};
+use chronik_log::PartitionLog;
 use chronik_log::committed::CommittedIndex;
-use chronik_log::disk::{Disk, is_full};
-use chronik_log::snapshot::{self as snapshot_file, SnapshotError};
-use chronik_log::vote::{self, Vote, VoteError};
-use chronik_log::{PartitionLog, ReadError};
+use chronik_log::disk::Disk;
+use chronik_log::snapshot as snapshot_file;
+use chronik_log::vote::{self, Vote};
 use chronik_state::ids::{Offset, TimestampMs};
 use chronik_state::metadata::{Controller, ControllerSettings};
-use thiserror::Error;
 
-use crate::codec::CodecError;
-use crate::journal::{Journal, JournalError, offset_of};
+use crate::error::OpenError;
+use crate::journal::{Journal, offset_of};
 use crate::order::{Order, upheld};
+use crate::raft::set_aside;
 use crate::{MetadataRaft, decision, snapshot};
-
-/// Why the Raft member cannot be opened. The node does not guess.
-#[derive(Debug, Error)]
-pub enum OpenError {
-    /// The snapshot is damaged.
-    #[error("{0}")]
-    Snapshot(#[from] SnapshotError),
-    /// The log is damaged.
-    #[error("the metadata log cannot be read: {0}")]
-    Read(#[from] ReadError),
-    /// Its bytes are not whole.
-    #[error("the metadata log cannot be read: {0}")]
-    Io(#[from] io::Error),
-    /// A batch is not one.
-    #[error("the metadata log cannot be read at offset {offset}: {reason}")]
-    Batch { offset: Offset, reason: String },
-    /// A record is not one, or of a later version.
-    #[error("the metadata log cannot be decoded at offset {offset}: {source}\n\nFix: start this data directory with the version of the program that wrote it, or a later one")]
-    Record { offset: Offset, source: CodecError },
-    /// Part of the metadata is gone.
-    #[error("the metadata log holds offsets {log_start_offset} to {log_end_offset}, but the newest snapshot ends at offset {snapshot_end_offset}: the entries between them are missing\n\nWithout them the node would delete topics that it does not know, with their records, so nothing was changed.\n\nFix: restore the directory `metadata` of the data directory as it was when the node last ran")]
-    Missing { log_start_offset: Offset, log_end_offset: Offset, snapshot_end_offset: Offset },
-    /// The newest snapshot does not say who belongs to the group.
-    #[error("the metadata snapshot does not contain the members of the metadata Raft group: {0}\n\nFix: restore the directory `metadata` of the data directory as it was when the node last ran")]
-    Membership(String),
-    /// The vote cannot be read.
-    #[error("{0}")]
-    Vote(#[from] VoteError),
-    /// The vote is gone.
-    #[error("the file `metadata/vote` of the data directory is missing\n\nIt records the Raft vote of this node. Without it the node could vote twice, and two metadata leaders could be elected, so the node does not start. An older copy of the file has the same risk.\n\nFix: restore the file as it was when the node last ran")]
-    NoVote,
-    /// The log cannot be what the group agreed on.
-    #[error("{0}")]
-    Group(#[from] BadState),
-    /// The log could not be cut to what the snapshot says.
-    #[error("{0}")]
-    Journal(#[from] JournalError),
-}
 
 /// What the files beside the log say.
 #[derive(Debug, Clone)]
@@ -178,20 +139,6 @@ impl MetadataRaft {
             settings: options.controller,
             outbox: options.outbox,
         })
-    }
-}
-
-/// The space that an election takes, which a disk may not have when it comes to that. Where it is full already there is none, as before.
-pub(crate) fn set_aside(disk: &dyn Disk, data_directory: &Path) -> io::Result<Option<CommittedIndex>> {
-    match vote::reserve(disk, data_directory) {
-        Err(error) if !is_full(&error) => return Err(error),
-        // The committed index may have its file from before.
-        _ => {}
-    }
-    match CommittedIndex::open(disk, data_directory) {
-        Ok(committed) => Ok(Some(committed)),
-        Err(error) if is_full(&error) => Ok(None),
-        Err(error) => Err(error),
     }
 }
 

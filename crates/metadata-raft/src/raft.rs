@@ -6,13 +6,14 @@
 //! Rules, and what would be lost without them, stand in `order.rs`, each under its name.
 
 use std::collections::VecDeque;
-use std::path::PathBuf;
+use std::io;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_consensus::{Committed, Effect, HardState, Member, Message, NotTaken, Role, SavedSnapshot, Standing, Work};
 use chronik_log::committed::CommittedIndex;
-use chronik_log::disk::{Disk, DiskCalls};
+use chronik_log::disk::{Disk, DiskCalls, is_full};
 use chronik_log::snapshot::SnapshotError;
 use chronik_log::vote::{self, Vote, VoteError};
 use chronik_log::{Fatal, Lsn};
@@ -22,11 +23,10 @@ use chronik_state::metadata::{Controller, ControllerSettings, Image};
 use thiserror::Error;
 
 use crate::codec::CodecError;
-use crate::decision;
-use crate::journal::{Journal, JournalError, offset_of};
-use crate::open::set_aside;
+use crate::error::JournalError;
+use crate::journal::{Journal, offset_of};
 use crate::order::{Order, upheld};
-use crate::snapshot;
+use crate::{decision, snapshot};
 
 /// A node's member of the metadata Raft group: it stores, sends, commits and applies entries, in that order.
 pub struct MetadataRaft {
@@ -437,5 +437,19 @@ impl MetadataRaft {
     /// On a node that is alone nobody else will ever ask for entries: they need not be kept in memory.
     pub fn forget_entries(&mut self) {
         self.member.forget_applied();
+    }
+}
+
+/// The space that an election takes, which a disk may not have when it comes to that. Where it is full already there is none, as before.
+pub(crate) fn set_aside(disk: &dyn Disk, data_directory: &Path) -> io::Result<Option<CommittedIndex>> {
+    match vote::reserve(disk, data_directory) {
+        Err(error) if !is_full(&error) => return Err(error),
+        // The committed index may have its file from before.
+        _ => {}
+    }
+    match CommittedIndex::open(disk, data_directory) {
+        Ok(committed) => Ok(Some(committed)),
+        Err(error) if is_full(&error) => Ok(None),
+        Err(error) => Err(error),
     }
 }

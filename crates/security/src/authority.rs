@@ -16,6 +16,7 @@ use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::time::ASN1Time;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
+pub use crate::clock::now;
 use crate::random_bytes;
 
 /// The lifetime of a new authority. No certificate outlives its authority.
@@ -208,10 +209,6 @@ pub fn revocations(pem: &str) -> Result<Vec<Revocation>, AuthorityError> {
         .iter_revoked_certificates()
         .map(|entry| Revocation { serial: entry.raw_serial().to_vec(), revoked_at: entry.revocation_date.timestamp() });
     Ok(entries.collect())
-}
-
-pub fn now() -> i64 {
-    ASN1Time::now().timestamp()
 }
 
 pub fn hex(bytes: &[u8]) -> String {

@@ -72,7 +72,7 @@ pub(crate) fn follow_and_repeat<T: Send + Sync + 'static, C: PartialEq + Send + 
             let current = read();
             if current != seen {
                 (seen, due_unix_seconds) = (current, Some(i64::MIN));
-            } else if due_unix_seconds.is_some_and(|due| due <= crate::authority::now()) {
+            } else if due_unix_seconds.is_some_and(|due| due <= crate::clock::now()) {
                 due_unix_seconds = apply(&target, &current);
             }
         }

@@ -2,8 +2,18 @@
 //!
 //! The server and the client share this crate. All cryptography is that of rustls and aws-lc. The rights of an
 //! identity are decided elsewhere, in `chronik_state::access`.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `clock`, `principal_rules`, `protocol`
+//! - `file`
+//! - `secret`
+//! - `authority`, `password_file`, `scram_hash`
+//! - `sasl`, `tls`
+//! - `nodes`, `oauth`, `scram`
 
 pub mod authority;
+mod clock;
 mod file;
 pub mod nodes;
 pub mod oauth;
@@ -12,6 +22,7 @@ pub mod principal_rules;
 mod protocol;
 pub mod sasl;
 pub mod scram;
+mod scram_hash;
 mod secret;
 pub mod tls;
 

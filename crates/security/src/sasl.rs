@@ -3,7 +3,7 @@
 use thiserror::Error;
 
 use crate::Secret;
-use crate::scram::Hash;
+use crate::scram_hash::Hash;
 
 /// A SASL mechanism.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

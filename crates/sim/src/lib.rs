@@ -1,6 +1,13 @@
 //! A faked world: disks that lose, tear, rot and fill up, and the checks that live through it.
 //!
 //! Everything is determined by a seed: `cargo run --release -p chronik-sim -- replay SEED` shows what happened.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `random`
+//! - `disk`, `model`
+//! - `bank`, `crash`, `lost_files`
+//! - `cluster`, `tier`
 
 pub mod bank;
 pub mod cluster;

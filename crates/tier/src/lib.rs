@@ -1,4 +1,9 @@
 //! Reads and writes the object store: tiered segments and backups.
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `store`
+//! - `backup`, `segment`
 
 pub mod backup;
 pub mod segment;

@@ -4,7 +4,16 @@
 //! Produce and Fetch, are read and written here by hand (`produce`, `fetch`), because they decide what a byte costs.
 //!
 //! Nothing here touches a socket: a frame comes in as [`Bytes`], an answer goes out into a [`BytesMut`].
+//!
+//! Modules, lowest first. Each may import only from the lines before its own:
+//!
+//! - `api`, `build`, `disk_silence`, `error_code`, `members`, `messages`, `reader`, `tier_status`, `writer`
+//! - `decode`, `leader_silence`, `stored_users`, `transaction_age`
+//! - `assignment`, `frame`
+//! - `api_versions`, `consumer_protocol`, `produce`, `throttle`
+//! - `fetch`
 
+mod api_versions;
 #[macro_use]
 mod build;
 mod api;
@@ -26,7 +35,8 @@ mod tier_status;
 mod transaction_age;
 mod writer;
 
-pub use api::{AdvertisedApi, ApiKey, Versions, advertise, api_versions_response, api_versions_unsupported};
+pub use api::{ApiKey, Versions};
+pub use api_versions::{AdvertisedApi, advertise, api_versions_response, api_versions_unsupported};
 pub use assignment::consumer_assignment;
 pub use bytes::{Bytes, BytesMut};
 pub use decode::{DecodeError, Limits};
