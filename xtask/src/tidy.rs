@@ -41,7 +41,9 @@ pub(crate) fn command(arguments: &[String]) -> Result<()> {
 pub(crate) fn run() -> Result<()> {
     let mut findings = boundaries::check()?;
     for (name, outline) in crates()? {
-        findings.extend(modules::check(&outline));
+        if !modules::UNORDERED.contains(&name.as_str()) {
+            findings.extend(modules::check(&outline));
+        }
         findings.extend(sizes::check(&name, &outline));
     }
     findings.extend(licences::check()?);

@@ -17,6 +17,10 @@ use super::outline::{Import, Outline};
 
 const HEADING: &str = "Modules, lowest first";
 
+/// The crates whose modules have no order. In `state`, the metadata image contains the state of `access`, `group`,
+/// `partition` and `tier`, and their rules read the image.
+pub(super) const UNORDERED: &[&str] = &["state"];
+
 pub(super) fn check(outline: &Outline) -> Vec<String> {
     let root = outline.root_file.display();
     let Some(order) = written_order(&outline.root_text) else {
