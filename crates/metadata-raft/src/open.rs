@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use chronik_consensus::{HardState, Member, Membership, Message, Payload, SavedSnapshot, Settings, self as consensus};
+use chronik_consensus::{self as consensus, HardState, Member, Membership, Message, Payload, SavedSnapshot, Settings};
 use chronik_log::PartitionLog;
 use chronik_log::committed::CommittedIndex;
 use chronik_log::disk::Disk;
