@@ -32,13 +32,13 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 use tracing::{debug, error, info, warn};
 
-use crate::controller::cluster::disk::DiskState;
-use crate::controller::cluster::{Cluster, Member};
-use crate::controller::dns;
-use crate::controller::messages::{DiskSilence, HeartbeatRequest, HeartbeatResponse, Levels, Relief, VERSION};
-use crate::controller::metadata::Metadata;
-use crate::controller::rpc::links::client;
-use crate::controller::rpc::transport::endpoint;
+use crate::cluster::disk::DiskState;
+use crate::cluster::{Cluster, Member};
+use crate::dns;
+use crate::messages::{DiskSilence, HeartbeatRequest, HeartbeatResponse, Levels, Relief, VERSION};
+use crate::metadata::Metadata;
+use crate::rpc::links::client;
+use crate::rpc::transport::endpoint;
 
 /// How often it is looked whether the disk answers.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -50,22 +50,22 @@ const ALONE_LIMIT_MS: u64 = 3000;
 const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
 
 /// Detects that the disk hangs, and tells the other nodes.
-pub(crate) struct DiskMonitor {
-    pub(crate) config: Arc<Config>,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) cluster: Option<Arc<Cluster>>,
-    pub(crate) transport: Arc<Transport>,
+pub struct DiskMonitor {
+    pub config: Arc<Config>,
+    pub storage: Arc<Storage>,
+    pub shutdown: Arc<Shutdown>,
+    pub metadata: Arc<Metadata>,
+    pub cluster: Option<Arc<Cluster>>,
+    pub transport: Arc<Transport>,
     /// Receives the findings. In a cluster it is [`Cluster::disk`].
-    pub(crate) disk: Arc<DiskState>,
+    pub disk: Arc<DiskState>,
     /// Closes all client connections without waiting for their threads, and returns their number.
-    pub(crate) disconnect_clients: Box<dyn Fn() -> usize + Send>,
+    pub disconnect_clients: Box<dyn Fn() -> usize + Send>,
 }
 
 impl DiskMonitor {
     /// Starts the monitor's thread. It ends when the node stops.
-    pub(crate) fn spawn(self) -> std::io::Result<JoinHandle<()>> {
+    pub fn spawn(self) -> std::io::Result<JoinHandle<()>> {
         let shutdown = Arc::clone(&self.shutdown);
         let body = move || match event_loop() {
             Ok(event_loop) => event_loop.block_on(watch(&Rc::new(self))),

@@ -22,7 +22,7 @@ use tracing::debug;
 /// The port for the metadata's Raft group, as Kubernetes names it.
 pub(crate) const RAFT: &str = "raft";
 /// The port for the records of leaders.
-pub(crate) const WAL: &str = "wal";
+pub const WAL: &str = "wal";
 
 /// How long a server may take. One that does not answer keeps nobody from looking where the list says.
 const ANSWER_WITHIN: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ const UDP_BYTES_MAX: u16 = 1232;
 
 /// Returns the addresses to try for `port` of node `id`, the most likely first. `listed` has its addresses from the
 /// configuration or the metadata; the result is empty only if `listed` is.
-pub(crate) async fn addresses(dns: Option<&Dns>, id: BrokerId, port: &str, listed: &[HostPort]) -> Vec<HostPort> {
+pub async fn addresses(dns: Option<&Dns>, id: BrokerId, port: &str, listed: &[HostPort]) -> Vec<HostPort> {
     let Some(dns) = dns else { return listed.to_vec() };
     let Some(answer) = Resolver(dns).ask(&format!("_{port}._tcp.{}", dns.service), TYPE::SRV).await else { return listed.to_vec() };
     let mut places = Vec::new();

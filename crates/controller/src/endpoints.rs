@@ -4,14 +4,14 @@ use chronik_runtime::config::{self, HostPort};
 use chronik_state::metadata::record::{BrokerRecord, Endpoint};
 
 /// The name of the endpoint at which a broker receives records from leaders.
-pub(crate) const WAL_ENDPOINT: &str = "WAL";
+pub const WAL_ENDPOINT: &str = "WAL";
 /// The name of a broker's endpoint for the metadata's Raft group.
-pub(crate) const RAFT_ENDPOINT: &str = "RAFT";
+pub const RAFT_ENDPOINT: &str = "RAFT";
 /// The names of a node's listeners in the metadata: for clients, for records, and for the Raft group.
 pub(crate) const ENDPOINTS: [&str; 3] = ["PLAINTEXT", WAL_ENDPOINT, RAFT_ENDPOINT];
 
 /// Returns the address at which a broker receives records from leaders.
-pub(crate) fn wal_address(broker: &BrokerRecord) -> Option<HostPort> {
+pub fn wal_address(broker: &BrokerRecord) -> Option<HostPort> {
     let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == WAL_ENDPOINT)?;
     Some(HostPort { host: endpoint.host.clone(), port: endpoint.port })
 }

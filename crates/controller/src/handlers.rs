@@ -11,22 +11,22 @@ use chronik_state::partition::leader::{Outcome, Proposal};
 use chronik_wire::members::UnreachableNode;
 use futures_util::future::LocalBoxFuture;
 
-use crate::controller::messages::{OffsetLag, Origin, ShareStateRequest, ShareStateResponse, StoredSnapshot};
+use crate::messages::{OffsetLag, Origin, ShareStateRequest, ShareStateResponse, StoredSnapshot};
 
 /// Serves Kafka requests that arrive without a client connection: forwarded ones, and those between nodes.
-pub(crate) trait RequestHandler {
+pub trait RequestHandler {
     /// Takes a request without its length, and returns the response with its length; `None` if the request is malformed.
     fn serve(self: Rc<Self>, origin: Origin, frame: Bytes) -> LocalBoxFuture<'static, Option<Bytes>>;
 }
 
 /// Serves the queries of other nodes to the share coordinator on this node.
-pub(crate) trait ShareStateHandler {
+pub trait ShareStateHandler {
     /// Answers once the commands of `request` are committed.
     fn serve(&self, request: ShareStateRequest) -> LocalBoxFuture<'_, ShareStateResponse>;
 }
 
 /// Passes metadata snapshots through the object store.
-pub(crate) trait SnapshotStore {
+pub trait SnapshotStore {
     /// Uploads the snapshot that ends at `index`. Returns `None` if it has to be sent directly.
     fn store(&self, index: u64, data: Bytes) -> LocalBoxFuture<'_, Option<StoredSnapshot>>;
 
@@ -36,18 +36,18 @@ pub(crate) trait SnapshotStore {
 
 /// Sends proposed in-sync sets to the metadata leader, as Kafka's AlterPartition does, and returns their outcomes in order.
 /// A proposal without an outcome has to be sent again.
-pub(crate) type AlterPartition<'a> = dyn Fn(&[(LogId, Proposal)]) -> LocalBoxFuture<'a, Vec<Option<Outcome>>> + 'a;
+pub type AlterPartition<'a> = dyn Fn(&[(LogId, Proposal)]) -> LocalBoxFuture<'a, Vec<Option<Outcome>>> + 'a;
 
 /// The size and the end of one replica.
-pub(crate) struct ReplicaSize {
-    pub(crate) bytes: u64,
+pub struct ReplicaSize {
+    pub bytes: u64,
     /// The leader epoch of its last record, or −1.
-    pub(crate) last_epoch: LeaderEpoch,
-    pub(crate) end_offset: Offset,
+    pub last_epoch: LeaderEpoch,
+    pub end_offset: Offset,
 }
 
 /// The replicas on this node, as far as heartbeats and the requests of other nodes need them.
-pub(crate) trait LocalReplicas {
+pub trait LocalReplicas {
     /// Returns the ids of all replicas.
     fn ids(&self) -> Vec<LogId>;
 

@@ -13,19 +13,19 @@
 //! - `control`
 //! - `client`
 
-pub(crate) mod bootstrap;
-pub(crate) mod client;
-pub(crate) mod cluster;
-pub(crate) mod control;
-pub(crate) mod disk_watch;
-pub(crate) mod dns;
-pub(crate) mod endpoints;
-pub(crate) mod handlers;
-pub(crate) mod messages;
-pub(crate) mod metadata;
-pub(crate) mod recover;
+pub mod bootstrap;
+pub mod client;
+pub mod cluster;
+pub mod control;
+pub mod disk_watch;
+pub mod dns;
+pub mod endpoints;
+pub mod handlers;
+pub mod messages;
+pub mod metadata;
+pub mod recover;
 mod rpc;
 #[cfg(any(test, feature = "harness"))]
-pub(crate) mod testing;
-pub(crate) mod versions;
+pub mod testing;
+pub mod versions;
 mod waiting;

@@ -23,41 +23,41 @@ use chronik_state::ids::TopicId;
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
 use tokio::sync::mpsc;
 
-use crate::controller::cluster::Cluster;
-use crate::controller::metadata::{LoadError, Metadata, MetadataHandles, directory_id};
+use crate::cluster::Cluster;
+use crate::metadata::{LoadError, Metadata, MetadataHandles, directory_id};
 
 /// The storage, the runtime's handles and the metadata of one node.
 ///
 /// A test of a higher layer builds its parts from these, then calls [`Metadata::set_publisher`] and [`Metadata::start`].
-pub(crate) struct MetadataFixture {
-    pub(crate) config: Arc<Config>,
-    pub(crate) settings: Arc<Settings>,
-    pub(crate) live: Arc<Live>,
-    pub(crate) dynamic: Arc<Dynamic>,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) maintenance: Arc<MaintenanceWaker>,
-    pub(crate) commit: Arc<GroupCommit>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) cluster_id: String,
-    pub(crate) directory_id: [u8; 16],
+pub struct MetadataFixture {
+    pub config: Arc<Config>,
+    pub settings: Arc<Settings>,
+    pub live: Arc<Live>,
+    pub dynamic: Arc<Dynamic>,
+    pub storage: Arc<Storage>,
+    pub shutdown: Arc<Shutdown>,
+    pub metrics: Arc<Metrics>,
+    pub maintenance: Arc<MaintenanceWaker>,
+    pub commit: Arc<GroupCommit>,
+    pub metadata: Arc<Metadata>,
+    pub cluster_id: String,
+    pub directory_id: [u8; 16],
 }
 
 /// Returns the configuration of a single node with one reactor.
-pub(crate) fn config(data_dir: &Path) -> Config {
+pub fn config(data_dir: &Path) -> Config {
     let listen = vec![([127, 0, 0, 1], 0).into()];
     Config { data_dir: data_dir.to_owned(), listen, reactors: 1, ..Config::default() }
 }
 
 impl MetadataFixture {
     /// Opens a single node with one reactor on `data_dir`, which is empty or was opened before.
-    pub(crate) fn open(data_dir: &Path) -> Self {
+    pub fn open(data_dir: &Path) -> Self {
         Self::with_config(config(data_dir), 1).expect("the metadata loads")
     }
 
     /// Opens the data directory of `config`, with commit signals for `threads` reactors.
-    pub(crate) fn with_config(config: Config, threads: usize) -> Result<Self, LoadError> {
+    pub fn with_config(config: Config, threads: usize) -> Result<Self, LoadError> {
         let (identity, storage) = open_directory(&config);
         Self::load(config, threads, storage, &identity, mpsc::unbounded_channel().0, |_| None)
     }
@@ -68,7 +68,7 @@ impl MetadataFixture {
         config: Config,
         storage: Arc<Storage>,
         identity: &Identity,
-        members: std::collections::BTreeMap<u64, crate::controller::cluster::Member>,
+        members: std::collections::BTreeMap<u64, crate::cluster::Member>,
         listener: std::net::TcpListener,
     ) -> (Self, Arc<Cluster>) {
         let (outbox, sent) = mpsc::unbounded_channel();
@@ -140,7 +140,7 @@ impl MetadataFixture {
     }
 
     /// Runs `test` on the first reactor, which appends to no partition.
-    pub(crate) fn run(&self, test: impl AsyncFnOnce(&Reactor)) {
+    pub fn run(&self, test: impl AsyncFnOnce(&Reactor)) {
         event_loop().expect("an event loop").block_on(async {
             let queue = CommitQueue::<Infallible>::new(Arc::clone(&self.commit), 0);
             queue.spawn_commit_task();
@@ -169,7 +169,7 @@ pub(super) fn open_directory(config: &Config) -> (Identity, Arc<Storage>) {
 }
 
 /// Creates a topic with one replica of each partition.
-pub(crate) async fn create_topic(metadata: &Metadata, reactor: &Reactor, name: &str, partitions: i32) -> TopicId {
+pub async fn create_topic(metadata: &Metadata, reactor: &Reactor, name: &str, partitions: i32) -> TopicId {
     let topic_id = TopicId(random_id());
     let topic = CreatableTopic {
         name: name.to_owned(),

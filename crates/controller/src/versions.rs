@@ -12,7 +12,7 @@ const FIRST: &str = "0.1";
 
 /// The program version and the supported levels of `chronik.version` that each broker has reported.
 #[derive(Default)]
-pub(crate) struct Versions {
+pub struct Versions {
     by_broker: Mutex<BTreeMap<BrokerId, Said>>,
 }
 
@@ -26,19 +26,19 @@ struct Said {
 
 impl Versions {
     /// Records the report of a broker.
-    pub(crate) fn record(&self, broker: BrokerId, broker_epoch: i64, levels: LevelRange, program: String) {
+    pub fn record(&self, broker: BrokerId, broker_epoch: i64, levels: LevelRange, program: String) {
         self.by_broker.lock().insert(broker, Said { broker_epoch, levels, program });
     }
 
     /// Returns the program version of a broker, if it has reported to this node.
-    pub(crate) fn program(&self, broker: BrokerId, broker_epoch: i64) -> Option<String> {
+    pub fn program(&self, broker: BrokerId, broker_epoch: i64) -> Option<String> {
         let by_broker = self.by_broker.lock();
         let said = by_broker.get(&broker).filter(|said| said.broker_epoch == broker_epoch)?;
         Some(if said.program.is_empty() { FIRST.to_owned() } else { said.program.clone() })
     }
 
     /// Returns the supported levels of each registered broker that has reported them.
-    pub(crate) fn supported_levels(&self, image: &Image, own: BrokerId) -> BTreeMap<BrokerId, LevelRange> {
+    pub fn supported_levels(&self, image: &Image, own: BrokerId) -> BTreeMap<BrokerId, LevelRange> {
         let by_broker = self.by_broker.lock();
         let levels = |id: BrokerId, epoch: i64| match by_broker.get(&id) {
             _ if id == own => Some(LevelRange::OURS),

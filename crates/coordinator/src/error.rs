@@ -1,16 +1,15 @@
 //! The errors of the coordinators and of share partitions.
 
+use chronik_controller::metadata::ProducerIdError;
+use chronik_replica::partition::append::ProduceError;
+use chronik_replica::partition::read::FetchError;
 use chronik_state::group::GroupError;
 use chronik_state::share::AcknowledgeError;
 use chronik_wire::ErrorCode;
 
-use crate::controller::metadata::ProducerIdError;
-use crate::replica::partition::append::ProduceError;
-use crate::replica::partition::read::FetchError;
-
 /// Why a coordinator or a share partition could not serve a request. The request handler maps it to an error code.
 #[derive(Debug)]
-pub(crate) enum CoordinatorError {
+pub enum CoordinatorError {
     /// The protocol prescribes this code, or another node has sent it.
     Code(ErrorCode),
     /// The group has rejected the request.

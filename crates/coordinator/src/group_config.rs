@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::Live;
 use chronik_state::metadata::Image;
@@ -9,37 +10,35 @@ use chronik_state::metadata::configs::{
     BrokerLayers, ConfigMap, ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings,
 };
 
-use crate::controller::metadata::Metadata;
-
 /// Returns the current settings of any group, whichever node coordinates it.
-pub(crate) struct GroupConfigManager {
+pub struct GroupConfigManager {
     config: Arc<Config>,
     live: Arc<Live>,
     metadata: Arc<Metadata>,
 }
 
 impl GroupConfigManager {
-    pub(crate) fn new(config: Arc<Config>, live: Arc<Live>, metadata: Arc<Metadata>) -> Self {
+    pub fn new(config: Arc<Config>, live: Arc<Live>, metadata: Arc<Metadata>) -> Self {
         GroupConfigManager { config, live, metadata }
     }
 
     /// Returns the settings of a consumer group (KIP-848).
-    pub(crate) fn consumer_group_settings(&self, group_id: &str) -> ConsumerGroupSettings {
+    pub fn consumer_group_settings(&self, group_id: &str) -> ConsumerGroupSettings {
         self.with_group_configs(group_id, ConsumerGroupSettings::resolve)
     }
 
     /// Returns the settings of a share group (KIP-932).
-    pub(crate) fn share_group_settings(&self, group_id: &str) -> ShareGroupSettings {
+    pub fn share_group_settings(&self, group_id: &str) -> ShareGroupSettings {
         self.with_group_configs(group_id, ShareGroupSettings::resolve)
     }
 
     /// Returns the settings of a streams group (KIP-1071).
-    pub(crate) fn streams_group_settings(&self, group_id: &str) -> StreamsGroupSettings {
+    pub fn streams_group_settings(&self, group_id: &str) -> StreamsGroupSettings {
         self.with_group_configs(group_id, StreamsGroupSettings::resolve)
     }
 
     /// Calls `read` with the current configs of a group and the layers below them.
-    pub(crate) fn with_group_configs<T>(&self, group_id: &str, read: fn(&ConfigMap, BrokerLayers<'_>) -> T) -> T {
+    pub fn with_group_configs<T>(&self, group_id: &str, read: fn(&ConfigMap, BrokerLayers<'_>) -> T) -> T {
         let image = self.metadata.image();
         read(image.group_configs(group_id), self.live.load().layers(&image, &self.config.node_id.to_string()))
     }
@@ -55,7 +54,7 @@ mod tests {
     use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
     use chronik_state::metadata::{ConfigChange, ConfigOperation, IncrementalAlterConfigs, ResourceChanges};
 
-    use crate::coordinator::testing::on_coordinators;
+    use crate::testing::on_coordinators;
 
     #[test]
     fn a_config_of_a_group_overrides_the_default_for_that_group_only() {

@@ -2,28 +2,27 @@
 
 use std::sync::Arc;
 
+use chronik_controller::client::{ClusterClient, CreateTopicError};
+use chronik_controller::metadata::Metadata;
 use chronik_runtime::ids::random_id;
 use chronik_runtime::reactor::Reactor;
 use chronik_runtime::settings::Settings;
 use chronik_state::ids::{BrokerId, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics, Image, topic_name};
 
-use crate::controller::client::{ClusterClient, CreateTopicError};
-use crate::controller::metadata::Metadata;
-
 /// A compacted topic that stores the state of one kind of coordinator.
-pub(crate) struct InternalTopic {
-    pub(crate) name: &'static str,
+pub struct InternalTopic {
+    pub name: &'static str,
     /// Names the stored state in messages.
     pub(crate) content: &'static str,
     /// Tells whether the level of the cluster allows the topic.
-    pub(crate) is_allowed: fn(&Image) -> bool,
+    pub is_allowed: fn(&Image) -> bool,
     partitions: fn(&Settings) -> i32,
     segment_bytes: fn(&Settings) -> u64,
 }
 
 /// `__consumer_offsets`.
-pub(crate) const OFFSETS: InternalTopic = InternalTopic {
+pub const OFFSETS: InternalTopic = InternalTopic {
     name: topic_name::CONSUMER_OFFSETS,
     content: "consumer groups",
     is_allowed: |_| true,
@@ -41,7 +40,7 @@ pub(crate) const TRANSACTIONS: InternalTopic = InternalTopic {
 };
 
 /// `__share_group_state`.
-pub(crate) const SHARE_STATE: InternalTopic = InternalTopic {
+pub const SHARE_STATE: InternalTopic = InternalTopic {
     name: topic_name::SHARE_GROUP_STATE,
     content: "share groups",
     is_allowed: Image::is_level_4,
@@ -51,16 +50,16 @@ pub(crate) const SHARE_STATE: InternalTopic = InternalTopic {
 
 impl InternalTopic {
     /// In the order of the key types of FindCoordinator.
-    pub(crate) const ALL: &[InternalTopic] = &[OFFSETS, TRANSACTIONS, SHARE_STATE];
+    pub const ALL: &[InternalTopic] = &[OFFSETS, TRANSACTIONS, SHARE_STATE];
 
     /// Returns the partition that stores `key`, if the topic exists.
-    pub(crate) fn log_of(&self, image: &Image, key: &str) -> Option<LogId> {
+    pub fn log_of(&self, image: &Image, key: &str) -> Option<LogId> {
         let topic = image.topic(self.name)?;
         Some(LogId { topic: topic.id, partition: partition_of(key, topic.partitions.len() as i32) })
     }
 
     /// Returns the coordinator of `key`, if its partition has a leader.
-    pub(crate) fn leader_of(&self, image: &Image, key: &str) -> Option<BrokerId> {
+    pub fn leader_of(&self, image: &Image, key: &str) -> Option<BrokerId> {
         let index = self.log_of(image, key)?.partition;
         Some(image.topic(self.name)?.partitions.get(&index)?.leader).filter(|leader| *leader >= 0)
     }
@@ -90,7 +89,7 @@ impl InternalTopic {
 
 /// Why an internal topic does not exist.
 #[derive(Debug)]
-pub(crate) enum InternalTopicError {
+pub enum InternalTopicError {
     /// The level of the cluster does not allow the topic.
     Unsupported,
     /// The metadata leader has not created it.
@@ -98,19 +97,19 @@ pub(crate) enum InternalTopicError {
 }
 
 /// Creates internal topics on demand, through the metadata leader.
-pub(crate) struct InternalTopicManager {
+pub struct InternalTopicManager {
     settings: Arc<Settings>,
     metadata: Arc<Metadata>,
     client: Arc<ClusterClient>,
 }
 
 impl InternalTopicManager {
-    pub(crate) fn new(settings: Arc<Settings>, metadata: Arc<Metadata>, client: Arc<ClusterClient>) -> Self {
+    pub fn new(settings: Arc<Settings>, metadata: Arc<Metadata>, client: Arc<ClusterClient>) -> Self {
         InternalTopicManager { settings, metadata, client }
     }
 
     /// Creates `topic` unless it exists.
-    pub(crate) async fn ensure(&self, reactor: &Reactor, topic: &InternalTopic) -> Result<(), InternalTopicError> {
+    pub async fn ensure(&self, reactor: &Reactor, topic: &InternalTopic) -> Result<(), InternalTopicError> {
         let image = self.metadata.image();
         if !(topic.is_allowed)(&image) {
             return Err(InternalTopicError::Unsupported);

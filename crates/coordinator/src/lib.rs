@@ -13,16 +13,16 @@
 //! - `lifecycle`
 //! - `testing`
 
-pub(crate) mod error;
+pub mod error;
 pub(crate) mod fields;
-pub(crate) mod group_config;
-pub(crate) mod groups;
-pub(crate) mod internal_topic;
-pub(crate) mod lifecycle;
-pub(crate) mod pattern;
-pub(crate) mod runtime;
-pub(crate) mod share;
+pub mod group_config;
+pub mod groups;
+pub mod internal_topic;
+pub mod lifecycle;
+pub mod pattern;
+pub mod runtime;
+pub mod share;
 #[cfg(any(test, feature = "harness"))]
-pub(crate) mod testing;
-pub(crate) mod thread;
-pub(crate) mod transaction;
+pub mod testing;
+pub mod thread;
+pub mod transaction;

@@ -7,13 +7,13 @@ use chronik_runtime::task::spawn_local;
 use chronik_state::ids::LogId;
 use chronik_state::metadata::{Image, Topic};
 
-use crate::coordinator::groups::GroupCoordinator;
-use crate::coordinator::share::ShareCoordinator;
-use crate::coordinator::thread::ThreadContext;
-use crate::coordinator::transaction::TransactionCoordinator;
+use crate::groups::GroupCoordinator;
+use crate::share::ShareCoordinator;
+use crate::thread::ThreadContext;
+use crate::transaction::TransactionCoordinator;
 
 /// The background task of the coordinators, and their subscription to the metadata.
-pub(crate) struct CoordinatorLifecycle {
+pub struct CoordinatorLifecycle {
     groups: Arc<GroupCoordinator>,
     transactions: Arc<TransactionCoordinator>,
     shares: Arc<ShareCoordinator>,
@@ -21,7 +21,7 @@ pub(crate) struct CoordinatorLifecycle {
 }
 
 impl CoordinatorLifecycle {
-    pub(crate) fn new(
+    pub fn new(
         groups: Arc<GroupCoordinator>,
         transactions: Arc<TransactionCoordinator>,
         shares: Arc<ShareCoordinator>,
@@ -32,7 +32,7 @@ impl CoordinatorLifecycle {
 
     /// Loads shards, handles their deadlines and cleans up after deleted topics, until the event loop of `thread` ends.
     /// A node runs this once, on its first reactor. A panic fails the node.
-    pub(crate) async fn run(self: Arc<Self>, thread: ThreadContext) {
+    pub async fn run(self: Arc<Self>, thread: ThreadContext) {
         let shutdown = Arc::clone(&self.shutdown);
         let task = spawn_local(async move {
             tokio::join!(
@@ -48,21 +48,21 @@ impl CoordinatorLifecycle {
     }
 
     /// Lets the coordinators load their partitions in the background. Call it when the node begins to serve clients.
-    pub(crate) fn start_loading(&self) {
+    pub fn start_loading(&self) {
         self.shares.start_loading();
         self.transactions.start_loading();
         self.groups.start_loading();
     }
 
     /// The role of this node in a partition may have changed, or the partition was deleted.
-    pub(crate) fn on_role(&self, id: LogId) {
+    pub fn on_role(&self, id: LogId) {
         self.shares.on_role(id);
         self.transactions.on_role(id);
         self.groups.on_role(id);
     }
 
     /// Schedules the deletion of the share state and the committed offsets of a deleted topic.
-    pub(crate) fn on_topic_deleted(&self, image: &Image, topic: &Topic) {
+    pub fn on_topic_deleted(&self, image: &Image, topic: &Topic) {
         self.shares.on_topic_deleted();
         self.groups.on_topic_deleted(image, topic);
     }

@@ -16,16 +16,16 @@ const UNICODE_CLASSES: [(&str, &str); 7] = [
 ];
 
 /// A pattern that must match a whole name.
-pub(crate) struct Pattern(Regex);
+pub struct Pattern(Regex);
 
 impl Pattern {
     /// Fails with the reason if the pattern is invalid or too large.
-    pub(crate) fn compile(pattern: &str) -> Result<Self, String> {
+    pub fn compile(pattern: &str) -> Result<Self, String> {
         Self::compile_for(pattern, 0)
     }
 
     /// The same for names that can be longer than a topic's. The time of a match is the product of both sizes, so the limit shrinks.
-    pub(crate) fn compile_for(pattern: &str, name_bytes_max: usize) -> Result<Self, String> {
+    pub fn compile_for(pattern: &str, name_bytes_max: usize) -> Result<Self, String> {
         let bytes_max = COMPILED_BYTES_MAX / name_bytes_max.div_ceil(256).max(1);
         let build =
             |text: &str| RegexBuilder::new(text).size_limit(bytes_max).build().map_err(|error| error.to_string());
@@ -37,7 +37,7 @@ impl Pattern {
         build(&format!(r"\A(?:{pattern})\z")).map(Pattern)
     }
 
-    pub(crate) fn matches(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
         self.0.is_match(name)
     }
 }

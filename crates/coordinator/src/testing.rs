@@ -6,6 +6,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_controller::handlers::RequestHandler;
+use chronik_controller::messages::Origin;
+use chronik_replica::testing::{ReplicaFixture, ReplicaListener};
 use chronik_runtime::task::spawn_local;
 use chronik_state::group::{CommitPartition, CommitRequest, NO_GENERATION, Reply};
 use chronik_state::ids::LogId;
@@ -13,31 +16,28 @@ use chronik_state::metadata::{Image, Topic};
 use chronik_wire::ErrorCode;
 use futures_util::future::LocalBoxFuture;
 
-use crate::controller::handlers::RequestHandler;
-use crate::controller::messages::Origin;
-use crate::coordinator::group_config::GroupConfigManager;
-use crate::coordinator::groups::GroupCoordinator;
-use crate::coordinator::internal_topic::InternalTopicManager;
-use crate::coordinator::lifecycle::CoordinatorLifecycle;
-use crate::coordinator::runtime::RuntimeHandles;
-use crate::coordinator::share::{ShareCoordinator, SharePartitionHandles, SharePartitionManager};
-use crate::coordinator::thread::ThreadContext;
-use crate::coordinator::transaction::TransactionCoordinator;
-use crate::replica::testing::{ReplicaFixture, ReplicaListener};
+use crate::group_config::GroupConfigManager;
+use crate::groups::GroupCoordinator;
+use crate::internal_topic::InternalTopicManager;
+use crate::lifecycle::CoordinatorLifecycle;
+use crate::runtime::RuntimeHandles;
+use crate::share::{ShareCoordinator, SharePartitionHandles, SharePartitionManager};
+use crate::thread::ThreadContext;
+use crate::transaction::TransactionCoordinator;
 
 /// The parts of this layer. It derefs to the layers below.
 ///
 /// A test of a higher layer builds its parts from these, calls [`CoordinatorFixture::start`], and spawns
 /// [`CoordinatorLifecycle::run`] on its reactor.
-pub(crate) struct CoordinatorFixture {
+pub struct CoordinatorFixture {
     base: ReplicaFixture,
-    pub(crate) internal_topics: Arc<InternalTopicManager>,
-    pub(crate) group_configs: Arc<GroupConfigManager>,
-    pub(crate) group_coordinator: Arc<GroupCoordinator>,
-    pub(crate) transaction_coordinator: Arc<TransactionCoordinator>,
-    pub(crate) share_coordinator: Arc<ShareCoordinator>,
-    pub(crate) share_partitions: Arc<SharePartitionManager>,
-    pub(crate) coordinators: Arc<CoordinatorLifecycle>,
+    pub internal_topics: Arc<InternalTopicManager>,
+    pub group_configs: Arc<GroupConfigManager>,
+    pub group_coordinator: Arc<GroupCoordinator>,
+    pub transaction_coordinator: Arc<TransactionCoordinator>,
+    pub share_coordinator: Arc<ShareCoordinator>,
+    pub share_partitions: Arc<SharePartitionManager>,
+    pub coordinators: Arc<CoordinatorLifecycle>,
 }
 
 impl Deref for CoordinatorFixture {
@@ -50,7 +50,7 @@ impl Deref for CoordinatorFixture {
 
 impl CoordinatorFixture {
     /// Opens a single node with one reactor on `data_dir`, which is empty or was opened before.
-    pub(crate) fn open(data_dir: &Path) -> Self {
+    pub fn open(data_dir: &Path) -> Self {
         Self::on(ReplicaFixture::open(data_dir))
     }
 
@@ -116,14 +116,14 @@ impl CoordinatorFixture {
     }
 
     /// Opens the replicas, and passes the changes of the metadata on to them and to the coordinators.
-    pub(crate) fn start(&self) {
+    pub fn start(&self) {
         self.base.start_with(Box::new(Listener(Arc::clone(&self.coordinators))));
     }
 }
 
 /// Opens and starts a single node on `data_dir`, and runs `test` on its first reactor, beside the task of the coordinators.
 /// Shards are loaded on demand only. No request handler exists, so transaction markers get no response.
-pub(crate) fn on_coordinators(data_dir: &Path, test: impl AsyncFnOnce(&CoordinatorFixture, &ThreadContext)) {
+pub fn on_coordinators(data_dir: &Path, test: impl AsyncFnOnce(&CoordinatorFixture, &ThreadContext)) {
     let fixture = CoordinatorFixture::open(data_dir);
     fixture.start();
     fixture.run(async |appender| {
@@ -135,7 +135,7 @@ pub(crate) fn on_coordinators(data_dir: &Path, test: impl AsyncFnOnce(&Coordinat
 }
 
 /// Commits an offset of partition 0 for a group without members.
-pub(crate) async fn commit_offset(
+pub async fn commit_offset(
     coordinator: &GroupCoordinator,
     thread: &ThreadContext,
     group_id: &str,

@@ -3,16 +3,15 @@
 use std::ops::Deref;
 use std::rc::{Rc, Weak};
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::handlers::RequestHandler;
+use chronik_replica::partition::appender::Appender;
 use chronik_state::ids::BrokerId;
 use chronik_wire::messages::{KafkaDecode, KafkaEncode, RequestResponsePair};
 
-use crate::controller::client::ClusterClient;
-use crate::controller::handlers::RequestHandler;
-use crate::replica::partition::appender::Appender;
-
 /// Lets a coordinator append on the calling thread, and serve there the requests that it sends to its own node.
 #[derive(Clone)]
-pub(crate) struct ThreadContext {
+pub struct ThreadContext {
     appender: Rc<Appender>,
     /// Weak, because the request handler owns this context.
     local: Weak<dyn RequestHandler>,
@@ -20,12 +19,12 @@ pub(crate) struct ThreadContext {
 
 impl ThreadContext {
     /// Creates the context of the thread that owns `appender` and `local`.
-    pub(crate) fn new(appender: Rc<Appender>, local: Weak<dyn RequestHandler>) -> Self {
+    pub fn new(appender: Rc<Appender>, local: Weak<dyn RequestHandler>) -> Self {
         ThreadContext { appender, local }
     }
 
     /// Returns the appender of this thread.
-    pub(crate) fn appender(&self) -> &Rc<Appender> {
+    pub fn appender(&self) -> &Rc<Appender> {
         &self.appender
     }
 

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::Live;
 use chronik_state::access::Principal;
@@ -16,10 +17,9 @@ use chronik_state::ids::TopicId;
 use chronik_state::metadata::{Image, Topic};
 use chronik_wire::ErrorCode;
 
-use crate::controller::metadata::Metadata;
-use crate::kafka::audit::Audit;
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::errors::BadRequest;
+use crate::audit::Audit;
+use crate::context::{Caller, ConnectionContext};
+use crate::errors::BadRequest;
 pub(crate) use chronik_state::access::acl::{Operation, Resource};
 use denials::Denials;
 
@@ -29,7 +29,7 @@ pub(crate) const NOT_ASKED: i32 = i32::MIN;
 const METADATA_WAIT: Duration = Duration::from_secs(3);
 
 /// Decides whether a principal may run an operation on a resource, and reports denials.
-pub(crate) struct Authorizer {
+pub struct Authorizer {
     live: Arc<Live>,
     metadata: Arc<Metadata>,
     audit: Arc<Audit>,
@@ -40,7 +40,7 @@ pub(crate) struct Authorizer {
 
 /// The rights of a caller. Each check applies the newest ACLs; one that succeeds takes no lock.
 #[derive(Clone, Copy)]
-pub(crate) struct Access<'a> {
+pub struct Access<'a> {
     authorizer: &'a Authorizer,
     /// None if nothing is checked: ACLs are disabled, or the caller is a node.
     client: Option<Client<'a>>,
@@ -49,7 +49,7 @@ pub(crate) struct Access<'a> {
 
 impl Authorizer {
     /// Creates an authorizer that finds the ACLs in `metadata`, and the super users in `live`.
-    pub(crate) fn new(config: &Config, live: &Arc<Live>, metadata: &Arc<Metadata>, audit: &Arc<Audit>) -> Self {
+    pub fn new(config: &Config, live: &Arc<Live>, metadata: &Arc<Metadata>, audit: &Arc<Audit>) -> Self {
         Authorizer {
             live: Arc::clone(live),
             metadata: Arc::clone(metadata),
@@ -60,7 +60,7 @@ impl Authorizer {
     }
 
     /// Returns the rights of the caller on `connection`.
-    pub(crate) fn access<'a>(&'a self, connection: &'a ConnectionContext) -> Access<'a> {
+    pub fn access<'a>(&'a self, connection: &'a ConnectionContext) -> Access<'a> {
         let client = match &connection.caller {
             Caller::Client(principal) if self.is_enabled() || connection.forwarder_acl.is_some() => {
                 Some(Client { principal: principal.as_str(), address: connection.peer.ip() })
@@ -71,7 +71,7 @@ impl Authorizer {
     }
 
     /// Returns the number of denials on resources of this type.
-    pub(crate) fn denial_count(&self, resource_type: ResourceType) -> u64 {
+    pub fn denial_count(&self, resource_type: ResourceType) -> u64 {
         self.denials.count(resource_type)
     }
 
@@ -98,7 +98,7 @@ impl Authorizer {
     }
 
     /// Tells whether this node refuses the requests that the ACLs do not allow.
-    pub(crate) fn is_enforced(&self) -> bool {
+    pub fn is_enforced(&self) -> bool {
         self.is_enabled() && !self.live.load().acl.log_only
     }
 
@@ -122,7 +122,7 @@ impl Authorizer {
 
     /// Enables ACLs on a node whose configuration says nothing about them, if the cluster has some. Call it before `image` is
     /// published. Deleting the last ACL does not open a running node.
-    pub(crate) fn follow_stored_acls(&self, image: &Image) {
+    pub fn follow_stored_acls(&self, image: &Image) {
         let (has_acls, is_current) = (!image.acls().is_empty(), self.metadata.is_current());
         if self.is_configured || has_acls == self.is_enabled() || (is_current && !has_acls) {
             return;
@@ -195,18 +195,13 @@ impl<'a> Access<'a> {
     }
 
     /// Checks the operation, then finds the topic.
-    pub(crate) fn topic<'i>(
-        &self,
-        operation: Operation,
-        image: &'i Image,
-        name: &str,
-    ) -> Result<&'i Arc<Topic>, ErrorCode> {
+    pub fn topic<'i>(&self, operation: Operation, image: &'i Image, name: &str) -> Result<&'i Arc<Topic>, ErrorCode> {
         self.check(operation, Resource::Topic(name))?;
         image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 
     /// Finds the topic, then checks the operation on its name.
-    pub(crate) fn topic_by_id<'i>(
+    pub fn topic_by_id<'i>(
         &self,
         operation: Operation,
         image: &'i Image,
@@ -282,7 +277,7 @@ mod tests {
     use chronik_state::metadata::record::Record;
 
     use super::*;
-    use crate::controller::testing::MetadataFixture;
+    use chronik_controller::testing::MetadataFixture;
 
     #[test]
     fn stored_acls_enable_the_authorizer_and_denials_are_counted() {

@@ -3,7 +3,16 @@
 //! Each mapping is a `match` without a default arm: a new error does not compile before someone has
 //! decided what a client is told.
 
+use chronik_controller::client::CreateTopicError;
+use chronik_controller::metadata::{ProducerIdError, SubmitError};
+use chronik_coordinator::error::CoordinatorError;
+use chronik_coordinator::internal_topic::InternalTopicError;
 use chronik_log::{AppendError, ReadError};
+use chronik_replica::partition::append::ProduceError;
+use chronik_replica::partition::lead::NotCommitted;
+use chronik_replica::partition::read::FetchError;
+use chronik_replica::partition::registry::LookupError;
+use chronik_replica::partition::validate;
 use chronik_state::access::users::UserError;
 use chronik_state::fetch_session::FetchSessionError;
 use chronik_state::group::GroupError;
@@ -12,21 +21,11 @@ use chronik_state::partition::producers::ProducerError;
 use chronik_state::share;
 use chronik_wire::{DecodeError, EncodeError, ErrorCode, FrameError};
 
-use crate::controller::client::CreateTopicError;
-use crate::controller::metadata::{ProducerIdError, SubmitError};
-use crate::coordinator::error::CoordinatorError;
-use crate::coordinator::internal_topic::InternalTopicError;
-use crate::replica::partition::append::ProduceError;
-use crate::replica::partition::lead::NotCommitted;
-use crate::replica::partition::read::FetchError;
-use crate::replica::partition::registry::LookupError;
-use crate::replica::partition::validate;
-
 /// A code, and the words that go with it where the response has room for them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Failure {
-    pub(crate) code: ErrorCode,
-    pub(crate) message: Option<String>,
+    pub code: ErrorCode,
+    pub message: Option<String>,
 }
 
 impl std::fmt::Display for Failure {
@@ -322,7 +321,7 @@ pub(crate) fn fetch_session(error: &FetchSessionError) -> ErrorCode {
 
 /// A request that has no answer: the connection is closed, as Kafka does.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum BadRequest {
+pub enum BadRequest {
     #[error("{0}")]
     Frame(#[from] FrameError),
     #[error("{0}")]

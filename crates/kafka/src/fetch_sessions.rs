@@ -8,7 +8,7 @@ use chronik_state::fetch_session as state;
 use parking_lot::{Mutex, MutexGuard};
 
 /// The incremental fetch sessions of all clients.
-pub(crate) struct FetchSessions {
+pub struct FetchSessions {
     sessions: Mutex<state::FetchSessions>,
     /// Where the next session id is looked for.
     seed: AtomicU32,
@@ -21,13 +21,13 @@ const SEED_STEP: u32 = 0x9e37_79b9;
 
 impl FetchSessions {
     /// Creates a cache for at most `slots` sessions.
-    pub(crate) fn new(slots: usize) -> Self {
+    pub fn new(slots: usize) -> Self {
         let seed = u32::from_be_bytes(*random_id().first_chunk().expect("an id has 16 bytes"));
         let sessions = Mutex::new(state::FetchSessions::new(slots));
         FetchSessions { sessions, seed: AtomicU32::new(seed), owners: RandomState::new() }
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, state::FetchSessions> {
+    pub fn lock(&self) -> MutexGuard<'_, state::FetchSessions> {
         self.sessions.lock()
     }
 

@@ -13,21 +13,21 @@
 //! - `dispatch`
 //! - `net`
 
-pub(crate) mod api;
-pub(crate) mod audit;
-pub(crate) mod authentication;
-pub(crate) mod authorizer;
-pub(crate) mod context;
-pub(crate) mod dispatch;
+pub mod api;
+pub mod audit;
+pub mod authentication;
+pub mod authorizer;
+pub mod context;
+pub mod dispatch;
 pub(crate) mod errors;
-pub(crate) mod fetch_sessions;
-pub(crate) mod listeners;
-pub(crate) mod log_limiter;
-pub(crate) mod net;
-pub(crate) mod protections;
-pub(crate) mod quota;
+pub mod fetch_sessions;
+pub mod listeners;
+pub mod log_limiter;
+pub mod net;
+pub mod protections;
+pub mod quota;
 pub(crate) mod reply;
-pub(crate) mod request;
-pub(crate) mod sockets;
+pub mod request;
+pub mod sockets;
 #[cfg(test)]
 mod testing;

@@ -15,7 +15,7 @@ const FAILED_LOGINS_LOGGED: u64 = 30;
 
 /// The counted events, each kind for itself.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Event {
+pub enum Event {
     /// The limit of connections is reached.
     Refused,
     /// The address of a connection has reached a limit.
@@ -30,7 +30,7 @@ pub(crate) enum Event {
 
 /// Limits the log lines about refused connections and failed logins, for all threads of a node.
 #[derive(Default)]
-pub(crate) struct LogLimiter([Tally; 5]);
+pub struct LogLimiter([Tally; 5]);
 
 /// One kind of event.
 #[derive(Default)]
@@ -63,7 +63,7 @@ impl Tally {
 
 impl LogLimiter {
     /// Counts an event on a thread that runs the node's tasks. `log` writes the line if it is the first for a while.
-    pub(crate) fn count(self: &Arc<Self>, event: Event, log: impl FnOnce()) {
+    pub fn count(self: &Arc<Self>, event: Event, log: impl FnOnce()) {
         let tally = &self.0[event as usize];
         if !tally.begins() {
             if matches!(event, Event::FailedLogin) && tally.more.load(Ordering::Relaxed) < FAILED_LOGINS_LOGGED {

@@ -7,6 +7,7 @@ use std::io::{self, ErrorKind, IoSlice};
 use std::path::Path;
 use std::sync::Arc;
 
+use chronik_controller::metadata::Metadata;
 use chronik_log::Storage;
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_runtime::config::Config;
@@ -18,14 +19,13 @@ use chronik_state::access::acl::AclSettings;
 use parking_lot::Mutex;
 use tracing::warn;
 
-use crate::controller::metadata::Metadata;
-use crate::kafka::audit::Audit;
+use crate::audit::Audit;
 
 const FILE_NAME: &str = "protections";
 const FILE_BYTES_MAX: usize = 64 << 10;
 
 /// Warns about protections that a change of the configuration has ended, and about stored ACLs and users without effect.
-pub(crate) struct ProtectionMonitor {
+pub struct ProtectionMonitor {
     config: Arc<Config>,
     live: Arc<Live>,
     storage: Arc<Storage>,
@@ -42,7 +42,7 @@ struct Findings {
 
 impl ProtectionMonitor {
     /// Creates a monitor without findings. [`ProtectionMonitor::review`] reads those of the last run.
-    pub(crate) fn new(
+    pub fn new(
         config: &Arc<Config>,
         live: &Arc<Live>,
         storage: &Arc<Storage>,
@@ -60,7 +60,7 @@ impl ProtectionMonitor {
     }
 
     /// Compares the protections with those before the start or the reload, and logs each new warning.
-    pub(crate) fn review(&self) {
+    pub fn review(&self) {
         let (disk, directory) = (self.storage.disk(), &self.config.data_dir);
         let before = read(disk, directory).unwrap_or_else(|error| {
             warn!("the node cannot compare its protections with those of its last run: {FILE_NAME}: {error}");

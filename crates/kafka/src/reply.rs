@@ -4,7 +4,7 @@ use bytes::{Buf, Bytes};
 use chronik_log::{ChunkSlice, FileRange, Piece};
 
 /// An encoded response, with its length prefix.
-pub(crate) enum Reply {
+pub enum Reply {
     /// A whole frame.
     Bytes(Bytes),
     /// A whole frame in pieces, for a response that carries records.
@@ -12,7 +12,7 @@ pub(crate) enum Reply {
 }
 
 /// One run of bytes, wherever it lies.
-pub(crate) enum Run {
+pub enum Run {
     Bytes(Bytes),
     Memory(ChunkSlice),
     /// Holds its place in the cache of tiered records.
@@ -22,7 +22,7 @@ pub(crate) enum Run {
 
 impl Reply {
     /// Returns the whole frame in one buffer; none if a segment cannot be read.
-    pub(crate) fn into_frame(self) -> Option<Bytes> {
+    pub fn into_frame(self) -> Option<Bytes> {
         let runs = match self {
             Reply::Bytes(frame) => return Some(frame),
             Reply::Runs(runs) => runs,
@@ -42,7 +42,7 @@ impl Reply {
 }
 
 impl Run {
-    pub(crate) fn len(&self) -> u64 {
+    pub fn len(&self) -> u64 {
         match self {
             Run::Bytes(bytes) | Run::Cached(bytes) => bytes.len() as u64,
             Run::Memory(slice) => slice.len() as u64,

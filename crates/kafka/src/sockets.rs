@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 
 /// The open sockets of all clients.
 #[derive(Default)]
-pub(crate) struct OpenSockets {
+pub struct OpenSockets {
     open: Mutex<FxHashSet<RawFd>>,
 }
 
@@ -28,7 +28,7 @@ impl OpenSockets {
     }
 
     /// Shuts all connections down in both directions, and returns their number. Their threads notice it at the next read or write.
-    pub(crate) fn shut_down(&self) -> usize {
+    pub fn shut_down(&self) -> usize {
         let open = self.open.lock();
         open.iter().for_each(|descriptor| shut_down_listed(&open, *descriptor, Shutdown::Both));
         open.len()

@@ -3,20 +3,20 @@
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use chronik_coordinator::testing::CoordinatorFixture;
+use chronik_coordinator::thread::ThreadContext;
+use chronik_replica::partition::appender::Appender;
 use chronik_runtime::task::spawn_local;
 use chronik_state::ids::TopicId;
 
-use crate::coordinator::testing::CoordinatorFixture;
-use crate::coordinator::thread::ThreadContext;
-use crate::kafka::authentication::{Authenticator, CredentialFiles};
-use crate::kafka::authorizer::Authorizer;
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::fetch_sessions::FetchSessions;
-use crate::kafka::listeners::ClientListeners;
-use crate::kafka::protections::ProtectionMonitor;
-use crate::kafka::quota::QuotaManager;
-use crate::kafka::request::apis::KafkaApis;
-use crate::replica::partition::appender::Appender;
+use crate::authentication::{Authenticator, CredentialFiles};
+use crate::authorizer::Authorizer;
+use crate::context::ConnectionContext;
+use crate::fetch_sessions::FetchSessions;
+use crate::listeners::ClientListeners;
+use crate::protections::ProtectionMonitor;
+use crate::quota::QuotaManager;
+use crate::request::apis::KafkaApis;
 
 /// Opens and starts a single node on `data_dir`, and runs `test` on its first reactor, beside the task of the coordinators.
 /// Changes of the metadata reach the replicas and the coordinators, but not the quotas or the dynamic configs.
@@ -37,7 +37,7 @@ pub(crate) fn connection() -> ConnectionContext {
 }
 
 pub(crate) async fn create_topic(apis: &KafkaApis, name: &str, partitions: i32) -> TopicId {
-    crate::controller::testing::create_topic(&apis.metadata, &apis.thread, name, partitions).await
+    chronik_controller::testing::create_topic(&apis.metadata, &apis.thread, name, partitions).await
 }
 
 fn apis(base: &CoordinatorFixture, appender: Rc<Appender>) -> Rc<KafkaApis> {

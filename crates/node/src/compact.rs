@@ -6,14 +6,14 @@ use std::time::Instant;
 
 use chronik_log::disk::RealDisk;
 use chronik_log::{Identity, Recovered, Storage, StorageError, StorageOptions, wal_file_bytes};
+use chronik_replica::repair::offline::{Damage, find_damage};
+use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::settings::Settings;
 use thiserror::Error;
 
 use crate::local;
-use crate::replica::repair::offline::{Damage, find_damage};
-use crate::replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use crate::start::{self, StartError};
 
 /// Why nothing came of it.

@@ -7,6 +7,8 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_kafka::api::table;
+use chronik_kafka::net::processor::AcceptedConnection;
 use chronik_log::disk::Disk;
 use chronik_runtime::config::Config;
 use chronik_runtime::harness;
@@ -17,8 +19,6 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 
-use crate::kafka::api::table;
-use crate::kafka::net::processor::AcceptedConnection;
 use crate::node::Node;
 use crate::start;
 

@@ -6,6 +6,7 @@ use std::hint::black_box;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use chronik_kafka::net::processor::AcceptedConnection;
 use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
@@ -19,7 +20,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc::{self, UnboundedSender};
 
-use crate::kafka::net::processor::AcceptedConnection;
 use crate::node::Node;
 use crate::start;
 

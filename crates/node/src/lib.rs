@@ -6,18 +6,6 @@
 //! `upkeep` (what happens when nobody asks), `local` (what is asked by who may use the data directory). What others see of it: `metrics`
 //! (what it counts), `observe` (whether it lives, is ready, is well).
 
-#[path = "../../controller/src/lib.rs"]
-mod controller;
-
-#[path = "../../replica/src/lib.rs"]
-mod replica;
-
-#[path = "../../coordinator/src/lib.rs"]
-mod coordinator;
-
-#[path = "../../kafka/src/lib.rs"]
-mod kafka;
-
 mod compact;
 #[cfg(feature = "harness")]
 pub mod harness;
@@ -35,21 +23,21 @@ mod tests;
 mod wiring;
 
 pub use chronik_runtime::{config, settings};
-pub use kafka::audit::AUDIT_TARGET;
+pub use chronik_kafka::audit::AUDIT_TARGET;
 pub use compact::{CompactError, compact_running, compact_stopped, repair_stopped};
-pub use replica::cleaner::TopicsCompacted;
-pub use replica::upkeep::compact::{Compaction, WalUse};
+pub use chronik_replica::cleaner::TopicsCompacted;
+pub use chronik_replica::upkeep::compact::{Compaction, WalUse};
 pub use config::{Advertise, ClusterConfig, Config, Dns, HostPort, MetricsConfig, OneLeader, Part, Peer, SnapshotCompression, SyncPolicy};
 pub use chronik_state::health;
 pub use chronik_runtime::live::is_live;
-pub use replica::repair::offline::Damage;
-pub use controller::metadata::LoadError;
+pub use chronik_replica::repair::offline::Damage;
+pub use chronik_controller::metadata::LoadError;
 pub use chronik_runtime::socket::bind;
 pub use metrics::{Detail, Kind, METRICS, Metric, ProcessUsage, Stability};
 pub use observe::{ClusterReport, NodeReport, Observer, OwnReport, Reason};
-pub use controller::recover::{PreparedRecovery, RecoverError};
+pub use chronik_controller::recover::{PreparedRecovery, RecoverError};
 pub use config::security::{DEFAULT_LISTENER, ListenerConfig, OpenPort, SecurityConfig};
-pub use kafka::authentication::http::{HttpClient, HttpLogin, HttpRefusal};
+pub use chronik_kafka::authentication::http::{HttpClient, HttpLogin, HttpRefusal};
 pub use config::http::HttpSecurity;
 pub use start::{ListenerKind, Ready, RunError, StartError, run};
 pub use chronik_runtime::text::is_unprintable;

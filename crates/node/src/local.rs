@@ -9,6 +9,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use chronik_replica::cleaner::TopicsCompacted;
+use chronik_replica::upkeep::compact::{Compaction, WalUse};
 use rustix::process::geteuid;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
@@ -17,8 +19,6 @@ use tracing::{info, warn};
 
 use crate::compact::CompactError;
 use crate::node::Node;
-use crate::replica::cleaner::TopicsCompacted;
-use crate::replica::upkeep::compact::{Compaction, WalUse};
 
 /// The socket's name within the data directory.
 const FILE_NAME: &str = "node.sock";

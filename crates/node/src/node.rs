@@ -2,7 +2,34 @@
 
 use std::sync::Arc;
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::cluster::Cluster;
+use chronik_controller::cluster::disk::DiskState;
+use chronik_controller::metadata::Metadata;
+use chronik_controller::versions::Versions;
+use chronik_coordinator::group_config::GroupConfigManager;
+use chronik_coordinator::groups::GroupCoordinator;
+use chronik_coordinator::internal_topic::InternalTopicManager;
+use chronik_coordinator::lifecycle::CoordinatorLifecycle;
+use chronik_coordinator::share::{ShareCoordinator, SharePartitionManager};
+use chronik_coordinator::transaction::TransactionCoordinator;
+use chronik_kafka::audit::Audit;
+use chronik_kafka::authentication::Authenticator;
+use chronik_kafka::authorizer::Authorizer;
+use chronik_kafka::fetch_sessions::FetchSessions;
+use chronik_kafka::listeners::ClientListeners;
+use chronik_kafka::log_limiter::LogLimiter;
+use chronik_kafka::net::server::SocketServer;
+use chronik_kafka::protections::ProtectionMonitor;
+use chronik_kafka::quota::QuotaManager;
+use chronik_kafka::sockets::OpenSockets;
 use chronik_log::Storage;
+use chronik_replica::cleaner::LogCleaner;
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_replica::replication::Replication;
+use chronik_replica::roles::ReplicaManager;
+use chronik_replica::tier::TierManager;
+use chronik_replica::upkeep::LogMaintenance;
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
@@ -11,34 +38,6 @@ use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_security::nodes::Transport;
-
-use crate::controller::client::ClusterClient;
-use crate::controller::cluster::Cluster;
-use crate::controller::cluster::disk::DiskState;
-use crate::controller::metadata::Metadata;
-use crate::controller::versions::Versions;
-use crate::coordinator::group_config::GroupConfigManager;
-use crate::coordinator::groups::GroupCoordinator;
-use crate::coordinator::internal_topic::InternalTopicManager;
-use crate::coordinator::lifecycle::CoordinatorLifecycle;
-use crate::coordinator::share::{ShareCoordinator, SharePartitionManager};
-use crate::coordinator::transaction::TransactionCoordinator;
-use crate::kafka::audit::Audit;
-use crate::kafka::authentication::Authenticator;
-use crate::kafka::authorizer::Authorizer;
-use crate::kafka::fetch_sessions::FetchSessions;
-use crate::kafka::listeners::ClientListeners;
-use crate::kafka::log_limiter::LogLimiter;
-use crate::kafka::net::server::SocketServer;
-use crate::kafka::protections::ProtectionMonitor;
-use crate::kafka::quota::QuotaManager;
-use crate::kafka::sockets::OpenSockets;
-use crate::replica::cleaner::LogCleaner;
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::replication::Replication;
-use crate::replica::roles::ReplicaManager;
-use crate::replica::tier::TierManager;
-use crate::replica::upkeep::LogMaintenance;
 
 /// What all threads of a node share.
 pub(crate) struct Node {

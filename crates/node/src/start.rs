@@ -7,8 +7,34 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use chronik_controller::bootstrap::{self, Bootstrapped};
+use chronik_controller::client::ClusterClient;
+use chronik_controller::cluster::Cluster;
+use chronik_controller::metadata::{self, Metadata, MetadataHandles, directory_id};
+use chronik_coordinator::group_config::GroupConfigManager;
+use chronik_coordinator::groups::GroupCoordinator;
+use chronik_coordinator::internal_topic::InternalTopicManager;
+use chronik_coordinator::lifecycle::CoordinatorLifecycle;
+use chronik_coordinator::runtime::RuntimeHandles;
+use chronik_coordinator::share::{ShareCoordinator, SharePartitionHandles, SharePartitionManager};
+use chronik_coordinator::transaction::TransactionCoordinator;
+use chronik_kafka::authentication::{Authenticator, CredentialFiles};
+use chronik_kafka::authorizer::Authorizer;
+use chronik_kafka::fetch_sessions::FetchSessions;
+use chronik_kafka::listeners::ClientListeners;
+use chronik_kafka::net::processor::AcceptedConnection;
+use chronik_kafka::net::server::{SocketServer, SocketServerHandles};
+use chronik_kafka::protections::ProtectionMonitor;
+use chronik_kafka::quota::QuotaManager;
 use chronik_log::disk::{Disk, RealDisk, is_full};
 use chronik_log::{Identity, Recovered, Storage, StorageOptions, UpkeepError, mark};
+use chronik_replica::cleaner::{CleanerHandles, LogCleaner};
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_replica::repair::{self, RepairHandles};
+use chronik_replica::replication::{self, ListenError, Replication, ReplicationHandles};
+use chronik_replica::roles::ReplicaManager;
+use chronik_replica::tier::{TierHandles, TierManager};
+use chronik_replica::upkeep::{LogMaintenance, MaintenanceHandles};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::{Advertise, Config, SyncPolicy};
@@ -28,35 +54,9 @@ use tokio::sync::mpsc::{self, UnboundedSender};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-use crate::controller::bootstrap::{self, Bootstrapped};
-use crate::controller::client::ClusterClient;
-use crate::controller::cluster::Cluster;
-use crate::controller::metadata::{self, Metadata, MetadataHandles, directory_id};
-use crate::coordinator::group_config::GroupConfigManager;
-use crate::coordinator::groups::GroupCoordinator;
-use crate::coordinator::internal_topic::InternalTopicManager;
-use crate::coordinator::lifecycle::CoordinatorLifecycle;
-use crate::coordinator::runtime::RuntimeHandles;
-use crate::coordinator::share::{ShareCoordinator, SharePartitionHandles, SharePartitionManager};
-use crate::coordinator::transaction::TransactionCoordinator;
-use crate::kafka::authentication::{Authenticator, CredentialFiles};
-use crate::kafka::authorizer::Authorizer;
-use crate::kafka::fetch_sessions::FetchSessions;
-use crate::kafka::listeners::ClientListeners;
-use crate::kafka::net::processor::AcceptedConnection;
-use crate::kafka::net::server::{SocketServer, SocketServerHandles};
-use crate::kafka::protections::ProtectionMonitor;
-use crate::kafka::quota::QuotaManager;
 use crate::local;
 use crate::node::Node;
 use crate::observe::{Observer, Phase};
-use crate::replica::cleaner::{CleanerHandles, LogCleaner};
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::repair::{self, RepairHandles};
-use crate::replica::replication::{self, ListenError, Replication, ReplicationHandles};
-use crate::replica::roles::ReplicaManager;
-use crate::replica::tier::{TierHandles, TierManager};
-use crate::replica::upkeep::{LogMaintenance, MaintenanceHandles};
 #[cfg(test)]
 use chronik_runtime::config::ClusterConfig;
 
@@ -90,10 +90,10 @@ pub enum StartError {
     InterruptedRecovery,
     /// The cluster could not begin.
     #[error("{0}")]
-    Founding(#[from] crate::controller::bootstrap::BootstrapError),
+    Founding(#[from] chronik_controller::bootstrap::BootstrapError),
     /// The metadata log says what cannot be.
     #[error("{0}")]
-    Metadata(#[from] crate::controller::metadata::LoadError),
+    Metadata(#[from] chronik_controller::metadata::LoadError),
     /// The system gave no thread, or no event queue.
     #[error("the system could not create a thread or an event queue: {0}")]
     System(io::Error),

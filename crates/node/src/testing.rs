@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use chronik_coordinator::thread::ThreadContext;
+use chronik_replica::partition::appender::Appender;
 use chronik_runtime::config::Config;
 use tokio::sync::mpsc;
 
-use crate::coordinator::thread::ThreadContext;
 use crate::node::Node;
-use crate::replica::partition::appender::Appender;
 use crate::{start, wiring};
 
 /// Runs `test` on the first thread of a node that is brought up on `data_dir`, and takes the node down again.

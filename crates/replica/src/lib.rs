@@ -11,15 +11,15 @@
 //! - `repair`, `roles`
 //! - `testing`
 
-pub(crate) mod cleaner;
-pub(crate) mod partition;
-pub(crate) mod repair;
-pub(crate) mod replication;
-pub(crate) mod roles;
+pub mod cleaner;
+pub mod partition;
+pub mod repair;
+pub mod replication;
+pub mod roles;
 #[cfg(any(test, feature = "harness"))]
-pub(crate) mod testing;
+pub mod testing;
 #[cfg(test)]
 mod tests;
-pub(crate) mod tier;
-pub(crate) mod tier_cache;
-pub(crate) mod upkeep;
+pub mod tier;
+pub mod tier_cache;
+pub mod upkeep;

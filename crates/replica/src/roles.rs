@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use chronik_controller::metadata::LoadError;
 use chronik_log::Storage;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::Live;
@@ -14,18 +15,17 @@ use chronik_state::partition::leader::AgreedPartition;
 use chronik_state::tier::TierRecord;
 use tracing::{error, info};
 
-use crate::controller::metadata::LoadError;
-use crate::replica::partition::append::log_config;
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::partition::{Assignment, Partition};
-use crate::replica::replication::Replication;
-use crate::replica::tier_cache::{TierCache, Tiered};
+use crate::partition::append::log_config;
+use crate::partition::registry::PartitionRegistry;
+use crate::partition::{Assignment, Partition};
+use crate::replication::Replication;
+use crate::tier_cache::{TierCache, Tiered};
 
 #[cfg(test)]
 mod tests;
 
 /// Keeps this node's replicas as the metadata says, as the part of Kafka's `ReplicaManager` that applies a metadata delta does.
-pub(crate) struct ReplicaManager {
+pub struct ReplicaManager {
     config: Arc<Config>,
     live: Arc<Live>,
     storage: Arc<Storage>,
@@ -41,7 +41,7 @@ pub(crate) type RoleListener<'a> = &'a dyn Fn(LogId);
 
 impl ReplicaManager {
     /// Creates the manager, which holds no replica before [`ReplicaManager::load`].
-    pub(crate) fn new(
+    pub fn new(
         config: Arc<Config>,
         live: Arc<Live>,
         storage: Arc<Storage>,
@@ -53,13 +53,13 @@ impl ReplicaManager {
     }
 
     /// Gives replication the brokers and the throttle of `image`. It precedes [`ReplicaManager::load`].
-    pub(crate) fn load_brokers(&self, image: &Image) {
+    pub fn load_brokers(&self, image: &Image) {
         self.replication.on_brokers(self.config.node_id, image);
         self.replication.on_configs(&self.config, image);
     }
 
     /// Opens every replica that `image` assigns to this node, each in its role, and deletes all others.
-    pub(crate) fn load(&self, image: &Image, on_role: RoleListener<'_>) -> Result<(), LoadError> {
+    pub fn load(&self, image: &Image, on_role: RoleListener<'_>) -> Result<(), LoadError> {
         let is_held = |id: &LogId| {
             image
                 .partition(id.topic, id.partition)
@@ -90,7 +90,7 @@ impl ReplicaManager {
     }
 
     /// Applies `records`, which lead to `image`, to the replicas.
-    pub(crate) async fn apply(
+    pub async fn apply(
         &self,
         image: &Image,
         records: &[Record],
@@ -106,7 +106,7 @@ impl ReplicaManager {
     }
 
     /// Gives every replica the current settings of its topic.
-    pub(crate) fn configure_all(&self, image: &Image) {
+    pub fn configure_all(&self, image: &Image) {
         image.topics().for_each(|topic| self.configure_topic(image, &topic.name));
     }
 
@@ -245,7 +245,7 @@ impl ReplicaManager {
     }
 
     /// Removes this node's replicas of a deleted topic.
-    pub(crate) async fn remove_topic(&self, topic: &Topic, turns: &mut Turns, on_role: RoleListener<'_>) {
+    pub async fn remove_topic(&self, topic: &Topic, turns: &mut Turns, on_role: RoleListener<'_>) {
         for (index, _) in topic.partitions.iter() {
             self.remove_partition(topic.id, *index, on_role);
             turns.step().await;

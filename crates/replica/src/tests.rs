@@ -9,13 +9,13 @@ use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::replica::partition::Partition;
-use crate::replica::partition::appender::Appender;
-use crate::replica::partition::registry::LookupError;
-use crate::replica::repair::{self, RepairHandles};
-use crate::replica::testing::cluster::PATIENCE;
-use crate::replica::testing::{ReplicaFixture, on_replicas};
-use crate::replica::tier::TimestampSearch;
+use crate::partition::Partition;
+use crate::partition::appender::Appender;
+use crate::partition::registry::LookupError;
+use crate::repair::{self, RepairHandles};
+use crate::testing::cluster::PATIENCE;
+use crate::testing::{ReplicaFixture, on_replicas};
+use crate::tier::TimestampSearch;
 
 /// Creates the topic `t`, and commits three batches with one key, a millisecond apart from `first_ms` on.
 async fn written(fixture: &ReplicaFixture, appender: &Appender, policy: &str, first_ms: i64) -> Arc<Partition> {

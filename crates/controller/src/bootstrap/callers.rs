@@ -10,7 +10,7 @@ use chronik_runtime::config::HostPort;
 use chronik_state::ids::BrokerId;
 use parking_lot::Mutex;
 
-use crate::controller::messages::Address;
+use crate::messages::Address;
 
 /// The pause between two calls of a member to an absent one.
 pub(crate) const CALL_EVERY: Duration = Duration::from_millis(200);

@@ -32,15 +32,15 @@ use tonic::{Request, Response, Status, Streaming, async_trait};
 use tracing::{info, warn};
 
 use self::callers::Callers;
-use crate::controller::cluster::Member;
-use crate::controller::dns;
-use crate::controller::endpoints::ENDPOINTS;
-use crate::controller::messages::*;
-use crate::controller::metadata::{directory_id, raft_id};
-use crate::controller::rpc::links::client;
-use crate::controller::rpc::service::{self, Peer};
-use crate::controller::rpc::transport::endpoint;
-use crate::controller::waiting::Waiting;
+use crate::cluster::Member;
+use crate::dns;
+use crate::endpoints::ENDPOINTS;
+use crate::messages::*;
+use crate::metadata::{directory_id, raft_id};
+use crate::rpc::links::client;
+use crate::rpc::service::{self, Peer};
+use crate::rpc::transport::endpoint;
+use crate::waiting::Waiting;
 
 /// Between rounds of questions.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -68,10 +68,10 @@ pub enum BootstrapError {
 }
 
 /// The cluster that a data directory belongs to, as known before the metadata log is opened.
-pub(crate) struct Bootstrapped {
-    pub(crate) cluster_id: String,
+pub struct Bootstrapped {
+    pub cluster_id: String,
     /// The others, where the metadata does not tell yet.
-    pub(crate) members: BTreeMap<u64, Member>,
+    pub members: BTreeMap<u64, Member>,
 }
 
 /// Who this node is.
@@ -93,7 +93,7 @@ pub(crate) fn introduction(config: &Config, directory_id: [u8; 16]) -> Introduct
 }
 
 /// Returns once the directory is a member of a cluster; with `is_single`, once it may become the first member of one.
-pub(crate) async fn bootstrap(
+pub async fn bootstrap(
     storage: &Storage,
     config: &Config,
     cluster: &ClusterConfig,
@@ -406,7 +406,7 @@ fn members(introduced: &[IntroduceResponse]) -> BTreeMap<u64, Member> {
 }
 
 /// Where a node is, as the metadata has it; nothing if it did not say so.
-pub(crate) fn endpoints(node: &Introduction) -> Option<Vec<Endpoint>> {
+pub fn endpoints(node: &Introduction) -> Option<Vec<Endpoint>> {
     let named = ENDPOINTS.into_iter().zip([&node.kafka, &node.wal, &node.raft]);
     let endpoint = |(name, address): (&str, &Option<Address>)| {
         let address = address.as_ref()?;

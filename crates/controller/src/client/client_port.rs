@@ -11,7 +11,7 @@ use tokio::time::timeout;
 const CONNECTED_WITHIN: Duration = Duration::from_secs(2);
 
 /// Sends a request over a new connection. The response has its length, the request does not.
-pub(crate) async fn ask(host: &str, port: u16, frame: &[u8], bytes_max: usize) -> io::Result<Bytes> {
+pub async fn ask(host: &str, port: u16, frame: &[u8], bytes_max: usize) -> io::Result<Bytes> {
     let mut stream = timeout(CONNECTED_WITHIN, TcpStream::connect((host, port))).await??;
     stream.set_nodelay(true)?;
     stream.write_all(&[&(frame.len() as u32).to_be_bytes(), frame].concat()).await?;

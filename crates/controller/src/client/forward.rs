@@ -13,8 +13,8 @@ use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
 use super::ClusterClient;
-use crate::controller::messages::{Addressee, ForwardRequest, ForwardResponse, Origin, Refusal, VERSION};
-use crate::controller::metadata::SubmitError;
+use crate::messages::{Addressee, ForwardRequest, ForwardResponse, Origin, Refusal, VERSION};
+use crate::metadata::SubmitError;
 
 /// Between attempts while nobody leads.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -25,7 +25,7 @@ const CREATE_TOPICS: i16 = 5;
 
 /// Why a topic was not created.
 #[derive(Debug, Error)]
-pub(crate) enum CreateTopicError {
+pub enum CreateTopicError {
     /// This node could not commit the change.
     #[error(transparent)]
     Submit(#[from] SubmitError),
@@ -41,7 +41,7 @@ impl CreateTopicError {
     const MALFORMED: Self = CreateTopicError::Response { code: ErrorCode::UnknownServerError, message: None };
 
     /// Returns whether a topic of that name exists already.
-    pub(crate) fn already_exists(&self) -> bool {
+    pub fn already_exists(&self) -> bool {
         matches!(
             self,
             Self::Rejected(MetadataError::TopicAlreadyExists(_))
@@ -51,7 +51,7 @@ impl CreateTopicError {
 }
 
 /// Returns whether only the metadata leader serves this API.
-pub(crate) fn is_for_leader(api: ApiKey) -> bool {
+pub fn is_for_leader(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::AlterClientQuotas
@@ -74,7 +74,7 @@ pub(crate) fn is_for_leader(api: ApiKey) -> bool {
 impl ClusterClient {
     /// Forwards a request to the metadata leader, and returns its response. After `None` this node serves the request itself:
     /// it has become the leader, or no leader answered in time.
-    pub(crate) async fn forward(&self, frame: &Bytes, origin: Origin) -> Option<Bytes> {
+    pub async fn forward(&self, frame: &Bytes, origin: Origin) -> Option<Bytes> {
         let cluster = self.cluster.as_ref()?;
         let (frame, restricted_frame) = match origin.needs_acls(&self.metadata.image()) {
             // No ACL can allow the request yet, so this node denies it itself.
@@ -105,7 +105,7 @@ impl ClusterClient {
 
     /// Creates topics that this node finds missing, wherever that is decided. One outcome for each.
     /// The caller has checked the rights of the client that needs them.
-    pub(crate) async fn create_topics(
+    pub async fn create_topics(
         &self,
         reactor: &Reactor,
         command: &CreateTopics,

@@ -1,6 +1,6 @@
 //! Requests of this node to the metadata leader and to other nodes.
 
-pub(crate) mod client_port;
+pub mod client_port;
 mod forward;
 mod peer_request;
 #[cfg(test)]
@@ -18,24 +18,23 @@ use chronik_state::tier::{Change, Outcome};
 use chronik_wire::members::{MemberCommand, MemberReport};
 use tokio::sync::oneshot;
 
-pub(crate) use self::forward::{CreateTopicError, is_for_leader};
-use crate::controller::cluster::Cluster;
-use crate::controller::cluster::events::{Event, TierEvent, call_tier};
-use crate::controller::control::log_reports;
-use crate::controller::control::members::commands;
-use crate::controller::messages::{
-    CommittedOffsets, GroupLagsResponse, ShareStateRequest, ShareStateResponse, VERSION,
-};
-use crate::controller::metadata::{Metadata, SubmitError};
+use crate::cluster::Cluster;
+use crate::cluster::events::{Event, TierEvent, call_tier};
+use crate::control::log_reports;
+use crate::control::members::commands;
+use crate::messages::{CommittedOffsets, GroupLagsResponse, ShareStateRequest, ShareStateResponse, VERSION};
+use crate::metadata::{Metadata, SubmitError};
+
+pub use self::forward::{CreateTopicError, is_for_leader};
 
 /// How long an operator's unclean election waits for the replicas to report their logs.
-pub(crate) const LOG_REPORTS_WITHIN: Duration = Duration::from_secs(5);
+pub const LOG_REPORTS_WITHIN: Duration = Duration::from_secs(5);
 /// How long the sender of a committed change of a tiered log waits until it has applied it.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends requests to the metadata leader and to other nodes, from any thread, as Kafka's `ForwardingManager` and
 /// `NodeToControllerChannelManager` do. A single node is its own metadata leader, and gets no answer from other nodes.
-pub(crate) struct ClusterClient {
+pub struct ClusterClient {
     config: Arc<Config>,
     metadata: Arc<Metadata>,
     cluster: Option<Arc<Cluster>>,
@@ -44,7 +43,7 @@ pub(crate) struct ClusterClient {
 
 impl ClusterClient {
     /// Creates the client. `cluster` is `None` on a single node and on a read-only follower.
-    pub(crate) fn new(
+    pub fn new(
         config: Arc<Config>,
         metadata: Arc<Metadata>,
         cluster: Option<Arc<Cluster>>,
@@ -54,24 +53,24 @@ impl ClusterClient {
     }
 
     /// Returns whether this node is a member of a cluster that elects its leaders.
-    pub(crate) fn is_in_cluster(&self) -> bool {
+    pub fn is_in_cluster(&self) -> bool {
         self.cluster.is_some()
     }
 
     /// Returns whether another node may be older than version 0.7, and this node may send plain text to its [`client_port`].
-    pub(crate) fn may_use_client_port(&self) -> bool {
+    pub fn may_use_client_port(&self) -> bool {
         self.transport.connects_plain() && !self.metadata.image().is_level_5()
     }
 
     /// On the metadata leader: returns once every unfenced broker has applied all changes so far, or after a second.
-    pub(crate) async fn until_applied_by_all(&self) {
+    pub async fn until_applied_by_all(&self) {
         if let Some(cluster) = &self.cluster {
             cluster.until_applied_by_all(self.config.node_id, self.metadata.applied_index()).await;
         }
     }
 
     /// Asks the metadata leader for a change of a tiered log, and waits until this node has applied it.
-    pub(crate) async fn alter_tier(&self, reactor: &Reactor, change: &Change) -> Outcome {
+    pub async fn alter_tier(&self, reactor: &Reactor, change: &Change) -> Outcome {
         let Some(cluster) = &self.cluster else { return self.metadata.alter_tier(reactor, change).await };
         let response = call_tier(&cluster.events, change.into(), TierEvent::Send).await.unwrap_or_default();
         cluster.until_applied(response.applied_index, APPLY_TIMEOUT).await;
@@ -83,7 +82,7 @@ impl ClusterClient {
     }
 
     /// Sends a query to the share coordinator on node `to`, with the version and the cluster id filled in.
-    pub(crate) async fn ask_share_state(&self, to: BrokerId, request: ShareStateRequest) -> Option<ShareStateResponse> {
+    pub async fn ask_share_state(&self, to: BrokerId, request: ShareStateRequest) -> Option<ShareStateResponse> {
         let cluster = self.cluster.as_ref()?;
         let request = ShareStateRequest { version: VERSION, cluster_id: cluster.cluster_id.clone(), ..request };
         let (tell, told) = oneshot::channel();
@@ -92,7 +91,7 @@ impl ClusterClient {
     }
 
     /// Asks `leader` for the lags at these offsets. The receiver ends without a value if there is no answer.
-    pub(crate) fn ask_group_lags(
+    pub fn ask_group_lags(
         &self,
         leader: BrokerId,
         topics: Vec<CommittedOffsets>,
@@ -101,12 +100,12 @@ impl ClusterClient {
     }
 
     /// On the metadata leader: carries out an operator's command that changes or lists the members.
-    pub(crate) async fn change_members(&self, command: MemberCommand) -> MemberReport {
+    pub async fn change_members(&self, command: MemberCommand) -> MemberReport {
         commands::execute(self.cluster.as_deref(), command).await
     }
 
     /// On the metadata leader: carries out an operator's election. An unclean one waits for the replicas' logs until `deadline`.
-    pub(crate) async fn elect_leaders(
+    pub async fn elect_leaders(
         &self,
         reactor: &Reactor,
         election: ElectionType,

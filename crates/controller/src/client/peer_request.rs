@@ -10,9 +10,9 @@ use thiserror::Error;
 use tokio::sync::oneshot;
 
 use super::ClusterClient;
-use crate::controller::cluster::events::Event;
-use crate::controller::handlers::RequestHandler;
-use crate::controller::messages::Origin;
+use crate::cluster::events::Event;
+use crate::handlers::RequestHandler;
+use crate::messages::Origin;
 
 /// Bytes of the length before a frame.
 const LENGTH_BYTES: usize = 4;
@@ -20,11 +20,11 @@ const LENGTH_BYTES: usize = 4;
 /// No response arrived. The node may have served the request nevertheless.
 #[derive(Clone, Copy, Debug, Error)]
 #[error("node {0} did not answer")]
-pub(crate) struct PeerError(BrokerId);
+pub struct PeerError(BrokerId);
 
 impl ClusterClient {
     /// Sends a Kafka request to node `to`. If that is this node, `local` serves it. Needs level 4.
-    pub(crate) async fn ask<Q>(
+    pub async fn ask<Q>(
         &self,
         local: Rc<dyn RequestHandler>,
         to: BrokerId,
@@ -51,7 +51,7 @@ impl ClusterClient {
     }
 
     /// Sends a request without its length to another node, from any thread. The response has its length.
-    pub(crate) async fn exchange_with_other(&self, to: BrokerId, frame: Bytes) -> Option<Bytes> {
+    pub async fn exchange_with_other(&self, to: BrokerId, frame: Bytes) -> Option<Bytes> {
         let (tell, told) = oneshot::channel();
         self.cluster.as_ref()?.events.send(Event::AskPeer { to, frame, tell }).ok()?;
         told.await.ok()?

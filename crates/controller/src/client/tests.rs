@@ -3,8 +3,8 @@ use chronik_state::ids::TopicId;
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
 
 use super::*;
-use crate::controller::control::testing::on_metadata_leader;
-use crate::controller::testing::MetadataFixture;
+use crate::control::testing::on_metadata_leader;
+use crate::testing::MetadataFixture;
 
 fn client(fixture: &MetadataFixture, cluster: Option<Arc<Cluster>>) -> ClusterClient {
     ClusterClient::new(Arc::clone(&fixture.config), Arc::clone(&fixture.metadata), cluster, Arc::default())

@@ -20,13 +20,13 @@ struct Heard {
 
 /// Contact of this node with another one, without the metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Contact {
+pub struct Contact {
     /// It was heard lately.
-    pub(crate) is_heard: bool,
+    pub is_heard: bool,
     /// Its process has ended: connections are refused.
-    pub(crate) has_ended: bool,
+    pub has_ended: bool,
     /// How long ago it was heard; none if it never was.
-    pub(crate) silent: Option<Duration>,
+    pub silent: Option<Duration>,
 }
 
 impl Contacts {

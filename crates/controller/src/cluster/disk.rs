@@ -2,14 +2,14 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use crate::controller::messages::Relief;
+use crate::messages::Relief;
 
 /// Tells whether this node's disk hangs, and whether other nodes lead its partitions because of that.
 #[derive(Default)]
-pub(crate) struct DiskState {
-    pub(crate) hangs: AtomicBool,
+pub struct DiskState {
+    pub hangs: AtomicBool,
     /// For how long the disk has not answered.
-    pub(crate) silent_ms: AtomicU64,
+    pub silent_ms: AtomicU64,
     /// Others lead since this entry of the metadata log; 0 if they do not. Until it is applied here this node does not know what it leads.
     pub(crate) relieved_at: AtomicU64,
     /// This node still leads partitions that no other replica can lead.
@@ -18,18 +18,18 @@ pub(crate) struct DiskState {
 
 impl DiskState {
     /// Returns whether the disk hangs. The node then does not count as alive.
-    pub(crate) fn hangs(&self) -> bool {
+    pub fn hangs(&self) -> bool {
         self.hangs.load(Ordering::Acquire)
     }
 
     /// For how long the disk has not answered, if it hangs.
-    pub(crate) fn silent_ms(&self) -> Option<u64> {
+    pub fn silent_ms(&self) -> Option<u64> {
         self.hangs().then(|| self.silent_ms.load(Ordering::Relaxed))
     }
 
     /// Returns whether the node refuses connections: other nodes lead all its partitions while the disk hangs, or
     /// `applied_index` has not reached that change yet.
-    pub(crate) fn refuses_clients(&self, applied_index: u64) -> bool {
+    pub fn refuses_clients(&self, applied_index: u64) -> bool {
         let relieved_at = self.relieved_at.load(Ordering::Acquire);
         relieved_at > 0
             && match self.hangs() {

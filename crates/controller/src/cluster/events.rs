@@ -7,14 +7,14 @@ use chronik_state::metadata::ProducerIdBlock;
 use chronik_wire::members::{MemberCommand, MemberReport};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::controller::messages::*;
+use crate::messages::*;
 
 pub(crate) type Events = mpsc::UnboundedSender<Event>;
 
 /// A call that waits for its answer.
 pub(crate) struct Call<Q, A> {
-    pub(crate) request: Q,
-    pub(crate) answer: oneshot::Sender<A>,
+    pub request: Q,
+    pub answer: oneshot::Sender<A>,
 }
 
 /// A request or a change of a connection that the control thread handles.

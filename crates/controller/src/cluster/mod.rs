@@ -1,7 +1,7 @@
 //! The state that the threads of a node share about its cluster. A single node has none.
 
 mod contacts;
-pub(crate) mod disk;
+pub mod disk;
 pub(crate) mod events;
 mod sessions;
 
@@ -23,8 +23,8 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tracing::info;
 
-use crate::controller::endpoints::RAFT_ENDPOINT;
-use crate::controller::messages::{
+use crate::endpoints::RAFT_ENDPOINT;
+use crate::messages::{
     CommittedOffsets, ForwardRequest, ForwardResponse, GroupLagsRequest, GroupLagsResponse, VERSION,
 };
 use contacts::{Contact, Contacts};
@@ -35,35 +35,35 @@ use sessions::Sessions;
 const SEEN_WITHIN: Duration = Duration::from_millis(1000);
 
 /// This node's view of its cluster: the members, the metadata leader, the brokers' sessions, and the control thread's queue.
-pub(crate) struct Cluster {
-    pub(crate) cluster_id: String,
+pub struct Cluster {
+    pub cluster_id: String,
     /// Fresh at every start of the process.
-    pub(crate) incarnation_id: [u8; 16],
-    pub(crate) raft_id: u64,
+    pub incarnation_id: [u8; 16],
+    pub raft_id: u64,
     /// What its directory is called.
-    pub(crate) directory_id: [u8; 16],
+    pub directory_id: [u8; 16],
     /// How the previous process of this node ended.
-    pub(crate) last_run: LastRun,
+    pub last_run: LastRun,
     /// The first offset of the metadata log that was not there when this process began.
     first_offset: Offset,
     /// Where the configuration says that nodes are.
-    pub(crate) peers: BTreeMap<BrokerId, HostPort>,
+    pub peers: BTreeMap<BrokerId, HostPort>,
     pub(crate) events: mpsc::UnboundedSender<Event>,
     pub(crate) inbox: Mutex<Option<Inbox>>,
     /// Where the others are, by their ids in the Raft group.
-    pub(crate) members: RwLock<BTreeMap<u64, Member>>,
+    pub members: RwLock<BTreeMap<u64, Member>>,
     /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
-    pub(crate) known: Arc<ArcSwap<Image>>,
+    pub known: Arc<ArcSwap<Image>>,
     /// The voters and learners of the Raft group, as far as this node has applied them.
     quorum: ArcSwap<Membership>,
     /// Who leads the metadata, as far as this node knows: an id in the Raft group.
-    pub(crate) leader: watch::Sender<Option<u64>>,
+    pub leader: watch::Sender<Option<u64>>,
     /// True once the node is registered and knows what the cluster knows.
     joined: watch::Sender<bool>,
     /// Who is heard of, on the metadata leader.
-    pub(crate) sessions: Mutex<Sessions>,
+    pub sessions: Mutex<Sessions>,
     /// A heartbeat came.
-    pub(crate) heard: Notify,
+    pub heard: Notify,
     /// Which other members this node hears itself.
     pub(crate) contacts: Mutex<Contacts>,
     /// Nodes whose disks have too little free space to take records, as the metadata leader says.
@@ -72,38 +72,38 @@ pub(crate) struct Cluster {
     pub(crate) applied: watch::Sender<u64>,
     /// Counts how often no metadata leader answered for so long that this node disconnected its clients (ADR 0024).
     /// A connection that was accepted at a lower count closes.
-    pub(crate) isolations: AtomicU32,
+    pub isolations: AtomicU32,
     /// The changes of the metadata leader, and the times without one.
-    pub(crate) elections: Elections,
+    pub elections: Elections,
     /// Whether the disk of this node answers.
-    pub(crate) disk: Arc<disk::DiskState>,
+    pub disk: Arc<disk::DiskState>,
 }
 
 /// What the control thread begins with.
 pub(crate) struct Inbox {
     pub(crate) events: mpsc::UnboundedReceiver<Event>,
     pub(crate) outbox: mpsc::UnboundedReceiver<Message>,
-    pub(crate) listener: TcpListener,
+    pub listener: TcpListener,
 }
 
 /// Another member of the Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Member {
-    pub(crate) node_id: BrokerId,
-    pub(crate) raft: HostPort,
+pub struct Member {
+    pub node_id: BrokerId,
+    pub raft: HostPort,
     /// Where it may be as well: what it said of itself and what the operator says can differ, and either may be the older.
     pub(crate) also: Option<HostPort>,
 }
 
 /// A request to the metadata leader has no answer.
 #[derive(Debug)]
-pub(crate) struct Unanswered;
+pub struct Unanswered;
 
 impl Cluster {
     /// Creates the view of a node that has not registered yet. `first_offset` is the end of the metadata log at the start.
     /// `outbox` has the Raft member's messages to other nodes, and `listener` accepts their connections.
     #[expect(clippy::too_many_arguments, reason = "each is a different fact that the start has found")]
-    pub(crate) fn new(
+    pub fn new(
         cluster_id: String,
         directory_id: [u8; 16],
         last_run: LastRun,
@@ -165,12 +165,12 @@ impl Cluster {
     }
 
     /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
-    pub(crate) fn known(&self) -> Arc<Image> {
+    pub fn known(&self) -> Arc<Image> {
         self.known.load_full()
     }
 
     /// Returns the voters and learners of the Raft group.
-    pub(crate) fn quorum(&self) -> Arc<Membership> {
+    pub fn quorum(&self) -> Arc<Membership> {
         self.quorum.load_full()
     }
 
@@ -190,45 +190,45 @@ impl Cluster {
     }
 
     /// On the metadata leader: returns the age of the broker's last heartbeat.
-    pub(crate) fn heard_ms_ago(&self, broker: BrokerId) -> Option<i64> {
+    pub fn heard_ms_ago(&self, broker: BrokerId) -> Option<i64> {
         let heard = self.sessions.lock().heard_at(broker)?;
         i64::try_from(heard.elapsed().as_millis()).ok()
     }
 
     /// Returns for how long the disk of a broker has hung, as that broker reports it.
-    pub(crate) fn disk_silent_ms(&self, broker: BrokerId) -> Option<u64> {
+    pub fn disk_silent_ms(&self, broker: BrokerId) -> Option<u64> {
         let since = self.sessions.lock().disk_silent_since(broker, Instant::now())?;
         u64::try_from(since.elapsed().as_millis()).ok()
     }
 
     /// Returns this node's own contact with the member that has this data directory.
-    pub(crate) fn contact(&self, directory_id: [u8; 16], patience: Duration) -> Contact {
+    pub fn contact(&self, directory_id: [u8; 16], patience: Duration) -> Contact {
         self.contacts.lock().contact(raft_id(directory_id), patience, Instant::now())
     }
 
     /// Returns for how long this node has known no metadata leader; `None` while it knows one.
-    pub(crate) fn leaderless(&self) -> Option<Duration> {
+    pub fn leaderless(&self) -> Option<Duration> {
         self.contacts.lock().leaderless(Instant::now())
     }
 
     /// Returns the broker's lack of disk space, as the metadata leader reports it.
-    pub(crate) fn shortage(&self, broker: BrokerId) -> Option<Shortage> {
+    pub fn shortage(&self, broker: BrokerId) -> Option<Shortage> {
         self.shortages.lock().get(&broker).copied()
     }
 
     /// Returns whether this node is the metadata leader, as far as it knows. It is not while its disk hangs.
-    pub(crate) fn leads(&self) -> bool {
+    pub fn leads(&self) -> bool {
         *self.leader.borrow() == Some(self.raft_id) && !self.disk.hangs()
     }
 
     /// Returns the metadata leader, as far as this node knows.
-    pub(crate) fn metadata_leader(&self, own_id: BrokerId) -> Option<BrokerId> {
+    pub fn metadata_leader(&self, own_id: BrokerId) -> Option<BrokerId> {
         let leader = (*self.leader.borrow())?;
         if leader == self.raft_id { Some(own_id) } else { self.node_of(leader) }
     }
 
     /// Returns a receiver that changes to true once this node has applied its own registration.
-    pub(crate) fn joined(&self) -> watch::Receiver<bool> {
+    pub fn joined(&self) -> watch::Receiver<bool> {
         self.joined.subscribe()
     }
 
@@ -247,7 +247,7 @@ impl Cluster {
     }
 
     /// Sends the next heartbeat early, because it has a change to report.
-    pub(crate) fn hurry_heartbeat(&self) {
+    pub fn hurry_heartbeat(&self) {
         self.applied.send_modify(|_| {});
     }
 
@@ -259,7 +259,7 @@ impl Cluster {
     }
 
     /// Runs a controlled shutdown: returns once other nodes have this node's leaderships, or after the timeout.
-    pub(crate) async fn leave(&self) {
+    pub async fn leave(&self) {
         let (tell, told) = oneshot::channel();
         if self.events.send(Event::Leave { tell }).is_ok() {
             // The control thread has ended if there is no answer.
@@ -268,7 +268,7 @@ impl Cluster {
     }
 
     /// Sends a client's request to the metadata leader, from any thread.
-    pub(crate) async fn forward(&self, request: ForwardRequest) -> Result<ForwardResponse, Unanswered> {
+    pub async fn forward(&self, request: ForwardRequest) -> Result<ForwardResponse, Unanswered> {
         let (tell, told) = oneshot::channel();
         self.events.send(Event::Forward { request, tell }).map_err(|_| Unanswered)?;
         told.await.map_err(|_| Unanswered)
@@ -282,7 +282,7 @@ impl Cluster {
     }
 
     /// Asks `leader` from any thread. The receiver ends without a value if there is no answer.
-    pub(crate) fn ask_group_lags(
+    pub fn ask_group_lags(
         &self,
         leader: BrokerId,
         topics: Vec<CommittedOffsets>,
@@ -295,7 +295,7 @@ impl Cluster {
     }
 
     /// Returns once every unfenced broker has applied `index`, or after a second.
-    pub(crate) async fn until_applied_by_all(&self, own_id: BrokerId, index: u64) {
+    pub async fn until_applied_by_all(&self, own_id: BrokerId, index: u64) {
         let seen = async {
             loop {
                 let heard = self.heard.notified();
@@ -315,7 +315,7 @@ impl Cluster {
     /// What the Raft member has come to, after each of its events.
     ///
     /// A leader that has not yet applied what came before it counts as none: it would tell brokers that it does not know them.
-    pub(crate) fn observe(&self, standing: Standing, decides: bool, applied_index: u64) {
+    pub fn observe(&self, standing: Standing, decides: bool, applied_index: u64) {
         let leader = if standing.role == Role::Leader { decides.then_some(self.raft_id) } else { standing.leader };
         let changed = self.leader.send_if_modified(|known| {
             let changed = *known != leader;
@@ -339,7 +339,7 @@ impl Cluster {
     }
 
     /// More is known; `brokers_changed`: of brokers too.
-    pub(crate) fn on_image(&self, image: &Image, brokers_changed: bool) {
+    pub fn on_image(&self, image: &Image, brokers_changed: bool) {
         self.known.store(Arc::new(image.clone()));
         if !brokers_changed {
             return;

@@ -8,14 +8,14 @@ use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::{Hearing, unheard};
 use chronik_state::metadata::survey::Survey;
 
-use crate::controller::messages::DiskShortage;
+use crate::messages::DiskShortage;
 
 /// A broker whose disk does not answer says so several times within this.
 const TOLD_WITHIN: Duration = Duration::from_secs(5);
 
 /// See the module.
 #[derive(Default)]
-pub(crate) struct Sessions {
+pub struct Sessions {
     /// The term in which these are the leader's; anew in each.
     term: u64,
     by_broker: BTreeMap<BrokerId, Session>,
@@ -28,7 +28,7 @@ pub(crate) struct Sessions {
     /// Brokers whose disks have too little free space to take records.
     shortages: BTreeMap<BrokerId, DiskShortage>,
     /// The reported logs of partitions without a leader.
-    pub(crate) survey: Survey,
+    pub survey: Survey,
 }
 
 #[derive(Clone, Copy)]
@@ -42,14 +42,14 @@ struct Session {
 
 impl Sessions {
     /// This node leads in `term`: nobody is held to what an earlier leader heard.
-    pub(crate) fn begin(&mut self, term: u64) {
+    pub fn begin(&mut self, term: u64) {
         if self.term != term {
             *self = Sessions { term, ..Sessions::default() };
         }
     }
 
     /// A broker was heard.
-    pub(crate) fn heard(&mut self, broker: BrokerId, broker_epoch: i64, applied_index: u64, now: Instant) {
+    pub fn heard(&mut self, broker: BrokerId, broker_epoch: i64, applied_index: u64, now: Instant) {
         let known = self.by_broker.get(&broker).filter(|known| known.broker_epoch == broker_epoch);
         let applied_index = known.map_or(0, |known| known.applied_index).max(applied_index);
         let leaves_at_index = known.and_then(|known| known.leaves_at_index);
@@ -77,7 +77,7 @@ impl Sessions {
     }
 
     /// Brokers whose records do not arrive at most of the others.
-    pub(crate) fn unheard(&self, image: &Image) -> Vec<BrokerId> {
+    pub fn unheard(&self, image: &Image) -> Vec<BrokerId> {
         if self.hearing.values().all(|hearing| hearing.unheard.is_empty()) {
             return Vec::new();
         }
@@ -101,7 +101,7 @@ impl Sessions {
     }
 
     /// Brokers that are let in and have not been heard for `timeout`. Those never heard begin their session now.
-    pub(crate) fn silent(&mut self, image: &Image, timeout: Duration, now: Instant) -> Vec<(BrokerId, i64)> {
+    pub fn silent(&mut self, image: &Image, timeout: Duration, now: Instant) -> Vec<(BrokerId, i64)> {
         let mut silent = Vec::new();
         for broker in image.brokers().filter(|broker| !broker.fenced) {
             let fresh = Session { broker_epoch: broker.epoch, heard: now, applied_index: 0, leaves_at_index: None };
@@ -124,7 +124,7 @@ impl Sessions {
     }
 
     /// When a broker was heard last.
-    pub(crate) fn heard_at(&self, broker: BrokerId) -> Option<Instant> {
+    pub fn heard_at(&self, broker: BrokerId) -> Option<Instant> {
         self.heard.get(&broker).copied()
     }
 

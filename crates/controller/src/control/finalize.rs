@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use chronik_state::metadata::{CHRONIK_VERSION, Controller, FeatureDirection, FeatureUpdate, UpdateFeatures};
 use tracing::info;
 
-use crate::controller::control::Control;
+use crate::control::Control;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 

@@ -6,8 +6,8 @@ use chronik_runtime::turn::Turns;
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 
 use super::{Control, lifecycle};
-use crate::controller::handlers::LocalReplicas;
-use crate::controller::messages::{GroupLagsRequest, GroupLagsResponse, OffsetLag};
+use crate::handlers::LocalReplicas;
+use crate::messages::{GroupLagsRequest, GroupLagsResponse, OffsetLag};
 
 pub(super) async fn ask(control: &Control, leader: BrokerId, request: GroupLagsRequest) -> Option<GroupLagsResponse> {
     let mut client = control.peer(leader)?;

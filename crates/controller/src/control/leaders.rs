@@ -6,7 +6,7 @@ use std::time::Duration;
 use chronik_state::metadata::Controller;
 use tracing::{info, warn};
 
-use crate::controller::control::Control;
+use crate::control::Control;
 
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 /// Preferred replicas are elected at every tenth look: Kafka's `leader.imbalance.check.interval.seconds`.

@@ -19,12 +19,12 @@ use tonic::{Response, Status};
 use tracing::{info, warn};
 
 use super::members::removal;
-use crate::controller::bootstrap::introduction;
-use crate::controller::cluster::rpc_timeout;
-use crate::controller::control::isolation::IsolationTimer;
-use crate::controller::control::{Control, Leader, metadata_leader};
-use crate::controller::messages::*;
-use crate::controller::waiting::Waiting;
+use crate::bootstrap::introduction;
+use crate::cluster::rpc_timeout;
+use crate::control::isolation::IsolationTimer;
+use crate::control::{Control, Leader, metadata_leader};
+use crate::messages::*;
+use crate::waiting::Waiting;
 
 /// A metadata leader that stops has at least so long to hand over, however long it took until others led its partitions.
 const HANDOVER: Duration = Duration::from_millis(500);

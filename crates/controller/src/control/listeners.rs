@@ -3,7 +3,7 @@
 use chronik_runtime::config::{Advertise, Config};
 use chronik_state::metadata::record::Endpoint;
 
-use crate::controller::messages::{Address, NamedListener};
+use crate::messages::{Address, NamedListener};
 
 pub(super) fn of_config(config: &Config) -> Vec<NamedListener> {
     let named = config.security.listeners.iter().filter_map(|listener| {

@@ -12,9 +12,9 @@ use chronik_state::metadata::survey::{LogReport, Waits};
 use chronik_state::metadata::{ElectionType, Image, MetadataError};
 use tracing::{debug, info, warn};
 
-use crate::controller::cluster::Cluster;
-use crate::controller::messages::{HeartbeatRequest, ReportedLog};
-use crate::controller::metadata::{Metadata, SubmitError};
+use crate::cluster::Cluster;
+use crate::messages::{HeartbeatRequest, ReportedLog};
+use crate::metadata::{Metadata, SubmitError};
 
 /// The number of reports in one heartbeat, which keeps it below 2 MiB.
 const PAGE: usize = 5_000;

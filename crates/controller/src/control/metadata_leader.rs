@@ -15,10 +15,10 @@ use chronik_state::partition::leader::{Outcome, Proposal};
 use tracing::{debug, info, warn};
 
 use super::{log_reports, peer_request};
-use crate::controller::bootstrap::endpoints;
-use crate::controller::control::Control;
-use crate::controller::messages::*;
-use crate::controller::metadata::{SubmitError, offset_of};
+use crate::bootstrap::endpoints;
+use crate::control::Control;
+use crate::messages::*;
+use crate::metadata::{SubmitError, offset_of};
 
 /// How often the leader looks for brokers that are silent.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -437,10 +437,10 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::controller::cluster::Cluster;
-    use crate::controller::cluster::events::{Call, Event};
-    use crate::controller::control::testing::on_metadata_leader;
-    use crate::controller::testing::MetadataFixture;
+    use crate::cluster::Cluster;
+    use crate::cluster::events::{Call, Event};
+    use crate::control::testing::on_metadata_leader;
+    use crate::testing::MetadataFixture;
 
     const TOPIC: TopicId = TopicId([7; 16]);
     const HUNG: (BrokerId, i64) = (3, 1000);

@@ -14,11 +14,11 @@ mod leaders;
 mod lifecycle;
 mod listeners;
 pub(crate) mod log_reports;
-pub(crate) mod members;
+pub mod members;
 mod metadata_leader;
 mod peer_request;
 #[cfg(test)]
-pub(crate) mod testing;
+pub mod testing;
 mod tier;
 
 use std::cell::{Cell, RefCell};
@@ -49,15 +49,15 @@ use tonic::transport::Channel;
 use tracing::{debug, info, warn};
 
 use self::members::{Members, admission, commands, reconcile, removal, sizes};
-use crate::controller::bootstrap;
-use crate::controller::cluster::events::{Call, Denied, Event};
-use crate::controller::cluster::{Cluster, Inbox};
-use crate::controller::handlers::{LocalReplicas, RequestHandler, ShareStateHandler, SnapshotStore};
-use crate::controller::messages::*;
-use crate::controller::metadata::{Metadata, TICK_MS};
-use crate::controller::rpc::links::{Links, carries_snapshot};
-use crate::controller::rpc::service::{self, PeerClient, Service};
-use crate::controller::versions::Versions;
+use crate::bootstrap;
+use crate::cluster::events::{Call, Denied, Event};
+use crate::cluster::{Cluster, Inbox};
+use crate::handlers::{LocalReplicas, RequestHandler, ShareStateHandler, SnapshotStore};
+use crate::messages::*;
+use crate::metadata::{Metadata, TICK_MS};
+use crate::rpc::links::{Links, carries_snapshot};
+use crate::rpc::service::{self, PeerClient, Service};
+use crate::versions::Versions;
 
 /// Messages of the Raft group that are taken in before what comes of them is carried out.
 const MESSAGES_TOGETHER: usize = 64;
@@ -67,26 +67,26 @@ const BATCHES_MAX: usize = 64;
 const STAGGER: Duration = Duration::from_millis(150);
 
 /// The parts of the node that the control thread shares with other threads.
-pub(crate) struct ControlHandles {
-    pub(crate) config: Arc<Config>,
-    pub(crate) live: Arc<Live>,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) transport: Arc<Transport>,
-    pub(crate) versions: Arc<Versions>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) cluster: Arc<Cluster>,
+pub struct ControlHandles {
+    pub config: Arc<Config>,
+    pub live: Arc<Live>,
+    pub storage: Arc<Storage>,
+    pub shutdown: Arc<Shutdown>,
+    pub metrics: Arc<Metrics>,
+    pub transport: Arc<Transport>,
+    pub versions: Arc<Versions>,
+    pub metadata: Arc<Metadata>,
+    pub cluster: Arc<Cluster>,
 }
 
 /// The reactor of the control thread, and its ways into the layers above. They are created on that thread.
-pub(crate) struct ControlHandlers {
+pub struct ControlHandlers {
     /// Its commit task has to run.
-    pub(crate) reactor: Rc<Reactor>,
-    pub(crate) requests: Rc<dyn RequestHandler>,
-    pub(crate) replicas: Box<dyn LocalReplicas>,
-    pub(crate) share_state: Box<dyn ShareStateHandler>,
-    pub(crate) snapshots: Box<dyn SnapshotStore>,
+    pub reactor: Rc<Reactor>,
+    pub requests: Rc<dyn RequestHandler>,
+    pub replicas: Box<dyn LocalReplicas>,
+    pub share_state: Box<dyn ShareStateHandler>,
+    pub snapshots: Box<dyn SnapshotStore>,
 }
 
 /// What the tasks of the control thread share.
@@ -127,7 +127,7 @@ enum Leader {
 }
 
 /// Starts the control thread, once. It calls `handlers` in its event loop, and ends when the node stops.
-pub(crate) fn spawn(
+pub fn spawn(
     handles: ControlHandles,
     handlers: Box<dyn FnOnce() -> ControlHandlers + Send>,
 ) -> io::Result<JoinHandle<()>> {
@@ -191,7 +191,7 @@ async fn run(control: Rc<Control>, inbox: Inbox) {
 }
 
 /// Checks the brokers' addresses at every `interval`, in case the event about a change was lost.
-pub(crate) async fn look_for_what_was_missed(
+pub async fn look_for_what_was_missed(
     metadata: &Metadata,
     interval: Duration,
     update_links: impl Fn(),

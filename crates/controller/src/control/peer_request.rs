@@ -5,7 +5,7 @@ use chronik_runtime::metrics::Rpc;
 use chronik_state::ids::BrokerId;
 
 use super::{Control, lifecycle};
-use crate::controller::messages::{Addressee, ForwardRequest, ForwardResponse, Origin, VERSION};
+use crate::messages::{Addressee, ForwardRequest, ForwardResponse, Origin, VERSION};
 
 pub(super) async fn send(control: &Control, to: BrokerId, frame: Bytes) -> Option<Bytes> {
     let mut client = control.peer(to)?;

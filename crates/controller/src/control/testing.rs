@@ -20,13 +20,11 @@ use chronik_wire::members::UnreachableNode;
 use futures_util::future::LocalBoxFuture;
 
 use super::{ControlHandlers, ControlHandles};
-use crate::controller::bootstrap::{Bootstrapped, bootstrap};
-use crate::controller::cluster::Cluster;
-use crate::controller::handlers::{
-    AlterPartition, LocalReplicas, ReplicaSize, RequestHandler, ShareStateHandler, SnapshotStore,
-};
-use crate::controller::messages::{OffsetLag, Origin, ShareStateRequest, ShareStateResponse, StoredSnapshot};
-use crate::controller::testing::{self, MetadataFixture};
+use crate::bootstrap::{Bootstrapped, bootstrap};
+use crate::cluster::Cluster;
+use crate::handlers::{AlterPartition, LocalReplicas, ReplicaSize, RequestHandler, ShareStateHandler, SnapshotStore};
+use crate::messages::{OffsetLag, Origin, ShareStateRequest, ShareStateResponse, StoredSnapshot};
+use crate::testing::{self, MetadataFixture};
 
 /// Runs `test` on the first reactor of the metadata leader in a new cluster of two nodes, once both are unfenced.
 pub(crate) fn on_metadata_leader(test: impl AsyncFnOnce(&MetadataFixture, &Arc<Cluster>, &Reactor)) {

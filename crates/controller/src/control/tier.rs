@@ -5,8 +5,8 @@ use chronik_runtime::metrics::Rpc;
 use chronik_state::tier::{Change, Outcome};
 
 use super::{Control, Leader, lifecycle};
-use crate::controller::cluster::events::{Call, TierEvent};
-use crate::controller::messages::{AlterTierRequest, AlterTierResponse, VERSION};
+use crate::cluster::events::{Call, TierEvent};
+use crate::messages::{AlterTierRequest, AlterTierResponse, VERSION};
 
 pub(super) async fn serve(control: &Control, event: TierEvent) {
     match event {

@@ -15,9 +15,9 @@ use chronik_state::metadata::LevelRange;
 use prost::Message;
 
 pub(crate) use self::log_report::ReportedLog;
-pub(crate) use self::origin::Origin;
-pub(crate) use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
-pub(crate) use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
+pub use self::origin::Origin;
+pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
+pub use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
 
 /// What this program speaks.
 pub(crate) const VERSION: u32 = 1;
@@ -35,53 +35,53 @@ pub(crate) fn not_understood(theirs: u32) -> Option<String> {
 
 /// Where a node is reached.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Address {
+pub struct Address {
     #[prost(string, tag = "1")]
-    pub(crate) host: String,
+    pub host: String,
     #[prost(uint32, tag = "2")]
-    pub(crate) port: u32,
+    pub port: u32,
 }
 
 /// Who a node is.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Introduction {
+pub struct Introduction {
     #[prost(int32, tag = "1")]
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     /// 16 bytes.
     #[prost(bytes = "vec", tag = "2")]
-    pub(crate) directory_id: Vec<u8>,
+    pub directory_id: Vec<u8>,
     #[prost(message, optional, tag = "3")]
-    pub(crate) kafka: Option<Address>,
+    pub kafka: Option<Address>,
     #[prost(message, optional, tag = "4")]
-    pub(crate) wal: Option<Address>,
+    pub wal: Option<Address>,
     #[prost(message, optional, tag = "5")]
-    pub(crate) raft: Option<Address>,
+    pub raft: Option<Address>,
     /// The ids of its [[peers]], ascending; empty if it does not say.
     #[prost(int32, repeated, tag = "6")]
-    pub(crate) peers: Vec<i32>,
+    pub peers: Vec<i32>,
     /// The levels of `chronik.version` that it understands; the released version does not say.
     #[prost(message, optional, tag = "7")]
-    pub(crate) levels: Option<Levels>,
+    pub levels: Option<Levels>,
     /// The version of its program, for people; empty if it does not say.
     #[prost(string, tag = "8")]
-    pub(crate) program: String,
+    pub program: String,
 }
 
 /// The range of levels of `chronik.version` that a program supports.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct Levels {
+pub struct Levels {
     #[prost(int32, tag = "1")]
-    pub(crate) min: i32,
+    pub min: i32,
     #[prost(int32, tag = "2")]
-    pub(crate) max: i32,
+    pub max: i32,
 }
 
 impl Levels {
     /// Of this program.
-    pub(crate) const OURS: Levels = Levels { min: LevelRange::OURS.min as i32, max: LevelRange::OURS.max as i32 };
+    pub const OURS: Levels = Levels { min: LevelRange::OURS.min as i32, max: LevelRange::OURS.max as i32 };
 
     /// Returns the levels of a message's sender. A message without levels comes from version 0.1.
-    pub(crate) fn of_sender(levels: Option<Levels>) -> LevelRange {
+    pub fn of_sender(levels: Option<Levels>) -> LevelRange {
         let narrow = |level| i16::try_from(level).unwrap_or(i16::MAX);
         levels.map_or(LevelRange::RELEASED, |Levels { min, max }| LevelRange { min: narrow(min), max: narrow(max) })
     }
@@ -91,26 +91,26 @@ impl Levels {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct IntroduceRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(message, optional, tag = "2")]
-    pub(crate) from: Option<Introduction>,
+    pub from: Option<Introduction>,
     /// The directory of the sender is not empty, so it does not apply for a number.
     #[prost(bool, tag = "3")]
     pub(crate) has_data: bool,
     /// A member has passed the request on to the metadata leader.
     #[prost(bool, tag = "4")]
-    pub(crate) is_forwarded: bool,
+    pub is_forwarded: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct IntroduceResponse {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(message, optional, tag = "2")]
-    pub(crate) from: Option<Introduction>,
+    pub from: Option<Introduction>,
     /// The cluster it belongs to; empty before it is founded.
     #[prost(string, tag = "3")]
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     /// Whether the asker's directory belongs to that cluster.
     #[prost(bool, tag = "4")]
     pub(crate) knows_you: bool,
@@ -119,37 +119,37 @@ pub(crate) struct IntroduceResponse {
     pub(crate) knows_your_number: Option<bool>,
     /// The reason why the directory of the sender is not admitted, with the fix.
     #[prost(string, optional, tag = "21")]
-    pub(crate) refusal: Option<String>,
+    pub refusal: Option<String>,
     /// The answer holds for this entry of the metadata log or a later one; 0 if unknown.
     #[prost(uint64, tag = "22")]
-    pub(crate) applied_index: u64,
+    pub applied_index: u64,
 }
 
 /// Messages of the metadata's Raft group, in order.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RaftRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(message, repeated, tag = "2")]
-    pub(crate) messages: Vec<RaftMessage>,
+    pub messages: Vec<RaftMessage>,
     /// In the first batch of a stream: the cluster that the sender belongs to.
     #[prost(string, tag = "3")]
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     /// What the sender understands.
     #[prost(message, optional, tag = "4")]
-    pub(crate) levels: Option<Levels>,
+    pub levels: Option<Levels>,
     /// Lets a member answer a sender that joined while it was away.
     #[prost(message, optional, tag = "5")]
-    pub(crate) sender: Option<Sender>,
+    pub sender: Option<Sender>,
 }
 
 /// The number of a node, and its address for the Raft group.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Sender {
     #[prost(int32, tag = "1")]
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     #[prost(message, required, tag = "2")]
-    pub(crate) raft: Address,
+    pub raft: Address,
 }
 
 /// The stream has ended.
@@ -160,12 +160,12 @@ pub(crate) struct RaftResponse {}
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct SnapshotRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(message, optional, tag = "2")]
-    pub(crate) message: Option<RaftMessage>,
+    pub message: Option<RaftMessage>,
     /// The cluster that the sender belongs to.
     #[prost(string, tag = "3")]
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     /// The bytes of the snapshot are in the object store. From level 5 on.
     #[prost(message, optional, tag = "4")]
     pub(crate) stored: Option<StoredSnapshot>,
@@ -178,42 +178,42 @@ pub(crate) struct SnapshotResponse {}
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RegisterRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(message, optional, tag = "2")]
-    pub(crate) from: Option<Introduction>,
+    pub from: Option<Introduction>,
     /// 16 bytes.
     #[prost(bytes = "vec", tag = "3")]
-    pub(crate) incarnation_id: Vec<u8>,
+    pub incarnation_id: Vec<u8>,
     #[prost(string, optional, tag = "4")]
-    pub(crate) rack: Option<String>,
+    pub rack: Option<String>,
     /// The broker epoch of the process before, if that was stopped in good order: all that it wrote is there.
     #[prost(int64, optional, tag = "5")]
     pub(crate) stopped_epoch: Option<i64>,
     #[prost(string, tag = "6")]
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     /// What its own configuration says of when a record counts as acknowledged (`[storage] sync`): true for after it is on disk.
     #[prost(bool, tag = "7")]
-    pub(crate) syncs_first: bool,
+    pub syncs_first: bool,
     /// Where its metadata log ended when the process began.
     #[prost(int64, optional, tag = "8")]
     pub(crate) metadata_end_offset: Option<i64>,
     /// What its own configuration says of `min.insync.replicas`; 0 for nothing.
     #[prost(int32, tag = "9")]
-    pub(crate) min_in_sync_replicas: i32,
+    pub min_in_sync_replicas: i32,
     #[prost(message, repeated, tag = "10")]
-    pub(crate) listeners: Vec<NamedListener>,
+    pub listeners: Vec<NamedListener>,
 }
 
 /// The advertised address of an entry of `[[listeners]]`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct NamedListener {
     #[prost(string, tag = "1")]
-    pub(crate) name: String,
+    pub name: String,
     #[prost(message, required, tag = "2")]
-    pub(crate) address: Address,
+    pub address: Address,
     /// Kafka's number.
     #[prost(int32, tag = "3")]
-    pub(crate) protocol: i32,
+    pub protocol: i32,
 }
 
 /// Why the metadata leader did not do what it was asked for; 0 where it did.
@@ -240,23 +240,23 @@ pub(crate) enum Refusal {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RegisterResponse {
     #[prost(enumeration = "Refusal", tag = "1")]
-    pub(crate) refusal: i32,
+    pub refusal: i32,
     #[prost(int64, tag = "2")]
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
 }
 
 /// A broker lives, and says how far it is.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HeartbeatRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(int32, tag = "2")]
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     #[prost(int64, tag = "3")]
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
     /// The last entry of the metadata log that it has applied.
     #[prost(uint64, tag = "4")]
-    pub(crate) applied_index: u64,
+    pub applied_index: u64,
     /// It wants to stop, and others to lead (KIP-841).
     #[prost(bool, tag = "5")]
     pub(crate) shuts_down: bool,
@@ -265,10 +265,10 @@ pub(crate) struct HeartbeatRequest {
     pub(crate) synced_offset: i64,
     /// What the sender understands.
     #[prost(message, optional, tag = "7")]
-    pub(crate) levels: Option<Levels>,
+    pub levels: Option<Levels>,
     /// The version of its program, for people.
     #[prost(string, tag = "8")]
-    pub(crate) program: String,
+    pub program: String,
     /// Its disk does not answer. Then this is no sign of life: `broker_epoch` is −1.
     #[prost(message, optional, tag = "20")]
     pub(crate) disk_silence: Option<DiskSilence>,
@@ -277,40 +277,40 @@ pub(crate) struct HeartbeatRequest {
     pub(crate) stays: bool,
     /// Who is heard on the connections for records. A node that says this sends heartbeats on its own, several in a session.
     #[prost(message, optional, tag = "22")]
-    pub(crate) hearing: Option<HearingReport>,
+    pub hearing: Option<HearingReport>,
     /// Absent unless its disk has too little free space to take records.
     #[prost(message, optional, tag = "23")]
-    pub(crate) shortage: Option<DiskShortage>,
+    pub shortage: Option<DiskShortage>,
     /// Partitions of which its replica has damaged records that another one may have.
     #[prost(message, repeated, tag = "30")]
-    pub(crate) damaged: Vec<DamagedReplica>,
+    pub damaged: Vec<DamagedReplica>,
     /// 16 bytes. A sender of it understands [`Refusal::NoMember`].
     #[prost(bytes = "vec", tag = "31")]
-    pub(crate) directory_id: Vec<u8>,
+    pub directory_id: Vec<u8>,
     /// Its logs of partitions without a leader.
     #[prost(message, repeated, tag = "40")]
-    pub(crate) logs: Vec<ReportedLog>,
+    pub logs: Vec<ReportedLog>,
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
-    pub(crate) cluster_id: Option<String>,
+    pub cluster_id: Option<String>,
 }
 
 /// See `chronik_state::metadata::hearing`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HearingReport {
     #[prost(sint32, repeated, tag = "1")]
-    pub(crate) unheard: Vec<i32>,
+    pub unheard: Vec<i32>,
     #[prost(uint32, tag = "2")]
-    pub(crate) heard: u32,
+    pub heard: u32,
 }
 
 /// A broker lives, and its disk does not answer: others are to lead.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct DiskSilence {
     #[prost(int64, tag = "1")]
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
     #[prost(uint64, tag = "2")]
-    pub(crate) silent_ms: u64,
+    pub silent_ms: u64,
 }
 
 /// A replica with damaged records.
@@ -318,9 +318,9 @@ pub(crate) struct DiskSilence {
 pub(crate) struct DamagedReplica {
     /// 16 bytes.
     #[prost(bytes = "vec", tag = "1")]
-    pub(crate) topic_id: Vec<u8>,
+    pub topic_id: Vec<u8>,
     #[prost(int32, tag = "2")]
-    pub(crate) partition: i32,
+    pub partition: i32,
     /// A replica with all committed records never got the damaged ones.
     #[prost(bool, tag = "3")]
     pub(crate) is_unreplicated: bool,
@@ -330,7 +330,7 @@ pub(crate) struct DamagedReplica {
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct DiskShortage {
     #[prost(int32, tag = "1")]
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     #[prost(uint64, tag = "2")]
     pub(crate) free_bytes: u64,
     /// Free space that its configuration reserves (`disk_reserve`).
@@ -341,9 +341,9 @@ pub(crate) struct DiskShortage {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct HeartbeatResponse {
     #[prost(enumeration = "Refusal", tag = "1")]
-    pub(crate) refusal: i32,
+    pub refusal: i32,
     #[prost(bool, tag = "2")]
-    pub(crate) fenced: bool,
+    pub fenced: bool,
     /// It leads nothing any more and may stop.
     #[prost(bool, tag = "3")]
     pub(crate) may_stop: bool,
@@ -366,43 +366,43 @@ pub(crate) struct Relief {
     pub(crate) kept: u64,
     /// The entry of the metadata log that says so, or a later one.
     #[prost(uint64, tag = "2")]
-    pub(crate) applied_index: u64,
+    pub applied_index: u64,
 }
 
 /// Leaders ask for other in-sync sets (KIP-497).
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AlterPartitionsRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(int32, tag = "2")]
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     #[prost(int64, tag = "3")]
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
     #[prost(message, repeated, tag = "4")]
-    pub(crate) proposals: Vec<InSyncProposal>,
+    pub proposals: Vec<InSyncProposal>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct InSyncProposal {
     /// 16 bytes.
     #[prost(bytes = "vec", tag = "1")]
-    pub(crate) topic_id: Vec<u8>,
+    pub topic_id: Vec<u8>,
     #[prost(int32, tag = "2")]
-    pub(crate) partition: i32,
+    pub partition: i32,
     #[prost(int32, tag = "3")]
-    pub(crate) leader_epoch: i32,
+    pub leader_epoch: i32,
     #[prost(int32, tag = "4")]
-    pub(crate) partition_epoch: i32,
+    pub partition_epoch: i32,
     #[prost(message, repeated, tag = "5")]
-    pub(crate) in_sync: Vec<InSyncMember>,
+    pub in_sync: Vec<InSyncMember>,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct InSyncMember {
     #[prost(int32, tag = "1")]
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     #[prost(int64, tag = "2")]
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
 }
 
 /// What became of a proposal.
@@ -420,7 +420,7 @@ pub(crate) enum Altered {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AlterPartitionsResponse {
     #[prost(enumeration = "Refusal", tag = "1")]
-    pub(crate) refusal: i32,
+    pub refusal: i32,
     /// One for each proposal.
     #[prost(enumeration = "Altered", repeated, tag = "2")]
     pub(crate) outcomes: Vec<i32>,
@@ -430,37 +430,37 @@ pub(crate) struct AlterPartitionsResponse {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AllocateProducerIdsRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(int32, tag = "2")]
-    pub(crate) node_id: i32,
+    pub node_id: i32,
     #[prost(int64, tag = "3")]
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AllocateProducerIdsResponse {
     #[prost(enumeration = "Refusal", tag = "1")]
-    pub(crate) refusal: i32,
+    pub refusal: i32,
     #[prost(int64, tag = "2")]
-    pub(crate) first: i64,
+    pub first: i64,
     #[prost(int64, tag = "3")]
-    pub(crate) count: i64,
+    pub count: i64,
 }
 
 /// A client's request that only the metadata leader can serve, as the client sent it.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ForwardRequest {
+pub struct ForwardRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     /// Header and body, without the length in front.
     #[prost(bytes = "bytes", tag = "2")]
-    pub(crate) frame: bytes::Bytes,
+    pub frame: bytes::Bytes,
     /// Absent before version 0.6.
     #[prost(message, optional, tag = "3")]
     pub(crate) addressee: Option<Addressee>,
     /// For the metadata leader. Absent before version 0.7.
     #[prost(message, optional, tag = "4")]
-    pub(crate) origin: Option<Origin>,
+    pub origin: Option<Origin>,
     /// Replaces `frame` if ACLs apply, so that a leader before version 0.7 finds no request to serve.
     #[prost(bytes = "bytes", optional, tag = "5")]
     pub(crate) restricted_frame: Option<bytes::Bytes>,
@@ -469,22 +469,22 @@ pub(crate) struct ForwardRequest {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Addressee {
     #[prost(string, tag = "1")]
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     /// Absent for the metadata leader. Level 4.
     #[prost(int32, optional, tag = "2")]
-    pub(crate) node_id: Option<i32>,
+    pub node_id: Option<i32>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ForwardResponse {
+pub struct ForwardResponse {
     #[prost(enumeration = "Refusal", tag = "1")]
-    pub(crate) refusal: i32,
+    pub refusal: i32,
     /// The client's answer, as it goes over the wire.
     #[prost(bytes = "bytes", tag = "2")]
-    pub(crate) frame: bytes::Bytes,
+    pub frame: bytes::Bytes,
     /// The entry of the metadata log that holds what was changed: whoever has applied it sees the change.
     #[prost(uint64, tag = "3")]
-    pub(crate) applied_index: u64,
+    pub applied_index: u64,
 }
 
 /// The coordinator of consumer groups asks the leader of partitions how far they are behind there. The released version answers that it does
@@ -492,63 +492,63 @@ pub(crate) struct ForwardResponse {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct GroupLagsRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(message, repeated, tag = "2")]
-    pub(crate) topics: Vec<CommittedOffsets>,
+    pub topics: Vec<CommittedOffsets>,
 }
 
 /// Offsets that groups have committed in one topic.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct CommittedOffsets {
+pub struct CommittedOffsets {
     /// 16 bytes.
     #[prost(bytes = "vec", tag = "1")]
-    pub(crate) topic_id: Vec<u8>,
+    pub topic_id: Vec<u8>,
     /// The partition of each offset. A partition stands here once for each group.
     #[prost(int32, repeated, tag = "2")]
-    pub(crate) partitions: Vec<i32>,
+    pub partitions: Vec<i32>,
     #[prost(int64, repeated, tag = "3")]
-    pub(crate) offsets: Vec<i64>,
+    pub offsets: Vec<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct GroupLagsResponse {
+pub struct GroupLagsResponse {
     /// One for each offset, in the order of the request.
     #[prost(message, repeated, tag = "1")]
-    pub(crate) lags: Vec<OffsetLag>,
+    pub lags: Vec<OffsetLag>,
 }
 
 /// The records between a committed offset and the high watermark.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct OffsetLag {
+pub struct OffsetLag {
     /// False if the node does not lead the partition, or has only just become its leader and does not know the high watermark yet.
     #[prost(bool, tag = "1")]
-    pub(crate) is_known: bool,
+    pub is_known: bool,
     #[prost(uint64, tag = "2")]
-    pub(crate) records: u64,
+    pub records: u64,
     #[prost(uint64, tag = "3")]
-    pub(crate) bytes: u64,
+    pub bytes: u64,
     /// The age of the oldest of them; 0 if there are none.
     #[prost(uint64, tag = "4")]
-    pub(crate) age_ms: u64,
+    pub age_ms: u64,
 }
 
 /// The metadata leader asks a node for the sizes of its replicas. From level 3 on.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplicaSizesRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplicaSizesResponse {
     #[prost(message, repeated, tag = "1")]
-    pub(crate) topics: Vec<TopicSizes>,
+    pub topics: Vec<TopicSizes>,
     /// The disk space that further replicas may take; absent if the file system does not tell.
     #[prost(uint64, optional, tag = "2")]
     pub(crate) free_bytes: Option<u64>,
     /// The nodes to which it cannot send records.
     #[prost(message, repeated, tag = "20")]
-    pub(crate) unreachable: Vec<chronik_wire::members::UnreachableNode>,
+    pub unreachable: Vec<chronik_wire::members::UnreachableNode>,
 }
 
 /// The replicas of one topic on one node.
@@ -556,12 +556,12 @@ pub(crate) struct ReplicaSizesResponse {
 pub(crate) struct TopicSizes {
     /// 16 bytes.
     #[prost(bytes = "vec", tag = "1")]
-    pub(crate) topic_id: Vec<u8>,
+    pub topic_id: Vec<u8>,
     #[prost(int32, repeated, tag = "2")]
-    pub(crate) partitions: Vec<i32>,
+    pub partitions: Vec<i32>,
     /// One for each partition.
     #[prost(uint64, repeated, tag = "3")]
-    pub(crate) bytes: Vec<u64>,
+    pub bytes: Vec<u64>,
     /// One for each partition: the leader epoch of its last record, or −1.
     #[prost(sint32, repeated, tag = "4")]
     pub(crate) last_epochs: Vec<i32>,

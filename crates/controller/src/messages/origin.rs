@@ -6,31 +6,31 @@ use chronik_state::metadata::Image;
 ///
 /// The default is an anonymous client: nodes before version 0.7 have no others, and send no origin.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Origin {
+pub struct Origin {
     /// The node sends the request for its own work.
     #[prost(bool, tag = "1")]
-    pub(crate) is_node: bool,
+    pub is_node: bool,
     #[prost(string, optional, tag = "2")]
-    pub(crate) user: Option<String>,
+    pub user: Option<String>,
     /// The client's IP address and port.
     #[prost(string, tag = "3")]
-    pub(crate) address: String,
+    pub address: String,
     /// The forwarding node enforces ACLs on this user. The serving node has to, whatever its own settings are.
     #[prost(bool, tag = "4")]
-    pub(crate) enforces_acls: bool,
+    pub enforces_acls: bool,
     /// The setting of the forwarding node.
     #[prost(bool, tag = "5")]
-    pub(crate) allow_everyone_if_no_acl_found: bool,
+    pub allow_everyone_if_no_acl_found: bool,
 }
 
 impl Origin {
     /// Returns the origin of a request that a node sends for its own work.
-    pub(crate) fn of_node() -> Origin {
+    pub fn of_node() -> Origin {
         Origin { is_node: true, ..Origin::default() }
     }
 
     /// Tells whether the request may be denied, so that a node before version 0.7 must not get it.
-    pub(crate) fn needs_acls(&self, image: &Image) -> bool {
+    pub fn needs_acls(&self, image: &Image) -> bool {
         // Below level 5 no ACL exists.
         self.enforces_acls && (!self.allow_everyone_if_no_acl_found || image.is_level_5())
     }

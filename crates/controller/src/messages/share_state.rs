@@ -4,50 +4,50 @@ use prost::{Enumeration, Message};
 
 /// A query to the share coordinator of a group.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ShareStateRequest {
+pub struct ShareStateRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(string, tag = "2")]
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     #[prost(string, tag = "3")]
-    pub(crate) group_id: String,
+    pub group_id: String,
     #[prost(bool, tag = "4")]
-    pub(crate) lists: bool,
+    pub lists: bool,
     #[prost(message, repeated, tag = "5")]
-    pub(crate) commands: Vec<ShareStateItem>,
+    pub commands: Vec<ShareStateItem>,
 }
 
 /// The entries of the share partitions that a [`ShareStateRequest`] named.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ShareStateResponse {
+pub struct ShareStateResponse {
     /// False if the sender has to find the coordinator and ask again.
     #[prost(bool, tag = "1")]
-    pub(crate) is_committed: bool,
+    pub is_committed: bool,
     #[prost(message, repeated, tag = "2")]
-    pub(crate) entries: Vec<ShareStateItem>,
+    pub entries: Vec<ShareStateItem>,
 }
 
 /// A command for a share partition, or its entry.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct ShareStateItem {
+pub struct ShareStateItem {
     #[prost(bytes = "vec", tag = "1")]
-    pub(crate) topic_id: Vec<u8>,
+    pub topic_id: Vec<u8>,
     #[prost(int32, tag = "2")]
-    pub(crate) partition: i32,
+    pub partition: i32,
     /// Encoded as the value of a record of `__share_group_state`.
     #[prost(bytes = "vec", optional, tag = "3")]
-    pub(crate) entry: Option<Vec<u8>>,
+    pub entry: Option<Vec<u8>>,
     #[prost(enumeration = "ShareStateAction", tag = "4")]
-    pub(crate) action: i32,
+    pub action: i32,
     /// Of a claim.
     #[prost(int32, tag = "5")]
-    pub(crate) leader_epoch: i32,
+    pub leader_epoch: i32,
 }
 
 /// The kind of a command for a share partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
-pub(crate) enum ShareStateAction {
+pub enum ShareStateAction {
     Claim = 0,
     Write = 1,
     Reset = 2,

@@ -5,32 +5,32 @@ use prost::Message;
 
 /// The leader of a partition asks the metadata leader for a change. From level 5 on.
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct AlterTierRequest {
+pub struct AlterTierRequest {
     #[prost(uint32, tag = "1")]
-    pub(crate) version: u32,
+    pub version: u32,
     #[prost(string, tag = "2")]
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     #[prost(message, required, tag = "3")]
-    pub(crate) change: TierChange,
+    pub change: TierChange,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct AlterTierResponse {
+pub struct AlterTierResponse {
     /// False if the change was refused; absent if its fate is unknown.
     #[prost(bool, optional, tag = "1")]
-    pub(crate) is_committed: Option<bool>,
+    pub is_committed: Option<bool>,
     #[prost(uint64, tag = "2")]
-    pub(crate) applied_index: u64,
+    pub applied_index: u64,
 }
 
 /// Names a metadata snapshot in the object store.
 #[derive(Clone, Copy, PartialEq, Message)]
-pub(crate) struct StoredSnapshot {
+pub struct StoredSnapshot {
     /// Its last entry of the metadata log.
     #[prost(uint64, tag = "1")]
-    pub(crate) index: u64,
+    pub index: u64,
     #[prost(fixed32, tag = "2")]
-    pub(crate) checksum: u32,
+    pub checksum: u32,
     #[prost(uint32, tag = "3")]
-    pub(crate) bytes: u32,
+    pub bytes: u32,
 }

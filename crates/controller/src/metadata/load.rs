@@ -37,8 +37,8 @@ use tracing::{info, warn};
 
 use super::snapshot::Snapshots;
 use super::{Metadata, raft_id};
-use crate::controller::cluster::Cluster;
-use crate::controller::endpoints::{RAFT_ENDPOINT, peer_endpoints, wal_address};
+use crate::cluster::Cluster;
+use crate::endpoints::{RAFT_ENDPOINT, peer_endpoints, wal_address};
 
 /// Why the metadata could not be had.
 #[derive(Debug, Error)]
@@ -82,24 +82,24 @@ pub enum LoadError {
 }
 
 /// The handles that [`Metadata::load`] takes.
-pub(crate) struct MetadataHandles<'a> {
-    pub(crate) config: &'a Config,
-    pub(crate) settings: &'a Settings,
-    pub(crate) storage: &'a Arc<Storage>,
-    pub(crate) shutdown: &'a Arc<Shutdown>,
-    pub(crate) metrics: &'a Arc<Metrics>,
-    pub(crate) maintenance: &'a Arc<MaintenanceWaker>,
+pub struct MetadataHandles<'a> {
+    pub config: &'a Config,
+    pub settings: &'a Settings,
+    pub storage: &'a Arc<Storage>,
+    pub shutdown: &'a Arc<Shutdown>,
+    pub metrics: &'a Arc<Metrics>,
+    pub maintenance: &'a Arc<MaintenanceWaker>,
 }
 
 impl Metadata {
     /// Makes this the metadata of a member of `cluster`, which follows every event of the Raft group from here on.
-    pub(crate) fn in_cluster(self, cluster: Option<Arc<Cluster>>) -> Self {
+    pub fn in_cluster(self, cluster: Option<Arc<Cluster>>) -> Self {
         Metadata { cluster, ..self }
     }
 
     /// Opens the metadata log and this node's Raft member, which sends its messages to `outbox`. A single node replays the log and
     /// registers this process; a member of a cluster catches up once its control thread runs.
-    pub(crate) fn load(
+    pub fn load(
         handles: MetadataHandles<'_>,
         identity: &Identity,
         cluster_id: &str,
@@ -199,7 +199,7 @@ impl Metadata {
 }
 
 /// Returns whether the directory holds the data of a node that has never been in a cluster.
-pub(crate) fn is_of_single_node(disk: &dyn Disk, data_directory: &Path, identity: &Identity) -> Result<bool, LoadError> {
+pub fn is_of_single_node(disk: &dyn Disk, data_directory: &Path, identity: &Identity) -> Result<bool, LoadError> {
     let Some(Saved { snapshot, .. }) = chronik_metadata_raft::saved(disk, data_directory)? else { return Ok(identity.founded_alone) };
     let own_id = raft_id(directory_id(&identity.directory_id));
     let is_alone = snapshot.membership == Membership::of([own_id]);
@@ -239,7 +239,7 @@ fn grow(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cluster: &C
 }
 
 /// Returns whether the directory has neither a vote nor a snapshot of the metadata.
-pub(crate) fn is_untouched(disk: &dyn Disk, data_directory: &Path) -> Result<bool, LoadError> {
+pub fn is_untouched(disk: &dyn Disk, data_directory: &Path) -> Result<bool, LoadError> {
     Ok(vote::read(disk, data_directory)?.is_none() && snapshot_file::read_latest(disk, data_directory)?.is_none())
 }
 
@@ -335,7 +335,7 @@ fn take_over_older(log: &Arc<PartitionLog>, older: Option<Snapshot>, own_id: u64
 }
 
 /// Milliseconds of one tick of the Raft group.
-pub(crate) const TICK_MS: u64 = 50;
+pub const TICK_MS: u64 = 50;
 
 fn member_settings(own_id: u64, cluster: Option<&ClusterConfig>) -> MemberSettings {
     let Some(cluster) = cluster else { return MemberSettings::new(own_id, 10, 1, 0) };
@@ -349,7 +349,7 @@ fn member_settings(own_id: u64, cluster: Option<&ClusterConfig>) -> MemberSettin
 }
 
 /// The host with which a node registers if it has no advertised address.
-pub(crate) const UNADVERTISED_HOST: &str = "localhost";
+pub const UNADVERTISED_HOST: &str = "localhost";
 
 /// What this process says of itself; alone it has caught up with itself.
 fn registration(config: &Config, identity: &Identity) -> BrokerRegistration {
@@ -375,7 +375,7 @@ fn registration(config: &Config, identity: &Identity) -> BrokerRegistration {
 }
 
 /// Parses the id of a data directory (KIP-858). A malformed one counts by its first 16 bytes.
-pub(crate) fn directory_id(text: &str) -> [u8; 16] {
+pub fn directory_id(text: &str) -> [u8; 16] {
     chronik_runtime::ids::parse_id(text).unwrap_or_else(|| {
         let mut bytes = [0; 16];
         bytes.iter_mut().zip(text.bytes()).for_each(|(byte, character)| *byte = character);
@@ -384,7 +384,7 @@ pub(crate) fn directory_id(text: &str) -> [u8; 16] {
 }
 
 /// Nothing of the metadata log is deleted by age or size; snapshots move its start.
-pub(crate) fn log_config() -> LogConfig {
+pub fn log_config() -> LogConfig {
     LogConfig { segment_bytes: 64 << 20, retention_ms: -1, retention_bytes: -1, delete: false, ..LogConfig::default() }
 }
 
@@ -398,7 +398,7 @@ mod tests {
     use chronik_log::{Append, StorageOptions, SyncClass};
     use chronik_state::ids::TopicId;
     use chronik_state::metadata::record::TopicRecord;
-    use crate::controller::testing::{self, MetadataFixture};
+    use crate::testing::{self, MetadataFixture};
 
     fn bring_up(data_dir: &Path) -> Result<MetadataFixture, LoadError> {
         MetadataFixture::with_config(testing::config(data_dir), 1)

@@ -32,19 +32,19 @@ use thiserror::Error;
 use tokio::sync::{MutexGuard, oneshot, watch};
 use tracing::info;
 
-use crate::controller::cluster::Cluster;
+use crate::cluster::Cluster;
 pub(crate) use chronik_metadata_raft::offset_of;
-pub(crate) use chronik_state::metadata::members::raft_id;
+pub use chronik_state::metadata::members::raft_id;
 
 pub use load::LoadError;
-pub(crate) use load::{
+pub use load::{
     MetadataHandles, TICK_MS, UNADVERTISED_HOST, directory_id, is_of_single_node, is_untouched, log_config,
 };
-pub(crate) use producer_ids::ProducerIdError;
-pub(crate) use publish::MetadataPublisher;
+pub use producer_ids::ProducerIdError;
+pub use publish::MetadataPublisher;
 
 /// Holds this node's copy of the metadata log and its current image, and commits changes on the metadata leader.
-pub(crate) struct Metadata {
+pub struct Metadata {
     node_id: BrokerId,
     directory_id: [u8; 16],
     storage: Arc<Storage>,
@@ -84,18 +84,18 @@ pub(crate) struct Metadata {
 
 /// The progress of the metadata log on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct LogProgress {
+pub struct LogProgress {
     /// The newest term that is known.
-    pub(crate) term: LeaderEpoch,
+    pub term: LeaderEpoch,
     /// The offset that the next record gets.
-    pub(crate) log_end_offset: Offset,
+    pub log_end_offset: Offset,
     /// Everything below is committed.
-    pub(crate) high_watermark: Offset,
+    pub high_watermark: Offset,
 }
 
 /// Why a metadata change was not committed, or is not known to be.
 #[derive(Debug, Error)]
-pub(crate) enum SubmitError {
+pub enum SubmitError {
     #[error("this node is not the metadata leader")]
     NotController,
     #[error("the metadata log does not accept changes at the moment: {0}")]
@@ -128,22 +128,22 @@ impl From<NotTaken> for SubmitError {
 
 impl Metadata {
     /// Returns the committed and applied metadata. An image never changes.
-    pub(crate) fn image(&self) -> Arc<Image> {
+    pub fn image(&self) -> Arc<Image> {
         self.image.load_full()
     }
 
     /// Like [`Metadata::image`], without a write to memory that other threads use. Do not hold it across an `await`.
-    pub(crate) fn borrow_image(&self) -> arc_swap::Guard<Arc<Image>> {
+    pub fn borrow_image(&self) -> arc_swap::Guard<Arc<Image>> {
         self.image.load()
     }
 
     /// Tells whether the image has all changes from before the start of this process.
-    pub(crate) fn is_current(&self) -> bool {
+    pub fn is_current(&self) -> bool {
         self.is_current.load(Ordering::Acquire)
     }
 
     /// Returns once [`Metadata::is_current`] is true.
-    pub(crate) async fn until_current(&self) {
+    pub async fn until_current(&self) {
         // The sender lives as long as `self`.
         let _ = self.subscribe().wait_for(|()| self.is_current()).await;
     }
@@ -155,12 +155,12 @@ impl Metadata {
     }
 
     /// Returns a receiver that changes with each new image.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+    pub fn subscribe(&self) -> watch::Receiver<()> {
         self.published.subscribe()
     }
 
     /// Locks the Raft member. No metadata change is written or applied on this node while the guard is held.
-    pub(crate) async fn lock_raft(&self) -> MutexGuard<'_, MetadataRaft> {
+    pub async fn lock_raft(&self) -> MutexGuard<'_, MetadataRaft> {
         self.raft.lock().await
     }
 
@@ -179,7 +179,7 @@ impl Metadata {
     }
 
     /// Returns the term, the end and the high watermark of the metadata log.
-    pub(crate) fn log_progress(&self) -> LogProgress {
+    pub fn log_progress(&self) -> LogProgress {
         LogProgress {
             term: self.term.load(Ordering::Relaxed) as LeaderEpoch,
             log_end_offset: self.log.log_end_offset(),
@@ -189,7 +189,7 @@ impl Metadata {
 
     /// Returns the id of each member of the Raft group, whether it votes, and its log end offset. The leader knows all
     /// members, a follower only itself.
-    pub(crate) async fn members(&self) -> Vec<(u64, bool, Offset)> {
+    pub async fn members(&self) -> Vec<(u64, bool, Offset)> {
         let raft = self.raft.lock().await;
         let (own, voters) = (raft.member.id(), raft.member.membership().voters);
         let mut known = raft.member.matched();
@@ -201,7 +201,7 @@ impl Metadata {
     }
 
     /// Returns the index of the last Raft entry that is applied on this node.
-    pub(crate) fn applied_index(&self) -> u64 {
+    pub fn applied_index(&self) -> u64 {
         self.applied_index.load(Ordering::Acquire)
     }
 
@@ -211,12 +211,12 @@ impl Metadata {
     }
 
     /// Returns the broker epoch of this process; −1 until it has registered.
-    pub(crate) fn broker_epoch(&self) -> i64 {
+    pub fn broker_epoch(&self) -> i64 {
         self.broker_epoch.load(Ordering::Acquire)
     }
 
     /// Runs `decide` on the metadata leader, and returns its reply once its records are committed and published here.
-    pub(crate) async fn submit<R>(
+    pub async fn submit<R>(
         &self,
         reactor: &Reactor,
         decide: impl FnOnce(&Controller) -> Decision<R>,
@@ -225,7 +225,7 @@ impl Metadata {
     }
 
     /// As [`Metadata::submit`], for a decision that has to know which offset of the metadata log it gets.
-    pub(crate) async fn submit_at<R>(
+    pub async fn submit_at<R>(
         &self,
         reactor: &Reactor,
         decide: impl FnOnce(&Controller, Offset) -> Decision<R>,
@@ -249,14 +249,14 @@ impl Metadata {
     }
 
     /// Decides and commits a change of a tiered log, on the metadata leader.
-    pub(crate) async fn alter_tier(&self, reactor: &Reactor, change: &tier::Change) -> tier::Outcome {
+    pub async fn alter_tier(&self, reactor: &Reactor, change: &tier::Change) -> tier::Outcome {
         let decided = self.submit_at(reactor, |controller, offset| controller.alter_tier(change, offset));
         decided.await.unwrap_or(tier::Outcome::Unanswered)
     }
 
     /// On a read-only follower: makes the metadata equal to the `leader`'s image. When this returns, the copy is on disk
     /// and the replicas have their roles.
-    pub(crate) async fn copy_from_leader(
+    pub async fn copy_from_leader(
         &self,
         reactor: &Reactor,
         leader: &Image,

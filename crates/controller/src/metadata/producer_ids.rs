@@ -17,7 +17,7 @@ pub(super) struct ProducerIds {
 
 /// Why no producer id could be allocated.
 #[derive(Debug, Error)]
-pub(crate) enum ProducerIdError {
+pub enum ProducerIdError {
     #[error(transparent)]
     Submit(#[from] SubmitError),
     #[error(transparent)]
@@ -26,7 +26,7 @@ pub(crate) enum ProducerIdError {
 
 impl Metadata {
     /// Returns an unused producer id. It allocates a new block from the metadata leader when necessary.
-    pub(crate) async fn next_producer_id(&self, reactor: &Reactor) -> Result<ProducerId, ProducerIdError> {
+    pub async fn next_producer_id(&self, reactor: &Reactor) -> Result<ProducerId, ProducerIdError> {
         loop {
             if let Some(id) = self.producer_ids.take() {
                 return Ok(id);

@@ -17,7 +17,7 @@ use super::{LoadError, Metadata, changes};
 /// Applies committed metadata to the rest of the node, as Kafka's `MetadataPublisher` does.
 ///
 /// The metadata's Raft member waits during each call, so no call may submit a change. An error stops the node.
-pub(crate) trait MetadataPublisher: Send + Sync {
+pub trait MetadataPublisher: Send + Sync {
     /// Applies `records` before readers see `image`, their result. Long work calls `turns`, which serves other tasks.
     fn before_delta<'a>(
         &'a self,
@@ -46,7 +46,7 @@ pub(crate) trait MetadataPublisher: Send + Sync {
 
 impl Metadata {
     /// Sets the publisher, once, before the first change. It is weak because the parts behind it hold the metadata.
-    pub(crate) fn set_publisher(&self, publisher: Weak<dyn MetadataPublisher>) {
+    pub fn set_publisher(&self, publisher: Weak<dyn MetadataPublisher>) {
         assert!(self.publisher.set(publisher).is_ok(), "the metadata has one publisher");
     }
 
@@ -56,7 +56,7 @@ impl Metadata {
 
     /// Ends the start, before any thread runs. A single node publishes its image. A member of a cluster only notes the
     /// addresses of the other members: it publishes nothing before it has registered.
-    pub(crate) fn start(&self) -> Result<(), LoadError> {
+    pub fn start(&self) -> Result<(), LoadError> {
         let Some(cluster) = &self.cluster else { return self.load_publisher(&self.image()) };
         let raft = self.raft.try_lock().expect("nothing runs yet");
         cluster.set_quorum(raft.member.membership());
@@ -88,7 +88,7 @@ impl Metadata {
 
     /// Publishes `image`, the result of `records`. The thread serves other connections meanwhile: one decision may create or
     /// delete thousands of partitions.
-    pub(crate) async fn publish(&self, image: Image, records: &[Record]) {
+    pub async fn publish(&self, image: Image, records: &[Record]) {
         let (publisher, mut turns) = (self.publisher(), Turns::default());
         if let Some(publisher) = &publisher
             && let Err(fatal) = publisher.before_delta(&image, records, &mut turns).await
@@ -126,7 +126,7 @@ mod tests {
     use parking_lot::Mutex;
 
     use super::*;
-    use crate::controller::testing::{MetadataFixture, create_topic};
+    use crate::testing::{MetadataFixture, create_topic};
 
     /// Notes each call, with the number of topics that readers see during it.
     struct Recorder {

@@ -45,7 +45,7 @@ impl Snapshots {
 
 impl Metadata {
     /// Writes a snapshot if the log has grown enough since the last one. It blocks, so no reactor may call it.
-    pub(crate) fn snapshot_if_due(&self, counted: &SnapshotMetrics) {
+    pub fn snapshot_if_due(&self, counted: &SnapshotMetrics) {
         let is_wanted = self.snapshots.wanted.load(Ordering::Acquire);
         if !is_wanted && !self.snapshots.is_due(self.applied_index(), self.applied_bytes.load(Ordering::Relaxed)) {
             return;

@@ -16,7 +16,7 @@ use chronik_state::metadata::members::Refusal;
 use chronik_state::metadata::members::recover::{LogEnd, Survivor};
 
 use super::RecoverError;
-use crate::controller::metadata::{directory_id, log_config};
+use crate::metadata::{directory_id, log_config};
 
 /// A data directory, locked until this is dropped.
 pub(super) struct Directory {

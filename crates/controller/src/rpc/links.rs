@@ -24,10 +24,10 @@ use tracing::{debug, info};
 
 use super::service::{MESSAGE_BYTES_MAX, PeerClient};
 use super::transport::{Endpoint, endpoint};
-use crate::controller::cluster::{Cluster, Member, rpc_timeout};
-use crate::controller::cluster::events::{Denied, Event};
-use crate::controller::dns;
-use crate::controller::messages::{
+use crate::cluster::events::{Denied, Event};
+use crate::cluster::{Cluster, Member, rpc_timeout};
+use crate::dns;
+use crate::messages::{
     IntroduceRequest, Levels, RaftRequest, RaftResponse, Sender, SnapshotRequest, VERSION, not_understood,
 };
 
@@ -392,7 +392,7 @@ mod tests {
     use chronik_state::metadata::Image;
     use chronik_state::metadata::record::Record;
 
-    use crate::controller::messages::{HeartbeatRequest, IntroduceResponse, Introduction, RegisterRequest};
+    use crate::messages::{HeartbeatRequest, IntroduceResponse, Introduction, RegisterRequest};
     use super::super::service::{self, Service};
     use super::*;
 

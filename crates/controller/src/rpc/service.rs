@@ -21,9 +21,9 @@ use tokio_stream::StreamExt;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use super::snapshots;
-use crate::controller::cluster::events::{Call, Event, TierEvent};
 use super::transport::Connections;
-use crate::controller::messages::*;
+use crate::cluster::events::{Call, Event, TierEvent};
+use crate::messages::*;
 
 /// The largest message between nodes: a snapshot of the metadata of a very large cluster.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 256 << 20;
@@ -35,13 +35,13 @@ const CALLS_MAX: usize = 4096;
 pub(crate) struct Service {
     pub(crate) events: mpsc::UnboundedSender<Event>,
     /// Batches of the Raft group's messages. Bounded: a peer that sends faster than they are taken waits, as far as its connection goes.
-    pub(crate) raft: mpsc::Sender<Vec<Message>>,
+    pub raft: mpsc::Sender<Vec<Message>>,
     /// The cluster that this node belongs to.
-    pub(crate) cluster_id: String,
+    pub cluster_id: String,
     /// This node, as a member of the Raft group.
-    pub(crate) raft_id: u64,
+    pub raft_id: u64,
     /// What is committed and applied here.
-    pub(crate) known: Arc<ArcSwap<Image>>,
+    pub known: Arc<ArcSwap<Image>>,
 }
 
 impl Service {

@@ -1,7 +1,7 @@
 //! Metadata snapshots that go through the object store.
 
-use crate::controller::cluster::events::{Events, TierEvent, call_tier};
-use crate::controller::messages::SnapshotRequest;
+use crate::cluster::events::{Events, TierEvent, call_tier};
+use crate::messages::SnapshotRequest;
 
 /// Returns the request with the name of its snapshot in the place of the bytes, if the store has taken them.
 pub(super) async fn by_reference(events: &Events, request: &SnapshotRequest) -> Option<SnapshotRequest> {

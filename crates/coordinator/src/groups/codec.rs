@@ -15,7 +15,7 @@ mod streams;
 use chronik_state::group::{GroupRecord, GroupValue, MemberValue, OffsetValue};
 use chronik_state::ids::TopicId;
 
-use crate::coordinator::fields::{CodecError, Reader, Writer};
+use crate::fields::{CodecError, Reader, Writer};
 
 const OFFSET_KEY_VERSIONS: std::ops::RangeInclusive<i16> = 0..=1;
 const GROUP_KEY_VERSION: i16 = 2;
@@ -24,9 +24,9 @@ const FLEXIBLE_VERSION: i16 = 4;
 /// What a record of the topic says.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Found {
-    pub(crate) record: GroupRecord,
+    pub record: GroupRecord,
     /// Which topic a committed offset is of, if that was written down.
-    pub(crate) topic_id: Option<TopicId>,
+    pub topic_id: Option<TopicId>,
 }
 
 /// Key and value; no value for a tombstone. `topic_id`: of the topic that an offset is of.

@@ -11,9 +11,9 @@ use chronik_state::metadata::{GROUP_VERSION, Image};
 use tokio::sync::Semaphore;
 
 use super::GroupCoordinator;
-use crate::coordinator::pattern::Pattern;
-use crate::coordinator::runtime::Shard;
-use crate::coordinator::thread::ThreadContext;
+use crate::pattern::Pattern;
+use crate::runtime::Shard;
+use crate::thread::ThreadContext;
 
 /// The time that one pattern may take for all topic names.
 const EVALUATION_MAX: Duration = Duration::from_secs(10);
@@ -26,7 +26,7 @@ static EVALUATIONS: Semaphore = Semaphore::const_new(2);
 
 impl GroupCoordinator {
     /// Fails unless the cluster has switched on the consumer protocol.
-    pub(crate) fn check_consumer_protocol(&self) -> Result<(), Refusal> {
+    pub fn check_consumer_protocol(&self) -> Result<(), Refusal> {
         match self.metadata.image().feature_level(GROUP_VERSION) {
             0 => Err(GroupError::UnsupportedVersion
                 .because("The feature group.version is 0. Raise it, or set group.protocol=classic.")),
@@ -35,7 +35,7 @@ impl GroupCoordinator {
     }
 
     /// Returns the current metadata and settings for a consumer group. Call it while the shard is locked, so that a group never sees an older image.
-    pub(crate) fn consumer_context(&self, group_id: &str) -> Context {
+    pub fn consumer_context(&self, group_id: &str) -> Context {
         let image = self.metadata.image();
         Context {
             acl_fingerprint: self.configs.acl_fingerprint(&image),
@@ -45,12 +45,12 @@ impl GroupCoordinator {
     }
 
     /// Returns the context for a classic request if it goes to a consumer group.
-    pub(crate) fn mixed_context(&self, groups: &Groups, group_id: &str) -> Option<Context> {
+    pub fn mixed_context(&self, groups: &Groups, group_id: &str) -> Option<Context> {
         groups.is_live_consumer_group(group_id).then(|| self.consumer_context(group_id))
     }
 
     /// Finds the topics that match a subscription pattern, on a thread that serves no connections.
-    pub(crate) async fn match_pattern(&self, pattern: String) -> Result<Matched, Refusal> {
+    pub async fn match_pattern(&self, pattern: String) -> Result<Matched, Refusal> {
         let Ok(permit) = tokio::time::timeout(QUEUED_MAX, EVALUATIONS.acquire()).await else {
             return Ok(Matched::postponed(pattern));
         };

@@ -5,7 +5,9 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::metadata::Metadata;
 use chronik_log::Storage;
+use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::dynamic::Dynamic;
 use chronik_runtime::settings::Settings;
 use chronik_state::group::{FetchedOffset, Groups};
@@ -15,13 +17,11 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::group::GroupContext;
-use crate::controller::metadata::Metadata;
-use crate::coordinator::group_config::GroupConfigManager;
-use crate::coordinator::internal_topic::OFFSETS;
-use crate::coordinator::runtime::{CoordinatorRuntime, RuntimeHandles, Shard};
-use crate::coordinator::thread::ThreadContext;
-use crate::coordinator::transaction::TransactionCoordinator;
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::group_config::GroupConfigManager;
+use crate::internal_topic::OFFSETS;
+use crate::runtime::{CoordinatorRuntime, RuntimeHandles, Shard};
+use crate::thread::ThreadContext;
+use crate::transaction::TransactionCoordinator;
 
 /// The pause before a failed deletion of offsets is retried.
 const FORGET_AGAIN: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ struct Deleted {
 
 /// Coordinates the groups whose partition of `__consumer_offsets` this node leads, and stores their committed offsets.
 /// Requests reach a group through the methods of [`CoordinatorRuntime`].
-pub(crate) struct GroupCoordinator {
+pub struct GroupCoordinator {
     runtime: CoordinatorRuntime<Groups>,
     partitions: Arc<PartitionRegistry>,
     pub(super) metadata: Arc<Metadata>,
@@ -57,7 +57,7 @@ impl Deref for GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    pub(crate) fn new(
+    pub fn new(
         handles: RuntimeHandles,
         settings: Arc<Settings>,
         storage: Arc<Storage>,
@@ -81,7 +81,7 @@ impl GroupCoordinator {
     }
 
     /// Returns the state of the loaded groups for metrics, without waiting for a commit.
-    pub(crate) fn stats(&self, with_committed: bool) -> Vec<GroupStats> {
+    pub fn stats(&self, with_committed: bool) -> Vec<GroupStats> {
         let shards = self.shards();
         let numbers = |groups: &Groups| -> Vec<GroupStats> {
             let numbers = groups.census().map(|group| GroupStats {
@@ -100,7 +100,7 @@ impl GroupCoordinator {
     }
 
     /// Schedules the deletion of the offsets of a deleted topic.
-    pub(crate) fn on_topic_deleted(&self, image: &Image, topic: &Topic) {
+    pub fn on_topic_deleted(&self, image: &Image, topic: &Topic) {
         let partitions: Vec<PartitionIndex> = topic.partitions.iter().map(|(index, _)| *index).collect();
         if &*topic.name == OFFSETS.name {
             partitions.into_iter().for_each(|partition| self.resign(LogId { topic: topic.id, partition }));
@@ -168,10 +168,10 @@ pub(super) fn forget_unknown(thread: &ThreadContext, shard: &Arc<Shard<Groups>>)
 }
 
 /// The state of one group, for metrics.
-pub(crate) struct GroupStats {
-    pub(crate) group_id: String,
-    pub(crate) members: usize,
-    pub(crate) type_and_state: [&'static str; 2],
-    pub(crate) generation_id: i32,
-    pub(crate) committed: Vec<(String, Vec<FetchedOffset>)>,
+pub struct GroupStats {
+    pub group_id: String,
+    pub members: usize,
+    pub type_and_state: [&'static str; 2],
+    pub generation_id: i32,
+    pub committed: Vec<(String, Vec<FetchedOffset>)>,
 }

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use chronik_controller::metadata::Metadata;
 use chronik_log::records::{self, BatchBuilder};
 use chronik_log::{AppendError, Storage, batch};
+use chronik_replica::partition::append::ProduceError;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::settings::Settings;
 use chronik_state::group::share::ShareRecord;
@@ -13,15 +15,13 @@ use chronik_state::ids::{Offset, TimestampMs, TopicId};
 use chronik_state::metadata::Image;
 
 use super::codec::{self, Found};
-use crate::controller::metadata::Metadata;
-use crate::coordinator::group_config::GroupConfigManager;
-use crate::coordinator::internal_topic::{InternalTopic, OFFSETS};
-use crate::coordinator::runtime::{LoadError, Machine, Output, Shard};
-use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::append::ProduceError;
+use crate::group_config::GroupConfigManager;
+use crate::internal_topic::{InternalTopic, OFFSETS};
+use crate::runtime::{LoadError, Machine, Output, Shard};
+use crate::thread::ThreadContext;
 
 /// The handles of the group machines.
-pub(crate) struct GroupContext {
+pub struct GroupContext {
     pub(super) settings: Arc<Settings>,
     pub(super) storage: Arc<Storage>,
     pub(super) metadata: Arc<Metadata>,

@@ -8,4 +8,4 @@ mod group;
 mod tests;
 mod transactional;
 
-pub(crate) use self::coordinator::{GroupCoordinator, GroupStats};
+pub use self::coordinator::{GroupCoordinator, GroupStats};

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use chronik_controller::testing::create_topic;
+use chronik_replica::partition::{Assignment, Partition};
 use chronik_state::group::{FetchedOffset, JoinRequest, Protocol, Reply};
 use chronik_state::ids::LogId;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
@@ -9,11 +11,9 @@ use chronik_state::metadata::{ConfigChange, ConfigOperation, IncrementalAlterCon
 use chronik_state::partition::leader::AgreedPartition;
 use chronik_wire::ErrorCode;
 
-use crate::controller::testing::create_topic;
-use crate::coordinator::internal_topic::{OFFSETS, partition_of};
-use crate::coordinator::testing::{CoordinatorFixture, commit_offset, commit_request, on_coordinators};
-use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::{Assignment, Partition};
+use crate::internal_topic::{OFFSETS, partition_of};
+use crate::testing::{CoordinatorFixture, commit_offset, commit_request, on_coordinators};
+use crate::thread::ThreadContext;
 
 /// Runs `test` on coordinators that have the offsets topic, and one called t.
 fn with_topics(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&CoordinatorFixture, &ThreadContext)) {

@@ -1,5 +1,6 @@
 //! The part of the group coordinator in transactions: pending offsets and their markers.
 
+use chronik_replica::partition::append::ProduceError;
 use chronik_runtime::clock::now_ms;
 use chronik_state::group::{CommitRequest, GroupError, PartitionResults};
 use chronik_state::ids::LogId;
@@ -8,18 +9,17 @@ use chronik_state::partition::producers::Marker;
 use chronik_state::transaction::Producer;
 use chronik_wire::ErrorCode;
 
-use crate::coordinator::error::CoordinatorError;
-use crate::coordinator::groups::{GroupCoordinator, group};
-use crate::coordinator::internal_topic::OFFSETS;
-use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::append::ProduceError;
+use crate::error::CoordinatorError;
+use crate::groups::{GroupCoordinator, group};
+use crate::internal_topic::OFFSETS;
+use crate::thread::ThreadContext;
 
 const NO_SEQUENCE: i32 = -1;
 
 impl GroupCoordinator {
     /// Appends offsets to the transaction of `producer`. With `adds_partition` (transaction version 2) the client has not
     /// sent AddOffsetsToTxn.
-    pub(crate) async fn commit_in_transaction(
+    pub async fn commit_in_transaction(
         &self,
         thread: &ThreadContext,
         transactional_id: &str,
@@ -67,7 +67,7 @@ impl GroupCoordinator {
     }
 
     /// Appends a marker to a partition of the offsets topic, and returns when it is committed.
-    pub(crate) async fn write_marker(
+    pub async fn write_marker(
         &self,
         thread: &ThreadContext,
         id: LogId,

@@ -3,12 +3,12 @@
 //! A record that is appended after a request has arrived, and then committed, proves that the node still led. A request that
 //! appends nothing gets the same proof from a probe: one round trip to the followers, without a write.
 
+use chronik_replica::partition::probe::PendingProbe;
 use chronik_state::ids::Offset;
 use chronik_state::partition::leader::Proof;
 use chronik_wire::ErrorCode;
 
 use super::{COMMIT_TIMEOUT, Machine, Shard, Shared};
-use crate::replica::partition::probe::PendingProbe;
 
 /// The conditions under which an answer may be sent.
 pub(crate) struct Barrier<'a, M: Machine> {
@@ -20,7 +20,7 @@ pub(crate) struct Barrier<'a, M: Machine> {
 
 impl<M: Machine> Shard<M> {
     /// Returns the end of the log, which a request notes when it arrives.
-    pub(crate) fn log_end_offset(&self) -> Offset {
+    pub fn log_end_offset(&self) -> Offset {
         self.partition.log.log_end_offset()
     }
 

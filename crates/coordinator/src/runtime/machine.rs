@@ -10,11 +10,11 @@ use chronik_state::metadata::Image;
 use thiserror::Error;
 
 use super::{Output, Shard};
-use crate::coordinator::internal_topic::InternalTopic;
-use crate::coordinator::thread::ThreadContext;
+use crate::internal_topic::InternalTopic;
+use crate::thread::ThreadContext;
 
 /// A state machine of `chronik_state`, with the encoding of its records.
-pub(crate) trait Machine: Send + Sized + 'static {
+pub trait Machine: Send + Sized + 'static {
     const TOPIC: InternalTopic;
     /// The result of an event: records to append and replies to send.
     type Effects;
@@ -50,7 +50,7 @@ pub(crate) trait Machine: Send + Sized + 'static {
 
 /// Why a shard could not be read from its log.
 #[derive(Debug, Error)]
-pub(crate) enum LoadError {
+pub enum LoadError {
     #[error("another request is loading the partition")]
     Busy,
     #[error("{0}")]

@@ -11,6 +11,9 @@ mod timer;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use chronik_controller::metadata::Metadata;
+use chronik_replica::partition::Partition;
+use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::config::Config;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_runtime::task::spawn_local;
@@ -25,10 +28,7 @@ use tokio::time::Duration;
 
 use self::shard::Answer;
 use self::timer::{NEVER, Timer};
-use crate::controller::metadata::Metadata;
-use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::Partition;
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::thread::ThreadContext;
 
 pub(crate) use self::machine::{LoadError, Machine};
 pub(crate) use self::shard::{NotActive, Output, Shard};
@@ -43,11 +43,11 @@ const READ_AGAIN_MAX: Duration = Duration::from_secs(60);
 
 /// The parts of a node that every coordinator runs on.
 #[derive(Clone)]
-pub(crate) struct RuntimeHandles {
-    pub(crate) config: Arc<Config>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) shutdown: Arc<Shutdown>,
+pub struct RuntimeHandles {
+    pub config: Arc<Config>,
+    pub metadata: Arc<Metadata>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub shutdown: Arc<Shutdown>,
 }
 
 /// The state that the shards of one coordinator share with its runtime. It refers to no shard.
@@ -60,7 +60,7 @@ struct Shared<M: Machine> {
 }
 
 /// Runs the state machines of all partitions of one internal topic that this node leads.
-pub(crate) struct CoordinatorRuntime<M: Machine> {
+pub struct CoordinatorRuntime<M: Machine> {
     shared: Arc<Shared<M>>,
     partitions: Arc<PartitionRegistry>,
     shards: Mutex<FxHashMap<LogId, Arc<Shard<M>>>>,
@@ -71,7 +71,7 @@ pub(crate) struct CoordinatorRuntime<M: Machine> {
 }
 
 impl<M: Machine> CoordinatorRuntime<M> {
-    pub(crate) fn new(handles: RuntimeHandles, context: M::Context) -> Self {
+    pub fn new(handles: RuntimeHandles, context: M::Context) -> Self {
         let RuntimeHandles { config, metadata, partitions, shutdown } = handles;
         CoordinatorRuntime {
             shared: Arc::new(Shared { config, metadata, shutdown, timer: Timer::start(), context }),
@@ -83,17 +83,17 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// Loads shards and handles their deadlines for as long as the node runs.
-    pub(crate) async fn run(&self, thread: &ThreadContext) {
+    pub async fn run(&self, thread: &ThreadContext) {
         tokio::join!(self.keep_time(thread), self.keep_read(thread));
     }
 
     /// Returns the time for the events of the machines.
-    pub(crate) fn now_ms(&self) -> TimestampMs {
+    pub fn now_ms(&self) -> TimestampMs {
         self.shared.timer.clock.now_ms()
     }
 
     /// Feeds an event to the machine of `key`, and returns its reply when the log is committed.
-    pub(crate) async fn ask(
+    pub async fn ask(
         &self,
         thread: &ThreadContext,
         key: &str,
@@ -115,7 +115,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// As [`CoordinatorRuntime::ask`], for a long wait such as a rebalance. The wait ends when `disconnected` completes.
-    pub(crate) async fn ask_until_disconnected(
+    pub async fn ask_until_disconnected(
         &self,
         thread: &ThreadContext,
         disconnected: impl Future<Output = ()>,
@@ -130,7 +130,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// Reads the machine of `key`, and returns the result when it is committed and known to be current.
-    pub(crate) async fn look<T>(
+    pub async fn look<T>(
         &self,
         thread: &ThreadContext,
         key: &str,
@@ -143,7 +143,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// As [`CoordinatorRuntime::look`], for all machines of this node.
-    pub(crate) async fn look_everywhere<T>(
+    pub async fn look_everywhere<T>(
         &self,
         thread: &ThreadContext,
         query: impl Fn(&M) -> T,
@@ -191,7 +191,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// Ends the shard of a partition if its leadership has ended, and loads the partitions that this node leads now.
-    pub(crate) fn on_role(&self, id: LogId) {
+    pub fn on_role(&self, id: LogId) {
         let is_over = self.shards.lock().get(&id).is_some_and(|shard| shard.check_leads().is_err());
         if is_over {
             self.resign(id);
@@ -200,7 +200,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// Lets [`CoordinatorRuntime::run`] load the partitions that this node leads.
-    pub(crate) fn start_loading(&self) {
+    pub fn start_loading(&self) {
         self.serves.notify_one();
     }
 
@@ -220,7 +220,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// Loads all partitions with records that this node leads. Returns false if a shard is not loaded afterwards.
-    pub(crate) async fn load_all(&self, thread: &ThreadContext) -> bool {
+    pub async fn load_all(&self, thread: &ThreadContext) -> bool {
         let mut all = true;
         for shard in self.shards_with_records() {
             all &= self.load(thread, &shard).await.is_ok();
@@ -301,7 +301,7 @@ impl<M: Machine> CoordinatorRuntime<M> {
     }
 
     /// Loads `shard` unless it is loaded.
-    pub(crate) async fn load(&self, thread: &ThreadContext, shard: &Arc<Shard<M>>) -> Result<(), ErrorCode> {
+    pub async fn load(&self, thread: &ThreadContext, shard: &Arc<Shard<M>>) -> Result<(), ErrorCode> {
         match shard.look(|_| ()) {
             Ok(_) => return Ok(()),
             Err(NotActive::Unloaded) => {}

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use chronik_log::ReadRequest;
 use chronik_log::batch::{self, ValidBatch};
+use chronik_replica::partition::append::{AppendInfo, ProduceError};
+use chronik_replica::partition::{Partition, PartitionWatch};
 use chronik_runtime::clock::now_ms;
 use chronik_state::group::Ticket;
 use chronik_state::ids::{LeaderEpoch, Offset, TimestampMs};
@@ -19,19 +21,17 @@ use tokio::sync::oneshot;
 
 use super::timer::NEVER;
 use super::{LoadError, Machine, Shared};
-use crate::coordinator::error::CoordinatorError;
-use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::append::{AppendInfo, ProduceError};
-use crate::replica::partition::{Partition, PartitionWatch};
+use crate::error::CoordinatorError;
+use crate::thread::ThreadContext;
 
 /// Bytes of log that are replayed before the thread serves other tasks.
 const LOAD_BYTES: usize = 256 << 10;
 
 /// The machine of one partition, for one leadership of this node.
-pub(crate) struct Shard<M: Machine> {
-    pub(crate) partition: Arc<Partition>,
+pub struct Shard<M: Machine> {
+    pub partition: Arc<Partition>,
     /// The coordinator epoch.
-    pub(crate) leader_epoch: LeaderEpoch,
+    pub leader_epoch: LeaderEpoch,
     pub(super) shared: Arc<Shared<M>>,
     state: Mutex<State<M>>,
     /// A copy of the machine's deadline that needs no lock. It is sequentially consistent with the alarm of the timer
@@ -58,14 +58,14 @@ struct Requests<R> {
 }
 
 /// A reply, and how far the log must be committed before it is sent.
-pub(crate) struct Answer<R> {
-    pub(crate) reply: R,
+pub struct Answer<R> {
+    pub reply: R,
     pub(super) end_offset: Offset,
 }
 
 /// Why a shard accepts no request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum NotActive {
+pub enum NotActive {
     Unloaded,
     Loading,
     Resigned,
@@ -87,18 +87,18 @@ impl From<NotActive> for CoordinatorError {
 }
 
 /// Takes the records and replies of an event, under the lock of the shard.
-pub(crate) struct Output<'a, M: Machine> {
-    pub(crate) thread: &'a ThreadContext,
+pub struct Output<'a, M: Machine> {
+    pub thread: &'a ThreadContext,
     pub(crate) shard: &'a Arc<Shard<M>>,
     /// The time of the event, by the clock of the runtime.
-    pub(crate) now: TimestampMs,
+    pub now: TimestampMs,
     requests: &'a mut Requests<M::Reply>,
 }
 
 impl<M: Machine> Output<'_, M> {
     /// Appends a batch and returns its base offset. After an error the log holds nothing of it. A `privileged` batch is
     /// also accepted while the disk is full.
-    pub(crate) fn append(&mut self, batch: ValidBatch<'_>, privileged: bool) -> Result<Offset, ProduceError> {
+    pub fn append(&mut self, batch: ValidBatch<'_>, privileged: bool) -> Result<Offset, ProduceError> {
         let taken = self.shard.partition.append_internal(batch, now_ms(), privileged, self.shard.leader_epoch)?;
         Ok(self.appended(taken))
     }
@@ -111,7 +111,7 @@ impl<M: Machine> Output<'_, M> {
     }
 
     /// Sends the replies when all records appended so far are committed.
-    pub(crate) fn reply(&mut self, replies: impl IntoIterator<Item = (Ticket, M::Reply)>) {
+    pub fn reply(&mut self, replies: impl IntoIterator<Item = (Ticket, M::Reply)>) {
         self.requests.send(replies);
     }
 }
@@ -123,17 +123,17 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Returns the handles of the machine.
-    pub(crate) fn context(&self) -> &M::Context {
+    pub fn context(&self) -> &M::Context {
         &self.shared.context
     }
 
     /// Returns the time for the events of the machine.
-    pub(crate) fn now_ms(&self) -> TimestampMs {
+    pub fn now_ms(&self) -> TimestampMs {
         self.shared.timer.clock.now_ms()
     }
 
     /// Feeds the event of a request to the machine. The receiver gets the reply.
-    pub(crate) fn ask(
+    pub fn ask(
         self: &Arc<Self>,
         thread: &ThreadContext,
         now: TimestampMs,
@@ -166,7 +166,7 @@ impl<M: Machine> Shard<M> {
 
     /// Runs `work` on the machine, and returns its result with the end of the log. The machine is taken out meanwhile:
     /// after a panic the shard is unloaded, and the next request replays the log.
-    pub(crate) fn change<T>(
+    pub fn change<T>(
         self: &Arc<Self>,
         thread: &ThreadContext,
         now: TimestampMs,
@@ -182,7 +182,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Reads the machine, from any thread. A client may get the result when the log is committed up to the returned offset.
-    pub(crate) fn look<T>(&self, query: impl FnOnce(&M) -> T) -> Result<(T, Offset), NotActive> {
+    pub fn look<T>(&self, query: impl FnOnce(&M) -> T) -> Result<(T, Offset), NotActive> {
         match &*self.state.lock() {
             State::Active(active) => Ok((query(&active.machine), active.requests.end_offset)),
             State::Not(why) => Err(*why),
@@ -206,7 +206,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Replays the log to its end, not only to the high watermark: the records in between will be committed too.
-    pub(crate) async fn load(
+    pub async fn load(
         self: &Arc<Self>,
         thread: &ThreadContext,
         clock: impl Fn() -> TimestampMs,
@@ -242,7 +242,7 @@ impl<M: Machine> Shard<M> {
     }
 
     /// Returns when the log is committed up to `end_offset`, or an error if this leadership ends first.
-    pub(crate) async fn committed(&self, end_offset: Offset) -> Result<(), NotActive> {
+    pub async fn committed(&self, end_offset: Offset) -> Result<(), NotActive> {
         if end_offset == 0 {
             return Ok(());
         }

@@ -4,7 +4,7 @@ use chronik_state::ids::{LogId, TimestampMs};
 use chronik_state::share::store::{Entry, Epochs, StateRecord};
 use chronik_state::share::{DeliveryState, Progress, StateRange};
 
-use crate::coordinator::fields::{CodecError, Reader, Writer};
+use crate::fields::{CodecError, Reader, Writer};
 
 const SNAPSHOT: i16 = 0;
 /// Kafka ties update records to their snapshot with this number. There are no update records here.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::Metadata;
 use chronik_log::batch::BatchView;
 use chronik_log::records::{self, BatchBuilder};
 use chronik_runtime::clock::now_ms;
@@ -17,18 +19,16 @@ use chronik_wire::ErrorCode;
 use tokio::sync::Notify;
 
 use super::codec;
-use crate::controller::client::ClusterClient;
-use crate::controller::metadata::Metadata;
-use crate::coordinator::internal_topic::{InternalTopic, InternalTopicManager, SHARE_STATE};
-use crate::coordinator::runtime::{CoordinatorRuntime, LoadError, Machine, Output, RuntimeHandles, Shard};
-use crate::coordinator::thread::ThreadContext;
+use crate::internal_topic::{InternalTopic, InternalTopicManager, SHARE_STATE};
+use crate::runtime::{CoordinatorRuntime, LoadError, Machine, Output, RuntimeHandles, Shard};
+use crate::thread::ThreadContext;
 
 /// The pause before the entries of deleted topics are removed, and before a failed removal is retried.
 const CLEANUP_PAUSE: Duration = Duration::from_secs(1);
 
 /// A request to the share coordinator of one group.
 #[derive(PartialEq, Debug)]
-pub(crate) enum Query {
+pub enum Query {
     /// Returns all entries of the group.
     List,
     /// Returns the entries of these partitions after their commands.
@@ -36,11 +36,11 @@ pub(crate) enum Query {
 }
 
 /// The stored state of one group, by partition.
-pub(crate) type Entries = BTreeMap<LogId, Entry>;
+pub type Entries = BTreeMap<LogId, Entry>;
 
 /// Stores the progress of the share groups whose partition of `__share_group_state` this node leads, and routes the queries of
 /// this node to the share coordinator of their group.
-pub(crate) struct ShareCoordinator {
+pub struct ShareCoordinator {
     runtime: CoordinatorRuntime<ShareStore>,
     node_id: BrokerId,
     metadata: Arc<Metadata>,
@@ -51,13 +51,13 @@ pub(crate) struct ShareCoordinator {
 }
 
 /// The handles of the share stores.
-pub(crate) struct ShareContext {
+pub struct ShareContext {
     metadata: Arc<Metadata>,
     cleanup: Arc<Notify>,
 }
 
 impl ShareCoordinator {
-    pub(crate) fn new(handles: RuntimeHandles, topics: Arc<InternalTopicManager>, client: Arc<ClusterClient>) -> Self {
+    pub fn new(handles: RuntimeHandles, topics: Arc<InternalTopicManager>, client: Arc<ClusterClient>) -> Self {
         let (node_id, metadata, cleanup) = (handles.config.node_id, Arc::clone(&handles.metadata), Arc::default());
         let context = ShareContext { metadata: Arc::clone(&metadata), cleanup: Arc::clone(&cleanup) };
         ShareCoordinator {
@@ -71,12 +71,7 @@ impl ShareCoordinator {
     }
 
     /// Sends `query` to the group's share coordinator, once. After an error its commands may still take effect.
-    pub(crate) async fn ask(
-        &self,
-        thread: &ThreadContext,
-        group_id: &str,
-        query: &Query,
-    ) -> Result<Entries, ErrorCode> {
+    pub async fn ask(&self, thread: &ThreadContext, group_id: &str, query: &Query) -> Result<Entries, ErrorCode> {
         self.topics.ensure(thread, &SHARE_STATE).await.map_err(|_| ErrorCode::CoordinatorNotAvailable)?;
         let leader = SHARE_STATE.leader_of(&self.metadata.image(), group_id);
         let entries = match leader {
@@ -107,7 +102,7 @@ impl ShareCoordinator {
     }
 
     /// Runs the coordinator, and removes the entries of deleted topics, for as long as the node runs.
-    pub(crate) async fn run(&self, thread: &ThreadContext) {
+    pub async fn run(&self, thread: &ThreadContext) {
         let cleanup = async {
             loop {
                 self.cleanup.notified().await;
@@ -123,23 +118,23 @@ impl ShareCoordinator {
     }
 
     /// Maps the entries of the loaded shards for metrics, without waiting for a commit. `read` gets the group id too.
-    pub(crate) fn filter_map_entries<T>(&self, read: impl Fn((&str, LogId, &Entry)) -> Option<T>) -> Vec<T> {
+    pub fn filter_map_entries<T>(&self, read: impl Fn((&str, LogId, &Entry)) -> Option<T>) -> Vec<T> {
         let of_store = |store: &ShareStore| store.entries().filter_map(&read).collect::<Vec<_>>();
         self.runtime.shards().iter().flat_map(|shard| shard.look(of_store)).flat_map(|(all, _)| all).collect()
     }
 
     /// See [`CoordinatorRuntime::start_loading`].
-    pub(crate) fn start_loading(&self) {
+    pub fn start_loading(&self) {
         self.runtime.start_loading();
     }
 
     /// See [`CoordinatorRuntime::on_role`].
-    pub(crate) fn on_role(&self, id: LogId) {
+    pub fn on_role(&self, id: LogId) {
         self.runtime.on_role(id);
     }
 
     /// Schedules the removal of the entries of deleted topics.
-    pub(crate) fn on_topic_deleted(&self) {
+    pub fn on_topic_deleted(&self) {
         self.cleanup.notify_one();
     }
 }

@@ -5,6 +5,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_replica::partition::Waiter;
+use chronik_replica::partition::read::FetchError;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
 use chronik_wire::ErrorCode;
@@ -12,11 +14,9 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::group::{LedShare, RETRY_PAUSE};
 use super::read::Reader;
-pub(crate) use super::read::{Budget, Delivery};
+pub use super::read::{Budget, Delivery};
 use super::session::Session;
-use crate::coordinator::error::CoordinatorError;
-use crate::replica::partition::Waiter;
-use crate::replica::partition::read::FetchError;
+use crate::error::CoordinatorError;
 
 /// How long a fetch waits for the coordinators before it serves the share partitions that are loaded.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,7 +25,7 @@ const LOAD_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) type Deliveries = BTreeMap<LogId, Result<Delivery, CoordinatorError>>;
 
 /// One share fetch. The index of a partition in `ids` is its number for the waiter.
-pub(crate) struct Fetch<'a> {
+pub struct Fetch<'a> {
     session: &'a Session<'a>,
     ids: &'a [LogId],
     budget: Budget,
@@ -40,7 +40,7 @@ pub(crate) struct Fetch<'a> {
 }
 
 impl<'a> Fetch<'a> {
-    pub(crate) fn new(session: &'a Session<'a>, ids: &'a [LogId], budget: Budget) -> Self {
+    pub fn new(session: &'a Session<'a>, ids: &'a [LogId], budget: Budget) -> Self {
         let waiter = Arc::new(Waiter::of_partitions(ids.len()));
         Fetch {
             session,
@@ -56,7 +56,7 @@ impl<'a> Fetch<'a> {
 
     /// Returns when records are locked, a leader has changed, or `deadline` has passed. Before the deadline, records are
     /// locked only if `bytes_min` are available. A share partition that cannot be loaded yet counts as empty.
-    pub(crate) async fn run(
+    pub async fn run(
         mut self,
         bytes_min: usize,
         deadline: Instant,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use chronik_replica::partition::{Partition, Waiters};
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
@@ -15,8 +16,7 @@ use parking_lot::Mutex;
 
 use super::SharePartitionManager;
 use super::coordinator::Query;
-use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::{Partition, Waiters};
+use crate::thread::ThreadContext;
 
 /// How long a write is retried. Longer than a failover of the coordinator, shorter than the request timeout of clients.
 const STORE_TIMEOUT: Duration = Duration::from_secs(15);

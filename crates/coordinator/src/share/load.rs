@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use chronik_replica::partition::Partition;
+use chronik_replica::tier::TimestampSearch;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LeaderEpoch, LogId, Offset, TopicId};
 use chronik_state::metadata::configs::OffsetReset;
@@ -15,10 +17,8 @@ use chronik_wire::{ApiKey, message};
 use super::SharePartitionManager;
 use super::coordinator::Query;
 use super::group::{LedShare, LocalGroup};
-use crate::coordinator::internal_topic::OFFSETS;
-use crate::coordinator::thread::ThreadContext;
-use crate::replica::partition::Partition;
-use crate::replica::tier::TimestampSearch;
+use crate::internal_topic::OFFSETS;
+use crate::thread::ThreadContext;
 
 struct Claim {
     partition: Arc<Partition>,

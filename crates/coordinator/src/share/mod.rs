@@ -2,21 +2,26 @@
 //! the node leads, and the share coordinator. `chronik_state::share` takes the decisions.
 
 mod codec;
-pub(crate) mod coordinator;
-pub(crate) mod fetch;
+pub mod coordinator;
+pub mod fetch;
 mod group;
 mod load;
 mod offsets;
 mod read;
 mod remote;
-pub(crate) mod session;
+pub mod session;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use self::coordinator::ShareCoordinator;
+pub use self::coordinator::ShareCoordinator;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::Metadata;
+use chronik_replica::partition::Partition;
+use chronik_replica::partition::registry::{LookupError, PartitionRegistry};
+use chronik_replica::tier::TierManager;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::LogId;
@@ -24,29 +29,24 @@ use chronik_state::share::{Counts, Sessions};
 use chronik_wire::ErrorCode;
 use parking_lot::Mutex;
 
-use crate::controller::client::ClusterClient;
-use crate::controller::metadata::Metadata;
-use crate::coordinator::error::CoordinatorError;
-use crate::coordinator::group_config::GroupConfigManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::registry::{LookupError, PartitionRegistry};
-use crate::replica::tier::TierManager;
+use crate::error::CoordinatorError;
+use crate::group_config::GroupConfigManager;
 use group::LocalGroup;
 
 /// The parts of a node that a [`SharePartitionManager`] uses.
-pub(crate) struct SharePartitionHandles {
-    pub(crate) settings: Arc<Settings>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) client: Arc<ClusterClient>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) tier: Arc<TierManager>,
-    pub(crate) configs: Arc<GroupConfigManager>,
-    pub(crate) coordinator: Arc<ShareCoordinator>,
+pub struct SharePartitionHandles {
+    pub settings: Arc<Settings>,
+    pub shutdown: Arc<Shutdown>,
+    pub metadata: Arc<Metadata>,
+    pub client: Arc<ClusterClient>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub tier: Arc<TierManager>,
+    pub configs: Arc<GroupConfigManager>,
+    pub coordinator: Arc<ShareCoordinator>,
 }
 
 /// Holds the share sessions of this node, and the record locks in the partitions that it leads.
-pub(crate) struct SharePartitionManager {
+pub struct SharePartitionManager {
     settings: Arc<Settings>,
     shutdown: Arc<Shutdown>,
     metadata: Arc<Metadata>,
@@ -67,14 +67,14 @@ struct SessionRegistry {
 }
 
 /// The activity of a group on this node.
-pub(crate) struct ShareGroupUsage {
-    pub(crate) group_id: String,
-    pub(crate) sessions: usize,
-    pub(crate) locked_records: usize,
+pub struct ShareGroupUsage {
+    pub group_id: String,
+    pub sessions: usize,
+    pub locked_records: usize,
 }
 
 impl SharePartitionManager {
-    pub(crate) fn new(handles: SharePartitionHandles) -> Self {
+    pub fn new(handles: SharePartitionHandles) -> Self {
         let SharePartitionHandles { settings, shutdown, metadata, client, partitions, tier, configs, coordinator } =
             handles;
         let (counts, registry) = Default::default();
@@ -93,12 +93,12 @@ impl SharePartitionManager {
     }
 
     /// Returns the numbers of records by the outcome of their delivery, since the node started.
-    pub(crate) fn counts(&self) -> Counts {
+    pub fn counts(&self) -> Counts {
         *self.counts.lock()
     }
 
     /// Returns the sessions and locked records of each share group on this node.
-    pub(crate) fn usage(&self) -> Vec<ShareGroupUsage> {
+    pub fn usage(&self) -> Vec<ShareGroupUsage> {
         let groups: Vec<_> = self.registry.lock().groups.values().cloned().collect();
         let usage = |group: Arc<LocalGroup>| {
             let sessions = self.registry.lock().sessions.count_of(&group.id);

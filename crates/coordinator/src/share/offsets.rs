@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_controller::messages::CommittedOffsets;
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::share::store::Command;
 use chronik_wire::ErrorCode;
 
 use super::coordinator::{Entries, Query};
 use super::{ShareCoordinator, SharePartitionManager};
-use crate::controller::messages::CommittedOffsets;
-use crate::coordinator::groups::GroupCoordinator;
-use crate::coordinator::thread::ThreadContext;
+use crate::groups::GroupCoordinator;
+use crate::thread::ThreadContext;
 
 impl SharePartitionManager {
     /// Returns the number of offsets whose delivery is not complete, for each partition whose leader answers.
-    pub(crate) async fn lags(&self, entries: &Entries) -> BTreeMap<LogId, i64> {
+    pub async fn lags(&self, entries: &Entries) -> BTreeMap<LogId, i64> {
         let image = self.metadata.image();
         let mut lags = Vec::new();
         let mut remote: BTreeMap<BrokerId, (Vec<LogId>, Vec<CommittedOffsets>)> = BTreeMap::new();
@@ -46,7 +46,7 @@ impl SharePartitionManager {
 
 impl ShareCoordinator {
     /// Deletes the progress of a group in the selected topics. Returns the topics that had any.
-    pub(crate) async fn delete_offsets(
+    pub async fn delete_offsets(
         &self,
         thread: &ThreadContext,
         group_id: &str,
@@ -60,7 +60,7 @@ impl ShareCoordinator {
 
     /// Deletes all progress if the group is an empty share group. DeleteGroups does this first: after a failure the group
     /// still exists, and the operator can repeat the request.
-    pub(crate) async fn delete_before_group(
+    pub async fn delete_before_group(
         &self,
         thread: &ThreadContext,
         groups: &GroupCoordinator,

@@ -5,6 +5,8 @@ use std::ops::Range;
 use bytes::Bytes;
 use chronik_log::batch::{self, BatchView};
 use chronik_log::{ReadError, ReadRequest};
+use chronik_replica::partition::read::FetchError;
+use chronik_replica::tier_cache::read::{ReadPurpose, Records, no_records};
 use chronik_runtime::clock::{now_ms, steady_ms};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::Offset;
@@ -14,9 +16,7 @@ use chronik_wire::ErrorCode;
 
 use super::group::LedShare;
 use super::session::Session;
-use crate::coordinator::error::CoordinatorError;
-use crate::replica::partition::read::FetchError;
-use crate::replica::tier_cache::read::{ReadPurpose, Records, no_records};
+use crate::error::CoordinatorError;
 
 /// After this many reads without a deliverable record, as in a large aborted transaction, the fetch checks its deadline.
 const EMPTY_READS_MAX: usize = 16;
@@ -24,20 +24,20 @@ const EMPTY_READS_MAX: usize = 16;
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The room that is left in a response.
-pub(crate) struct Budget {
-    pub(crate) records: usize,
-    pub(crate) bytes: usize,
+pub struct Budget {
+    pub records: usize,
+    pub bytes: usize,
     /// `records` is not exceeded to complete a batch.
-    pub(crate) is_strict: bool,
+    pub is_strict: bool,
     /// The first batch of a response may exceed `bytes` (KIP-74).
-    pub(crate) is_unused: bool,
+    pub is_unused: bool,
 }
 
 /// Whole batches of one partition, and the offsets in them that the member has locked.
 #[derive(Default)]
-pub(crate) struct Delivery {
-    pub(crate) records: Bytes,
-    pub(crate) acquired: Vec<Acquired>,
+pub struct Delivery {
+    pub records: Bytes,
+    pub acquired: Vec<Acquired>,
 }
 
 /// Reads one share partition for one member.

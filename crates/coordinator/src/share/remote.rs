@@ -1,13 +1,13 @@
 //! Queries to the share coordinator on another node. Needs level 4.
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::messages::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
 use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::share::store::{Command, Entry, Epochs};
 
 use super::codec::{decode_entry, encode_entry};
 use super::coordinator::{Entries, Query, ShareCoordinator};
-use crate::controller::client::ClusterClient;
-use crate::controller::messages::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
-use crate::coordinator::thread::ThreadContext;
+use crate::thread::ThreadContext;
 
 /// Asks node `to`, from any thread.
 pub(super) async fn ask(client: &ClusterClient, to: BrokerId, group_id: &str, query: &Query) -> Option<Entries> {
@@ -26,7 +26,7 @@ pub(super) async fn ask(client: &ClusterClient, to: BrokerId, group_id: &str, qu
 
 impl ShareCoordinator {
     /// Serves the query of another node.
-    pub(crate) async fn serve_peer(&self, thread: &ThreadContext, request: ShareStateRequest) -> ShareStateResponse {
+    pub async fn serve_peer(&self, thread: &ThreadContext, request: ShareStateRequest) -> ShareStateResponse {
         let commands: Option<Vec<_>> = request.commands.iter().map(|item| id_of(item).zip(command_of(item))).collect();
         // The key of a record has an int16 for the length of the group id.
         let Some(commands) = commands.filter(|_| i16::try_from(request.group_id.len()).is_ok()) else {

@@ -14,20 +14,20 @@ use chronik_wire::ErrorCode;
 
 use super::SharePartitionManager;
 use super::group::{LedShare, LocalGroup};
-use crate::coordinator::error::CoordinatorError;
-use crate::coordinator::thread::ThreadContext;
+use crate::error::CoordinatorError;
+use crate::thread::ThreadContext;
 
 /// A session may have this many partitions more than the cluster: a client can learn of a topic before this node does.
 const UNKNOWN_PARTITIONS_MAX: usize = 1_000;
 
 /// The acknowledgement batches of one request, by partition.
-pub(crate) type Acknowledgements = BTreeMap<LogId, Vec<Acknowledgement>>;
+pub type Acknowledgements = BTreeMap<LogId, Vec<Acknowledgement>>;
 /// The result of the acknowledgements for each partition.
 pub(crate) type Outcomes = BTreeMap<LogId, Result<(), CoordinatorError>>;
 
 /// An open share session, for the duration of one request.
-pub(crate) struct Session<'a> {
-    pub(crate) settings: ShareGroupSettings,
+pub struct Session<'a> {
+    pub settings: ShareGroupSettings,
     pub(super) manager: &'a SharePartitionManager,
     pub(super) thread: &'a ThreadContext,
     pub(super) id: SessionId,
@@ -35,14 +35,14 @@ pub(crate) struct Session<'a> {
 }
 
 /// Kept by a connection. Closes the session when it is dropped.
-pub(crate) struct SessionGuard {
+pub struct SessionGuard {
     manager: Weak<SharePartitionManager>,
     id: SessionId,
 }
 
 impl<'a> Session<'a> {
     /// Opens a session, and adds its guard to `guards`, which the connection keeps.
-    pub(crate) fn open(
+    pub fn open(
         manager: &'a Arc<SharePartitionManager>,
         thread: &'a ThreadContext,
         guards: &mut Vec<SessionGuard>,
@@ -63,7 +63,7 @@ impl<'a> Session<'a> {
     }
 
     /// Continues the open session of a member at `epoch`.
-    pub(crate) fn resume(
+    pub fn resume(
         manager: &'a SharePartitionManager,
         thread: &'a ThreadContext,
         group_id: &str,
@@ -78,7 +78,7 @@ impl<'a> Session<'a> {
     }
 
     /// Adds and removes partitions. A session with too many unknown partitions is closed.
-    pub(crate) fn update(&self, named: &[LogId], forgotten: &[LogId]) -> Result<SessionView, SessionError> {
+    pub fn update(&self, named: &[LogId], forgotten: &[LogId]) -> Result<SessionView, SessionError> {
         let manager = self.manager;
         let view = manager.registry.lock().sessions.update(&self.id, named, forgotten);
         if view.partitions.len() > manager.metadata.image().partition_count() + UNKNOWN_PARTITIONS_MAX {
@@ -92,7 +92,7 @@ impl<'a> Session<'a> {
     }
 
     /// Applies acknowledgements and returns when they are stored. If `closes`, the member's other records are released.
-    pub(crate) async fn acknowledge(&self, acknowledgements: Acknowledgements, closes: bool) -> Outcomes {
+    pub async fn acknowledge(&self, acknowledgements: Acknowledgements, closes: bool) -> Outcomes {
         let (mut applied, mut turns) = (Vec::new(), Turns::default());
         for (id, batches) in acknowledgements {
             applied.push((id, self.apply(id, &batches)));

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use chronik_controller::testing::create_topic;
 use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LogId, Offset};
@@ -12,9 +13,8 @@ use tokio::time::Instant;
 use super::coordinator::Query;
 use super::fetch::{Budget, Fetch};
 use super::session::Session;
-use crate::controller::testing::create_topic;
-use crate::coordinator::testing::{CoordinatorFixture, on_coordinators};
-use crate::coordinator::thread::ThreadContext;
+use crate::testing::{CoordinatorFixture, on_coordinators};
+use crate::thread::ThreadContext;
 
 /// Creates a partition with five records, in which group g starts at offset 2.
 async fn create_share_partition(fixture: &CoordinatorFixture, thread: &ThreadContext) -> LogId {

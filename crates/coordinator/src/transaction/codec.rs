@@ -2,7 +2,7 @@
 
 use chronik_state::transaction::{Partitions, Producer, Transaction, TransactionState};
 
-use crate::coordinator::fields::{CodecError, Reader, Writer};
+use crate::fields::{CodecError, Reader, Writer};
 
 const KEY_TYPE: i16 = 0;
 const VALUE_VERSION: i16 = 1;

@@ -3,8 +3,11 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::Metadata;
 use chronik_log::batch::BatchView;
 use chronik_log::records::{self, BatchBuilder};
+use chronik_replica::partition::append::ProduceError;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::task::spawn_local;
@@ -16,22 +19,19 @@ use chronik_state::transaction::{
 use tokio::sync::watch;
 
 use super::{codec, markers};
-use crate::controller::client::ClusterClient;
-use crate::controller::metadata::Metadata;
-use crate::coordinator::internal_topic::{InternalTopic, TRANSACTIONS};
-use crate::coordinator::runtime::{LoadError, Machine, Output};
-use crate::replica::partition::append::ProduceError;
+use crate::internal_topic::{InternalTopic, TRANSACTIONS};
+use crate::runtime::{LoadError, Machine, Output};
 
 /// The handles of the transaction machines.
-pub(crate) struct TransactionContext {
+pub struct TransactionContext {
     pub(super) settings: Arc<Settings>,
     pub(super) metadata: Arc<Metadata>,
     pub(super) client: Arc<ClusterClient>,
 }
 
 /// The transactions of one partition of `__transaction_state`.
-pub(crate) struct TransactionMachine {
-    pub(crate) transactions: Transactions,
+pub struct TransactionMachine {
+    pub transactions: Transactions,
     /// The ids whose markers are being written. Dropping a sender wakes the requests that wait for them.
     completing: HashMap<String, watch::Sender<()>>,
 }

@@ -14,8 +14,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use super::TransactionMachine;
-use crate::coordinator::runtime::Shard;
-use crate::coordinator::thread::ThreadContext;
+use crate::runtime::Shard;
+use crate::thread::ThreadContext;
 
 /// The version of WriteTxnMarkers that names the transaction version (KIP-1228).
 const VERSION: i16 = 2;

@@ -11,6 +11,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::Metadata;
 use chronik_runtime::settings::Settings;
 use chronik_state::group::Ticket;
 use chronik_state::ids::{BrokerId, PartitionIndex, ProducerId, TimestampMs};
@@ -18,19 +20,17 @@ use chronik_state::transaction::{AddRequest, Effects, Partitions, Producer, Tran
 use chronik_wire::ErrorCode;
 
 use self::machine::TransactionContext;
-use crate::controller::client::ClusterClient;
-use crate::controller::metadata::Metadata;
-use crate::coordinator::error::CoordinatorError;
-use crate::coordinator::runtime::{CoordinatorRuntime, RuntimeHandles};
-use crate::coordinator::thread::ThreadContext;
-pub(crate) use machine::TransactionMachine;
+use crate::error::CoordinatorError;
+use crate::runtime::{CoordinatorRuntime, RuntimeHandles};
+use crate::thread::ThreadContext;
+pub use machine::TransactionMachine;
 
 /// How long a request waits for the markers of the previous transaction before it gets CONCURRENT_TRANSACTIONS.
 const MARKERS_WAIT: Duration = Duration::from_millis(500);
 
 /// Coordinates the transactional ids whose partition of `__transaction_state` this node leads, and sends their markers.
 /// Queries reach a transaction through the methods of [`CoordinatorRuntime`].
-pub(crate) struct TransactionCoordinator {
+pub struct TransactionCoordinator {
     runtime: CoordinatorRuntime<TransactionMachine>,
     node_id: BrokerId,
     metadata: Arc<Metadata>,
@@ -46,14 +46,14 @@ impl Deref for TransactionCoordinator {
 }
 
 impl TransactionCoordinator {
-    pub(crate) fn new(handles: RuntimeHandles, settings: Arc<Settings>, client: Arc<ClusterClient>) -> Self {
+    pub fn new(handles: RuntimeHandles, settings: Arc<Settings>, client: Arc<ClusterClient>) -> Self {
         let (node_id, metadata) = (handles.config.node_id, Arc::clone(&handles.metadata));
         let context = TransactionContext { settings, metadata: Arc::clone(&metadata), client: Arc::clone(&client) };
         TransactionCoordinator { runtime: CoordinatorRuntime::new(handles, context), node_id, metadata, client }
     }
 
     /// Feeds InitProducerId or EndTxn to the machine of `transactional_id`. `event` gets an unused producer id if it has asked for one.
-    pub(crate) async fn submit(
+    pub async fn submit(
         &self,
         thread: &ThreadContext,
         transactional_id: &str,
@@ -86,7 +86,7 @@ impl TransactionCoordinator {
 
     /// Adds partitions to the producer's transaction, all or none, or only verifies that they are in it. Returns one code
     /// for each partition.
-    pub(crate) async fn add_partitions(
+    pub async fn add_partitions(
         &self,
         thread: &ThreadContext,
         transactional_id: &str,
@@ -142,12 +142,12 @@ impl TransactionCoordinator {
 }
 
 /// Fails if the id is empty or too long: the key of a record stores its length in 16 bits.
-pub(crate) fn check_id(transactional_id: &str) -> Result<(), ErrorCode> {
+pub fn check_id(transactional_id: &str) -> Result<(), ErrorCode> {
     if (1..=i16::MAX as usize).contains(&transactional_id.len()) { Ok(()) } else { Err(ErrorCode::InvalidRequest) }
 }
 
 /// Replaces PRODUCER_FENCED for a request version from before KIP-588.
-pub(crate) fn code_for(code: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {
+pub fn code_for(code: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {
     if code == ErrorCode::ProducerFenced && !knows_producer_fenced { ErrorCode::InvalidProducerEpoch } else { code }
 }
 

@@ -1,12 +1,12 @@
 //! The transaction coordinator on the partitions of a single node.
 
+use chronik_controller::testing::create_topic;
 use chronik_state::transaction::{InitRequest, Producer};
 use chronik_wire::ErrorCode;
 
-use crate::controller::testing::create_topic;
-use crate::coordinator::internal_topic::TRANSACTIONS;
-use crate::coordinator::testing::{CoordinatorFixture, on_coordinators};
-use crate::coordinator::thread::ThreadContext;
+use crate::internal_topic::TRANSACTIONS;
+use crate::testing::{CoordinatorFixture, on_coordinators};
+use crate::thread::ThreadContext;
 
 async fn init_producer(fixture: &CoordinatorFixture, thread: &ThreadContext) -> Producer {
     fixture.internal_topics.ensure(thread, &TRANSACTIONS).await.unwrap();

@@ -7,15 +7,15 @@ use chronik_wire::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTo
 use chronik_wire::{ErrorCode, message};
 
 use super::TransactionCoordinator;
-use crate::coordinator::internal_topic::TRANSACTIONS;
-use crate::coordinator::thread::ThreadContext;
+use crate::internal_topic::TRANSACTIONS;
+use crate::thread::ThreadContext;
 
 const VERSION: i16 = 5;
 
 impl TransactionCoordinator {
     /// Adds the partitions to the transaction, or verifies that they are in it, on whichever node coordinates it.
     /// Returns one code for each partition.
-    pub(crate) async fn add_or_verify(
+    pub async fn add_or_verify(
         &self,
         thread: &ThreadContext,
         transactional_id: &str,

@@ -1,15 +1,15 @@
 //! AddOffsetsToTxn (key 25): adds the partition that stores the offsets of a group to a transaction. Versions 0 to 4.
 
+use chronik_coordinator::internal_topic::OFFSETS;
+use chronik_coordinator::transaction;
 use chronik_state::transaction::Producer;
 use chronik_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use chronik_wire::{ErrorCode, message};
 
 use super::txn_offset_commit::check_access;
-use crate::coordinator::internal_topic::OFFSETS;
-use crate::coordinator::transaction;
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(AddOffsetsToTxn, InHandler);
 

@@ -2,6 +2,7 @@
 //!
 //! Clients of transaction version 1 send versions up to 3. From version 4 on the leader of a partition sends it (KIP-890).
 
+use chronik_coordinator::transaction;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::topic_name;
 use chronik_state::transaction::Producer;
@@ -12,11 +13,10 @@ use chronik_wire::messages::add_partitions_to_txn_response::{
 use chronik_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::coordinator::transaction;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(AddPartitionsToTxn, InHandler);
 

@@ -11,9 +11,9 @@ use chronik_wire::messages::alter_client_quotas_response::{EntityData, EntryData
 use chronik_wire::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(AlterClientQuotas, Cluster(AlterConfigs));
 

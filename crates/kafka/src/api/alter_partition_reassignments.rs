@@ -18,9 +18,9 @@ use chronik_wire::messages::alter_partition_reassignments_response::{
 use chronik_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(AlterPartitionReassignments, Cluster(Alter));
 

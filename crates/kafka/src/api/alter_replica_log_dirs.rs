@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_state::metadata::Image;
 use chronik_wire::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
@@ -16,11 +17,10 @@ use chronik_wire::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResp
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::describe_log_dirs::directory;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(AlterReplicaLogDirs, InHandler);
 

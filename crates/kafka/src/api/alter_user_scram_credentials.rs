@@ -16,9 +16,9 @@ use chronik_wire::messages::alter_user_scram_credentials_response::AlterUserScra
 use chronik_wire::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use chronik_wire::stored_users::StoredUsers;
 
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(AlterUserScramCredentials, Cluster(Alter));
 

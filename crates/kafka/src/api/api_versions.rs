@@ -14,10 +14,10 @@ use chronik_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use chronik_wire::{ErrorCode, advertise, api_versions_response, api_versions_unsupported, message};
 
 use super::telemetry;
-use crate::kafka::api::table;
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::api::table;
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ApiVersions, Open);
 

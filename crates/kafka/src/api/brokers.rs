@@ -3,25 +3,25 @@
 //! Where one node leads everything and others copy it, clients see the node that they asked and no other: a producer of the leader must not come
 //! to a follower for its metadata, and a reader of a follower is to stay there. So each is the leader to its own clients.
 
+use chronik_controller::metadata::UNADVERTISED_HOST;
 use chronik_runtime::config::Config;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::BrokerRecord;
 use chronik_wire::{ErrorCode, StrBytes};
 
-use crate::controller::metadata::UNADVERTISED_HOST;
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::request::Request;
-use crate::kafka::request::apis::KafkaApis;
+use crate::context::ConnectionContext;
+use crate::request::Request;
+use crate::request::apis::KafkaApis;
 
 /// One broker and where it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reachable {
-    pub(crate) id: BrokerId,
-    pub(crate) host: StrBytes,
-    pub(crate) port: i32,
-    pub(crate) rack: Option<StrBytes>,
-    pub(crate) fenced: bool,
+    pub id: BrokerId,
+    pub host: StrBytes,
+    pub port: i32,
+    pub rack: Option<StrBytes>,
+    pub fenced: bool,
 }
 
 /// All registered brokers by ascending id.

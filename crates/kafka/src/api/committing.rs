@@ -8,6 +8,8 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
+use chronik_replica::partition::lead::NotCommitted;
+use chronik_replica::partition::{Partition, Waiter};
 use chronik_runtime::reactor::Position;
 use chronik_state::ids::{LeaderEpoch, Offset};
 use chronik_wire::produce::{PartitionResponse, ProduceResponse};
@@ -15,11 +17,9 @@ use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
 use tokio::time::Instant;
 
 use super::leaders::Leaders;
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::errors::Failure;
-use crate::kafka::request::apis::KafkaApis;
-use crate::replica::partition::lead::NotCommitted;
-use crate::replica::partition::{Partition, Waiter};
+use crate::context::ConnectionContext;
+use crate::errors::Failure;
+use crate::request::apis::KafkaApis;
 
 /// The version from which a refusal says who leads instead.
 const LEADERS_VERSION: i16 = 10;
@@ -27,17 +27,17 @@ const LEADERS_VERSION: i16 = 10;
 /// One batch that waits.
 pub(crate) struct Open {
     /// Which of the response's partitions.
-    pub(crate) index: usize,
-    pub(crate) partition: Arc<Partition>,
+    pub index: usize,
+    pub partition: Arc<Partition>,
     pub(crate) end_offset: Offset,
-    pub(crate) leader_epoch: LeaderEpoch,
+    pub leader_epoch: LeaderEpoch,
 }
 
 /// What an answer waits for.
 pub(crate) struct Waits {
-    pub(crate) open: Vec<Open>,
+    pub open: Vec<Open>,
     /// What of the request needs no other node.
-    pub(crate) position: Option<Position>,
+    pub position: Option<Position>,
     pub(crate) deadline: Instant,
     /// Known to every partition that is open.
     pub(crate) waiter: Arc<Waiter>,

@@ -1,5 +1,7 @@
 //! What the config APIs share: the layers in which configs stand, and whom a request means by a resource.
 
+use chronik_controller::metadata::SubmitError;
+use chronik_coordinator::pattern::Pattern;
 use chronik_state::metadata::configs::{
     ConfigDescription, ConfigMap, describe_topic, validate_client_match, without_effect,
 };
@@ -9,12 +11,10 @@ use chronik_wire::{ErrorCode, StrBytes};
 use tracing::warn;
 
 use super::matching::on_pattern_thread;
-use crate::controller::metadata::SubmitError;
-use crate::coordinator::pattern::Pattern;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::Failure;
-use crate::kafka::request::Request;
-use crate::kafka::request::apis::KafkaApis;
+use crate::authorizer::{Operation, Resource};
+use crate::errors::Failure;
+use crate::request::Request;
+use crate::request::apis::KafkaApis;
 
 /// Kafka's numbers of resources that carry configs (`ConfigResource.Type`).
 pub(crate) mod resource {

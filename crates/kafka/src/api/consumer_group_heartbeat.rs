@@ -13,10 +13,10 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ConsumerGroupHeartbeat, InHandler);
 

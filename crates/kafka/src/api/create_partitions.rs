@@ -13,10 +13,10 @@ use chronik_wire::messages::create_partitions_response::CreatePartitionsTopicRes
 use chronik_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::authorizer::Operation;
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::Operation;
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(CreatePartitions, InHandler);
 

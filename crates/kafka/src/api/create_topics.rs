@@ -22,11 +22,11 @@ use chronik_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::configs::topic_configs;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::quota::mutations::Mutations;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::quota::mutations::Mutations;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(CreateTopics, InHandler);
 

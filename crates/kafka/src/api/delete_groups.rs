@@ -7,10 +7,10 @@ use chronik_wire::messages::delete_groups_response::DeletableGroupResult;
 use chronik_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DeleteGroups, InHandler);
 

@@ -12,6 +12,7 @@
 use std::time::Duration;
 
 use chronik_log::Lsn;
+use chronik_replica::partition::probe::{NotLeader, PendingProbe};
 use chronik_runtime::reactor::Position;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::{Image, topic_name};
@@ -22,12 +23,11 @@ use chronik_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use chronik_wire::{ErrorCode, message};
 use tokio::time::{Instant, timeout_at};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, serves};
-use crate::replica::partition::probe::{NotLeader, PendingProbe};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, serves};
 
 serves!(DeleteRecords, InHandler);
 

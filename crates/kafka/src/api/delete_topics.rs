@@ -16,11 +16,11 @@ use chronik_wire::messages::delete_topics_response::DeletableTopicResult;
 use chronik_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::quota::mutations::Mutations;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::quota::mutations::Mutations;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DeleteTopics, InHandler);
 

@@ -9,9 +9,9 @@ use chronik_wire::messages::describe_client_quotas_response::{EntityData, EntryD
 use chronik_wire::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeClientQuotas, Cluster(DescribeConfigs));
 

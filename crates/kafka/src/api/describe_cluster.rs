@@ -8,6 +8,7 @@
 //!
 //! KIP-700, KIP-919 (endpoint types), KIP-1073 (fenced brokers).
 
+use chronik_controller::control::members::report;
 use chronik_runtime::blocking::on_another_thread;
 use chronik_state::metadata::Image;
 use chronik_wire::members::{MemberCommand, MemberReport};
@@ -16,12 +17,11 @@ use chronik_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers::{self, Reachable};
-use crate::controller::control::members::report;
-use crate::kafka::api::hidden_topics;
-use crate::kafka::authorizer::{NOT_ASKED, Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::api::hidden_topics;
+use crate::authorizer::{NOT_ASKED, Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeCluster, InHandler);
 

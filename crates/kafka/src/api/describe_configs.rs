@@ -26,11 +26,11 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
 use super::configs::{acl_resource, resource, topic_configs};
-use crate::kafka::authorizer::Operation;
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::Operation;
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, serves};
 
 serves!(DescribeConfigs, InHandler);
 

@@ -12,10 +12,10 @@ use chronik_wire::messages::describe_groups_response::{DescribedGroup, Described
 use chronik_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeGroups, InHandler);
 

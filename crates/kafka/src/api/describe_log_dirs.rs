@@ -5,6 +5,7 @@
 //!
 //! KIP-113.
 
+use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::config::Config;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::LogId;
@@ -15,11 +16,10 @@ use chronik_wire::messages::describe_log_dirs_response::{
 use chronik_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, serves};
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, serves};
 
 serves!(DescribeLogDirs, Cluster(Describe));
 

@@ -4,7 +4,7 @@ use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigTy
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::configs::resource;
-use crate::kafka::request::apis::KafkaApis;
+use crate::request::apis::KafkaApis;
 
 pub(super) fn configs(apis: &KafkaApis, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();

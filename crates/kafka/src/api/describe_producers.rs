@@ -16,10 +16,10 @@ use chronik_wire::messages::{DescribeProducersRequest, DescribeProducersResponse
 use chronik_wire::{StrBytes, message};
 use rustc_hash::FxHashSet;
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeProducers, InHandler);
 

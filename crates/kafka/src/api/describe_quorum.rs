@@ -19,9 +19,9 @@ use chronik_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message, of_disk_silence, of_leader_silence};
 
 use super::brokers::{leader_of_all, own, reachable};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeQuorum, Cluster(Describe));
 
@@ -57,7 +57,7 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
     let (id, reached, image) = (apis.config.node_id, apis.metadata.log_progress(), apis.metadata.image());
     let members = apis.metadata.members().await.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
         let broker =
-            image.brokers().find(|broker| crate::controller::metadata::raft_id(broker.directory_id) == raft_id)?;
+            image.brokers().find(|broker| chronik_controller::metadata::raft_id(broker.directory_id) == raft_id)?;
         let heard_ms = match &apis.cluster {
             Some(cluster) if broker.id != id => cluster.heard_ms_ago(broker.id),
             _ => Some(0),

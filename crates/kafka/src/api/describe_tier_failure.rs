@@ -1,11 +1,11 @@
 //! The failure of tiering that belongs to no partition, for `cluster status`: a broker config that is returned only by name.
 
+use chronik_replica::tier::TierManager;
 use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigType};
 use chronik_state::tier::FAILURE_CONFIG;
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
 use super::configs::resource;
-use crate::replica::tier::TierManager;
 
 pub(super) fn config(tier: &TierManager, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();

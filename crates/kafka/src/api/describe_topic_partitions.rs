@@ -19,10 +19,10 @@ use chronik_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartit
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
-use crate::kafka::authorizer::{Access, NOT_ASKED, Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Access, NOT_ASKED, Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeTopicPartitions, InHandler);
 

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use chronik_coordinator::transaction;
 use chronik_runtime::turn::Turns;
 use chronik_wire::messages::describe_transactions_response::{TopicData, TransactionState};
 use chronik_wire::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::coordinator::transaction;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeTransactions, InHandler);
 

@@ -14,9 +14,9 @@ use chronik_wire::messages::{DescribeUserScramCredentialsRequest, DescribeUserSc
 use chronik_wire::stored_users::StoredUsers;
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeUserScramCredentials, Cluster(Describe));
 

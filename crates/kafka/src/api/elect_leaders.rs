@@ -12,6 +12,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use chronik_controller::client::LOG_REPORTS_WITHIN;
 use chronik_runtime::turn::{DECIDED_TOGETHER, Turns};
 use chronik_state::ids::PartitionIndex;
 use chronik_state::metadata::{ElectionType, Image, topic_name};
@@ -19,10 +20,9 @@ use chronik_wire::messages::elect_leaders_response::{PartitionResult, ReplicaEle
 use chronik_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::controller::client::LOG_REPORTS_WITHIN;
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ElectLeaders, Cluster(Alter));
 

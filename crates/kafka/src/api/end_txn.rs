@@ -2,15 +2,15 @@
 //!
 //! The response is sent when the decision is committed; the markers follow. Version 5 bumps the epoch (KIP-890).
 
+use chronik_coordinator::transaction;
 use chronik_state::transaction::{EndRequest, Producer};
 use chronik_wire::message;
 use chronik_wire::messages::{EndTxnRequest, EndTxnResponse};
 
-use crate::coordinator::transaction;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(EndTxn, InHandler);
 

@@ -8,6 +8,7 @@
 //!
 //! KIP-699 (several keys at once, v4).
 
+use chronik_coordinator::internal_topic::InternalTopic;
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::topic_name;
 use chronik_wire::messages::find_coordinator_response::Coordinator;
@@ -15,11 +16,10 @@ use chronik_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::brokers;
-use crate::coordinator::internal_topic::InternalTopic;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(FindCoordinator, InHandler);
 

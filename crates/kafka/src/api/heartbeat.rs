@@ -8,10 +8,10 @@ use chronik_state::group::{self, Reply as GroupReply};
 use chronik_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(Heartbeat, InHandler);
 

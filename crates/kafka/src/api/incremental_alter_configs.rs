@@ -16,9 +16,9 @@ use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::configs::{alterable, merge, tell_without_effect};
 use super::store_reload::Stores;
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(IncrementalAlterConfigs, InHandler);
 

@@ -6,15 +6,15 @@
 //! Two refusals use codes that no client retries: UNSUPPORTED_VERSION for a transactional id below level 4, and
 //! CLUSTER_AUTHORIZATION_FAILED on a read-only follower.
 
+use chronik_coordinator::transaction;
 use chronik_state::transaction::{InitRequest, Producer};
 use chronik_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::coordinator::transaction;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(InitProducerId, InHandler);
 

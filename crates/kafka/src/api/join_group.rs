@@ -12,10 +12,10 @@ use chronik_wire::messages::join_group_response::JoinGroupResponseMember;
 use chronik_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(JoinGroup, InHandler);
 

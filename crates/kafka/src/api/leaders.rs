@@ -7,8 +7,8 @@ use chronik_state::metadata::Image;
 use chronik_wire::produce::{NodeEndpoint, TopicKey};
 
 use super::brokers;
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::request::apis::KafkaApis;
+use crate::context::ConnectionContext;
+use crate::request::apis::KafkaApis;
 
 /// The leaders that one response names.
 pub(crate) struct Leaders<'a> {

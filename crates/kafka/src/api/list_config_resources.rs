@@ -9,9 +9,9 @@ use chronik_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResp
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::configs::resource::{self, KINDS};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ListConfigResources, Cluster(DescribeConfigs));
 

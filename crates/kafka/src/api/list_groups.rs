@@ -7,10 +7,10 @@ use chronik_wire::message;
 use chronik_wire::messages::list_groups_response::ListedGroup;
 use chronik_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ListGroups, InHandler);
 

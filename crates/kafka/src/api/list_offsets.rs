@@ -14,6 +14,9 @@
 use std::collections::BTreeSet;
 
 use chronik_log::TimestampOffset;
+use chronik_replica::cleaner::{ANY_REPLICA, CLEAN_OFFSET};
+use chronik_replica::partition::Partition;
+use chronik_replica::tier::TimestampSearch;
 use chronik_runtime::turn::Turns;
 use chronik_state::health::TierStatus;
 use chronik_state::ids::Offset;
@@ -27,14 +30,11 @@ use futures_util::stream::FuturesOrdered;
 use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
-use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, serves};
-use crate::replica::cleaner::{ANY_REPLICA, CLEAN_OFFSET};
-use crate::replica::partition::Partition;
-use crate::replica::tier::TimestampSearch;
+use crate::authorizer::{Access, Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, serves};
 
 serves!(ListOffsets, InHandler);
 

@@ -15,9 +15,9 @@ use chronik_wire::messages::list_partition_reassignments_response::{
 use chronik_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ListPartitionReassignments, Cluster(Describe));
 

@@ -5,18 +5,18 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use chronik_coordinator::pattern::Pattern;
+use chronik_coordinator::transaction::TransactionMachine;
 use chronik_state::transaction::{Transaction, TransactionState as State};
 use chronik_wire::messages::list_transactions_response::TransactionState;
 use chronik_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
 use super::matching::on_pattern_thread;
-use crate::coordinator::pattern::Pattern;
-use crate::coordinator::transaction::TransactionMachine;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ListTransactions, InHandler);
 

@@ -23,7 +23,7 @@ pub(super) async fn on_pattern_thread<T: Send + 'static>(work: impl FnOnce(Insta
 
 #[cfg(test)]
 mod tests {
-    use crate::coordinator::pattern::Pattern;
+    use chronik_coordinator::pattern::Pattern;
 
     #[test]
     fn long_names_allow_only_small_patterns() {

@@ -10,6 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use chronik_coordinator::internal_topic::InternalTopic;
 use chronik_runtime::ids::random_id;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{BrokerId, TopicId};
@@ -22,11 +23,10 @@ use chronik_wire::messages::{MetadataRequest, MetadataResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
 use super::brokers;
-use crate::coordinator::internal_topic::InternalTopic;
-use crate::kafka::authorizer::{Access, NOT_ASKED, Operation, Resource};
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Access, NOT_ASKED, Operation, Resource};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(Metadata, InHandler);
 
@@ -293,9 +293,9 @@ mod tests {
     use chronik_wire::{decode_response, encode_request};
 
     use super::*;
-    use crate::kafka::dispatch::serve_locally;
-    use crate::kafka::request::apis::KafkaApis;
-    use crate::kafka::testing::{connection, on_apis};
+    use crate::dispatch::serve_locally;
+    use crate::request::apis::KafkaApis;
+    use crate::testing::{connection, on_apis};
 
     #[test]
     fn the_list_of_brokers_is_never_empty() {

@@ -61,7 +61,7 @@ mod stored_users;
 pub(crate) mod streams_group_describe;
 pub(crate) mod streams_group_heartbeat;
 pub(crate) mod sync_group;
-pub(crate) mod table;
+pub mod table;
 pub(crate) mod telemetry;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod unregister_broker;

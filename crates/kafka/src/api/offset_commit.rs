@@ -15,10 +15,10 @@ use chronik_wire::messages::offset_commit_response::{OffsetCommitResponsePartiti
 use chronik_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(OffsetCommit, InHandler);
 

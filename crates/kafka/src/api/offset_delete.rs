@@ -10,10 +10,10 @@ use chronik_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use chronik_wire::{ErrorCode, message};
 use rustc_hash::FxHashMap;
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(OffsetDelete, InHandler);
 

@@ -23,10 +23,10 @@ use chronik_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
 use rustc_hash::FxHashSet;
 
-use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Access, Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(OffsetFetch, InHandler);
 

@@ -7,6 +7,7 @@
 //!
 //! KIP-101, KIP-279, KIP-320.
 
+use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::Image;
 use chronik_wire::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
@@ -14,11 +15,10 @@ use chronik_wire::messages::offset_for_leader_epoch_response::{EpochEndOffset, O
 use chronik_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(OffsetForLeaderEpoch, InHandler);
 

@@ -21,8 +21,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use chronik_controller::metadata::{Metadata, SubmitError};
 use chronik_log::Admission;
 use chronik_log::batch::BatchView;
+use chronik_replica::partition::Waiter;
+use chronik_replica::partition::append::{AppendInfo, ProduceError};
+use chronik_replica::partition::appender::Appends;
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_replica::partition::validate::{self, INLINE_VALIDATION_BYTES, ProduceParams, Validated, ValidationBudget};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::reactor::Position;
 use chronik_runtime::turn::Turns;
@@ -33,16 +39,10 @@ use chronik_wire::{ErrorCode, Request, RequestHeader};
 use tokio::time::Instant;
 
 use super::committing::{self, Committing, Open, Waits};
-use crate::controller::metadata::{Metadata, SubmitError};
-use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::request::apis::KafkaApis;
-use crate::replica::partition::Waiter;
-use crate::replica::partition::append::{AppendInfo, ProduceError};
-use crate::replica::partition::appender::Appends;
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::partition::validate::{self, INLINE_VALIDATION_BYTES, ProduceParams, Validated, ValidationBudget};
+use crate::authorizer::{Access, Operation, Resource};
+use crate::context::ConnectionContext;
+use crate::errors::{self, BadRequest};
+use crate::request::apis::KafkaApis;
 use verify::Verified;
 
 /// What became of a produce request.
@@ -104,7 +104,7 @@ pub(crate) fn examine_rest(
         let partition = topic.ok().and_then(|topic| partitions.partition(LogId { topic, partition: sent.index }));
         // A batch for a partition that is not here is refused before anything else is checked.
         let sound = partition.zip(sent.records).ok_or(ProduceError::NotLeader).and_then(|(partition, records)| {
-            if let Some(restored) = crate::replica::partition::restore::validate(records, &partition.settings()) {
+            if let Some(restored) = chronik_replica::partition::restore::validate(records, &partition.settings()) {
                 return restored;
             }
             let sound = validate::validate(records, origin, &partition.settings())?;

@@ -10,11 +10,11 @@ pub(crate) mod handshake {
     use chronik_wire::{ErrorCode, message};
     use tracing::warn;
 
-    use crate::kafka::errors::BadRequest;
-    use crate::kafka::log_limiter::Event;
-    use crate::kafka::reply::Reply;
-    use crate::kafka::request::Request;
-    use crate::kafka::request::serves;
+    use crate::errors::BadRequest;
+    use crate::log_limiter::Event;
+    use crate::reply::Reply;
+    use crate::request::Request;
+    use crate::request::serves;
 
     serves!(SaslHandshake, Open);
 
@@ -44,10 +44,10 @@ pub(crate) mod authenticate {
     use chronik_wire::message;
     use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
-    use crate::kafka::errors::BadRequest;
-    use crate::kafka::reply::Reply;
-    use crate::kafka::request::Request;
-    use crate::kafka::request::serves;
+    use crate::errors::BadRequest;
+    use crate::reply::Reply;
+    use crate::request::Request;
+    use crate::request::serves;
 
     serves!(SaslAuthenticate, Open);
 

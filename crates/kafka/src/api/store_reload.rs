@@ -9,8 +9,8 @@ use chronik_security::tls::Certificates;
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
 use chronik_wire::ErrorCode;
 
-use crate::kafka::errors::Failure;
-use crate::kafka::listeners::Listener;
+use crate::errors::Failure;
+use crate::listeners::Listener;
 
 /// The listeners of one node.
 #[derive(Clone, Copy)]

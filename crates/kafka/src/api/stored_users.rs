@@ -9,10 +9,10 @@ use chronik_wire::messages::{AlterUserScramCredentialsResponse, DescribeUserScra
 use chronik_wire::stored_users::{StoredCredential, StoredUsers};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::context::Caller;
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::Request;
+use crate::context::Caller;
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::Request;
 
 pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
     let image = request.apis.metadata.image();

@@ -14,10 +14,10 @@ use chronik_wire::messages::streams_group_describe_response::{
 use chronik_wire::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(StreamsGroupDescribe, InHandler);
 

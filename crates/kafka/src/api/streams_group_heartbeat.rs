@@ -21,10 +21,10 @@ use chronik_wire::messages::{
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::create_topics::hide_collision;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(StreamsGroupHeartbeat, InHandler);
 

@@ -2,8 +2,8 @@
 
 use chronik_wire::ApiKey;
 
-use crate::kafka::api;
-use crate::kafka::request::Api;
+use crate::api;
+use crate::request::Api;
 
 /// All that is served, Produce apart: its requests never become messages (`api/produce.rs`).
 const TABLE: &[&Api] = &[
@@ -75,12 +75,12 @@ const TABLE: &[&Api] = &[
 ];
 
 /// The API with this key, if it is served by a handler.
-pub(crate) fn api(key: ApiKey) -> Option<&'static Api> {
+pub fn api(key: ApiKey) -> Option<&'static Api> {
     TABLE.iter().copied().find(|api| api.key == key)
 }
 
 /// Returns the keys of all APIs that this program serves.
-pub(crate) fn served_keys() -> impl Iterator<Item = ApiKey> {
+pub fn served_keys() -> impl Iterator<Item = ApiKey> {
     std::iter::once(ApiKey::Produce).chain(TABLE.iter().map(|api| api.key))
 }
 

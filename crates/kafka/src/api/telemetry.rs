@@ -8,6 +8,7 @@
 
 use std::time::Instant;
 
+use chronik_coordinator::pattern::Pattern;
 use chronik_runtime::ids::{format_id, random_id};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::TelemetryClient;
@@ -18,10 +19,9 @@ use chronik_wire::{ApiKey, ErrorCode, StrBytes, Uuid, message};
 use tracing::debug;
 
 use super::matching::on_pattern_thread;
-use crate::coordinator::pattern::Pattern;
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Api, Request, Rule};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Api, Request, Rule};
 
 pub(crate) const SUBSCRIBE: Api =
     Api { key: ApiKey::GetTelemetrySubscriptions, rule: Rule::Open, serve: |request| Box::pin(subscribe(request)) };

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
+use chronik_coordinator::internal_topic::OFFSETS;
 use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::harness::{HANDED_OVER, STEPS};
@@ -17,11 +18,10 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{encode_request, message};
 
-use crate::coordinator::internal_topic::OFFSETS;
-use crate::kafka::api::produce::{self, Produced};
-use crate::kafka::dispatch;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::testing::{connection, create_topic, on_apis};
+use crate::api::produce::{self, Produced};
+use crate::dispatch;
+use crate::request::apis::KafkaApis;
+use crate::testing::{connection, create_topic, on_apis};
 
 const TOPIC: &str = "t";
 const TURNS: usize = 3;

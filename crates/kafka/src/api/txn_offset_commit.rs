@@ -11,10 +11,10 @@ use chronik_wire::messages::txn_offset_commit_response::{
 use chronik_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(TxnOffsetCommit, InHandler);
 

@@ -9,9 +9,9 @@ use chronik_wire::members::{Action, Cause, MemberCommand};
 use chronik_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use chronik_wire::{ErrorCode, message};
 
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(UnregisterBroker, Cluster(Alter));
 

@@ -9,17 +9,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use chronik_coordinator::internal_topic::OFFSETS;
 use chronik_state::metadata::{CHRONIK_VERSION, Controller, FeatureDirection, FeatureUpdate, UpdateFeatures};
 use chronik_wire::messages::update_features_request::FeatureUpdateKey;
 use chronik_wire::messages::update_features_response::UpdatableFeatureResult;
 use chronik_wire::messages::{ListGroupsRequest, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::coordinator::internal_topic::OFFSETS;
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, serves};
 
 serves!(UpdateFeatures, Cluster(Alter));
 

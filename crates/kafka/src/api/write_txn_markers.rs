@@ -7,6 +7,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_coordinator::error::CoordinatorError;
+use chronik_replica::partition::append::AppendInfo;
+use chronik_replica::partition::{Partition, PartitionWatch};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::task;
 use chronik_runtime::turn::Turns;
@@ -21,14 +24,11 @@ use chronik_wire::{ErrorCode, message};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::coordinator::error::CoordinatorError;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{self, BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, serves};
-use crate::replica::partition::append::AppendInfo;
-use crate::replica::partition::{Partition, PartitionWatch};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{self, BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, serves};
 
 serves!(WriteTxnMarkers, InHandler);
 

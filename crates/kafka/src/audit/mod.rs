@@ -26,7 +26,7 @@ pub(crate) const CHANGE_FIELD_BYTES_MAX: usize = 64 << 10;
 
 /// The audit trail of one node.
 #[derive(Default)]
-pub(crate) struct Audit {
+pub struct Audit {
     /// In the order of [`Limited::ALL`]. A flood of one kind hides no line of another.
     budgets: [Mutex<Budget>; 5],
     commits: Mutex<commits::Commits>,
@@ -34,13 +34,13 @@ pub(crate) struct Audit {
 }
 
 /// One attempt to log in.
-pub(crate) struct Login<'a> {
+pub struct Login<'a> {
     /// The client's address.
-    pub(crate) peer: SocketAddr,
+    pub peer: SocketAddr,
     /// The name of a Kafka listener, or `HTTP`.
-    pub(crate) listener: &'a str,
+    pub listener: &'a str,
     /// A SASL mechanism, an HTTP scheme, or `certificate`.
-    pub(crate) mechanism: Option<&'a str>,
+    pub mechanism: Option<&'a str>,
 }
 
 /// The kinds of lines that have a budget.
@@ -82,7 +82,7 @@ impl Audit {
     }
 
     /// Records a failed login. `why` must not quote the credentials.
-    pub(crate) fn failed_login(&self, login: &Login<'_>, claimed_user: Option<&str>, why: &dyn std::fmt::Display) {
+    pub fn failed_login(&self, login: &Login<'_>, claimed_user: Option<&str>, why: &dyn std::fmt::Display) {
         if self.admits(Limited::FailedLogin, None, login.peer.ip(), None) {
             let error = why.to_string();
             Line { result: "failure", claimed_user, error: Some(&error), ..login.line() }.write(FIELD_BYTES_MAX);
@@ -128,7 +128,7 @@ impl Audit {
     }
 
     /// Reports the lines that were left out, one window after the first of them. An idle node is not woken.
-    pub(crate) async fn keep_reporting_left_out(&self) {
+    pub async fn keep_reporting_left_out(&self) {
         loop {
             self.has_left_out.notified().await;
             tokio::time::sleep(Duration::from_millis(WINDOW_MS.cast_unsigned())).await;
@@ -137,7 +137,7 @@ impl Audit {
     }
 
     /// Writes how many lines the budgets have left out since the last report.
-    pub(crate) fn report_left_out(&self) {
+    pub fn report_left_out(&self) {
         for kind in Limited::ALL {
             let left_out = self.budgets[kind as usize].lock().take_left_out();
             for LeftOut { principal, address, count } in left_out {

@@ -19,9 +19,9 @@ use tokio::sync::watch;
 use tracing::info;
 
 use super::Authenticator;
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::listeners::ClientListeners;
-use crate::kafka::sockets::OpenSockets;
+use crate::context::{Caller, ConnectionContext};
+use crate::listeners::ClientListeners;
+use crate::sockets::OpenSockets;
 
 /// Between two looks at the TLS files. For this long a connection may also send its last responses, such as that to
 /// a request that deletes its own user.
@@ -46,7 +46,7 @@ pub(crate) struct Grounds {
 
 /// A client's certificates, and the circumstances of their first check.
 pub(crate) struct Certified {
-    pub(crate) chain: Vec<CertificateDer<'static>>,
+    pub chain: Vec<CertificateDer<'static>>,
     /// Later checks use this time too: as in Kafka, an expiry ends no connection.
     pub(crate) at: UnixTime,
     /// Not newer than the trust of the handshake.
@@ -81,7 +81,7 @@ impl Authenticator {
     }
 
     /// Closes the connections whose credentials are withdrawn, until the node stops.
-    pub(crate) async fn close_revoked_connections(&self, sockets: &OpenSockets, mut stopping: watch::Receiver<bool>) {
+    pub async fn close_revoked_connections(&self, sockets: &OpenSockets, mut stopping: watch::Receiver<bool>) {
         if self.listeners.iter().all(|listener| listener.certificates.is_none() && listener.mechanisms.is_empty()) {
             return;
         }

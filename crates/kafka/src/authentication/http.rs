@@ -16,9 +16,9 @@ use tracing::warn;
 
 use super::Authenticator;
 use super::sasl::REFUSAL_DELAY;
-use crate::kafka::audit::Login;
-use crate::kafka::authorizer::{Authorizer, Operation, Resource};
-use crate::kafka::log_limiter::Event;
+use crate::audit::Login;
+use crate::authorizer::{Authorizer, Operation, Resource};
+use crate::log_limiter::Event;
 
 /// The sender of a request, as far as the request shows.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// [`HttpRefusal`].
-    pub(crate) async fn admit_http(&self, authorizer: &Authorizer, client: &HttpClient) -> Result<(), HttpRefusal> {
+    pub async fn admit_http(&self, authorizer: &Authorizer, client: &HttpClient) -> Result<(), HttpRefusal> {
         if matches!(client.login, Some(HttpLogin::Basic(..))) && !self.has_users() {
             return Err(HttpRefusal::Starting);
         }

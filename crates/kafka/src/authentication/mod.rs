@@ -2,7 +2,7 @@
 
 pub(crate) mod admitted;
 mod guesses;
-pub(crate) mod http;
+pub mod http;
 mod passwords;
 pub(crate) mod sasl;
 
@@ -10,6 +10,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use arc_swap::ArcSwapOption;
+use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
 use chronik_runtime::metrics::Counter;
 use chronik_security::oauth::{TokenVerifier, ValidToken};
@@ -19,18 +20,17 @@ use chronik_security::{FileError, Secret, tls};
 use chronik_state::access::Principal;
 use tracing::{debug, warn};
 
-use crate::controller::metadata::Metadata;
-use crate::kafka::audit::{Audit, Login};
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::listeners::ClientListeners;
-use crate::kafka::log_limiter::{Event, LogLimiter};
+use crate::audit::{Audit, Login};
+use crate::context::{Caller, ConnectionContext};
+use crate::listeners::ClientListeners;
+use crate::log_limiter::{Event, LogLimiter};
 
 /// The identity provider and the authority choose names too, and must not get the administrator's rights by that.
 const RESERVED_USER: &str = "it has the name of `sasl.admin_user`, which only a password proves. Fix: use another name, \
                              or add this one to `super_users` in [acl]";
 
 /// Checks the passwords, tokens and certificates of Kafka and HTTP clients, and reports each login.
-pub(crate) struct Authenticator {
+pub struct Authenticator {
     config: Arc<Config>,
     metadata: Arc<Metadata>,
     listeners: Arc<ClientListeners>,
@@ -48,14 +48,14 @@ pub(crate) struct Authenticator {
 }
 
 /// The administrator's password and the keys for tokens. A node reads them before it writes to its data directory.
-pub(crate) struct CredentialFiles {
+pub struct CredentialFiles {
     passwords: passwords::Passwords,
     tokens: Option<TokenVerifier>,
 }
 
 impl CredentialFiles {
     /// Reads the files, and watches them for changes.
-    pub(crate) fn open(config: &Config) -> Result<Self, FileError> {
+    pub fn open(config: &Config) -> Result<Self, FileError> {
         let oauth =
             config.security.oauth.clone().filter(|_| config.security.mechanisms.contains(&Mechanism::OauthBearer));
         Ok(CredentialFiles {
@@ -67,7 +67,7 @@ impl CredentialFiles {
 
 impl Authenticator {
     /// Creates an authenticator that finds the stored users in `metadata`.
-    pub(crate) fn new(
+    pub fn new(
         config: &Arc<Config>,
         files: CredentialFiles,
         directory_id: [u8; 16],
@@ -93,7 +93,7 @@ impl Authenticator {
     }
 
     /// Returns the number of HTTP requests whose credentials were wrong.
-    pub(crate) fn failed_http_logins(&self) -> u64 {
+    pub fn failed_http_logins(&self) -> u64 {
         self.failed_http_logins.value()
     }
 
@@ -103,7 +103,7 @@ impl Authenticator {
     }
 
     /// Takes over the part of a reloaded configuration that applies at once.
-    pub(crate) fn reconfigure(&self, config: &Config) {
+    pub fn reconfigure(&self, config: &Config) {
         self.reserved_user.store(config.security.reserved_user.clone().map(Arc::new));
     }
 

@@ -112,9 +112,9 @@ fn of_credential(credential: &Credential) -> Verifier {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::testing::{self, MetadataFixture};
-    use crate::kafka::authentication::CredentialFiles;
-    use crate::kafka::listeners::ClientListeners;
+    use crate::authentication::CredentialFiles;
+    use crate::listeners::ClientListeners;
+    use chronik_controller::testing::{self, MetadataFixture};
 
     #[test]
     fn the_configured_password_proves_only_the_administrator() {

@@ -11,9 +11,9 @@ use chronik_wire::ErrorCode;
 use tokio::time::{Instant, sleep_until};
 
 use super::Authenticator;
-use crate::kafka::context::sasl::{Awaited, Sasl};
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::errors::Failure;
+use crate::context::sasl::{Awaited, Sasl};
+use crate::context::{Caller, ConnectionContext};
+use crate::errors::Failure;
 
 /// A refusal leaves this long after its request, whatever its cause. Kafka's `connection.failed.authentication.delay.ms`.
 pub(super) const REFUSAL_DELAY: Duration = Duration::from_millis(100);
@@ -29,7 +29,7 @@ enum Step {
 
 /// The response to a message.
 pub(crate) struct Challenge {
-    pub(crate) message: String,
+    pub message: String,
     pub(crate) session_lifetime_ms: Option<i64>,
 }
 

@@ -20,17 +20,17 @@ use sasl::Sasl;
 use throttle::Throttle;
 
 /// The state of one client's connection that its requests share.
-pub(crate) struct ConnectionContext {
+pub struct ConnectionContext {
     /// The client's address.
     pub(crate) peer: SocketAddr,
     /// The address at which it has reached this node. A forwarded request has port 0.
-    pub(crate) local: SocketAddr,
+    pub local: SocketAddr,
     /// The index of that listener.
-    pub(crate) listener: usize,
+    pub listener: usize,
     /// The host name in the client's TLS handshake. Unlike the local address, it fits the node's certificate.
     pub(crate) server_name: Option<Box<str>>,
     /// The principal, or a node of the cluster.
-    pub(crate) caller: Caller,
+    pub caller: Caller,
     /// The settings of a forwarding node that enforces ACLs. They apply here too, whatever the own settings are.
     pub(crate) forwarder_acl: Option<Box<AclSettings>>,
     pub(crate) last_grant: LastGrant,
@@ -43,12 +43,12 @@ pub(crate) struct ConnectionContext {
     /// Of the request that was served last: a part of it was refused.
     failed: Cell<bool>,
     /// The share sessions that end with this connection.
-    pub(crate) share_sessions: Vec<crate::coordinator::share::session::SessionGuard>,
+    pub(crate) share_sessions: Vec<chronik_coordinator::share::session::SessionGuard>,
 }
 
 /// The sender of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Caller {
+pub enum Caller {
     /// A node of the cluster, for its own work. ACLs and quotas do not apply.
     Node,
     /// A client, with its authenticated principal.
@@ -57,14 +57,14 @@ pub(crate) enum Caller {
 
 /// Tells a request that waits that the client has closed its side of the connection.
 #[derive(Default)]
-pub(crate) struct DisconnectSignal {
+pub struct DisconnectSignal {
     is_set: Cell<bool>,
     told: Notify,
 }
 
 impl ConnectionContext {
     /// Creates the context of an anonymous client on the first listener.
-    pub(crate) fn new(peer: SocketAddr, local: SocketAddr) -> Self {
+    pub fn new(peer: SocketAddr, local: SocketAddr) -> Self {
         ConnectionContext {
             peer,
             local,
@@ -93,14 +93,14 @@ impl ConnectionContext {
     }
 
     /// Returns the signal that ends the wait of a request when its client disconnects.
-    pub(crate) fn disconnect_signal(&self) -> Rc<DisconnectSignal> {
+    pub fn disconnect_signal(&self) -> Rc<DisconnectSignal> {
         Rc::clone(&self.gone)
     }
 }
 
 impl DisconnectSignal {
     /// Reports that the client has disconnected.
-    pub(crate) fn set(&self) {
+    pub fn set(&self) {
         self.is_set.set(true);
         self.told.notify_one();
     }
@@ -110,7 +110,7 @@ impl DisconnectSignal {
     }
 
     /// Returns once the client has gone.
-    pub(crate) async fn wait(&self) {
+    pub async fn wait(&self) {
         while !self.is_set.get() {
             self.told.notified().await;
         }

@@ -10,7 +10,7 @@ use chronik_wire::ApiKey;
 /// The SASL state of a connection.
 #[derive(Default)]
 pub(crate) struct Sasl {
-    pub(crate) session: Session,
+    pub session: Session,
     /// After SaslHandshake version 0, messages have a length but no Kafka header.
     pub(crate) has_bare_messages: bool,
     /// Of the last handshake.

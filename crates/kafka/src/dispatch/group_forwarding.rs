@@ -4,21 +4,21 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use chronik_controller::client::client_port;
+use chronik_controller::messages::Origin;
 use chronik_wire::ApiKey;
 use tokio::time::timeout;
 
 use super::origin::origin_of;
-use crate::controller::client::client_port;
-use crate::controller::messages::Origin;
-use crate::kafka::api::brokers;
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::request::apis::KafkaApis;
+use crate::api::brokers;
+use crate::context::ConnectionContext;
+use crate::request::apis::KafkaApis;
 
 /// Members may wait for a rebalance for as long as they like; but a leader that is gone without a word must not hold them for ever.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(600);
 
 /// Tells whether the group coordinator serves this API.
-pub(crate) fn is_for_coordinator(api: ApiKey) -> bool {
+pub fn is_for_coordinator(api: ApiKey) -> bool {
     matches!(
         api,
         ApiKey::DeleteGroups

@@ -2,22 +2,22 @@
 //!
 //! Dispatch needs no socket: its inputs are a request frame and the context of its sender.
 
-pub(crate) mod group_forwarding;
-pub(crate) mod origin;
+pub mod group_forwarding;
+pub mod origin;
 
 use std::rc::Rc;
 
 use bytes::Bytes;
+use chronik_controller::client::is_for_leader;
 use chronik_wire::{ApiKey, FrameError};
 
-use crate::controller::client::is_for_leader;
-use crate::kafka::api::table;
-use crate::kafka::authorizer::Resource;
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::errors::BadRequest;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, Rule};
+use crate::api::table;
+use crate::authorizer::Resource;
+use crate::context::ConnectionContext;
+use crate::errors::BadRequest;
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, Rule};
 use origin::origin_of;
 
 /// Tells whether `frame` is a produce request, which `api::produce` serves without a copy.
@@ -65,7 +65,7 @@ async fn serve_alone(apis: &Rc<KafkaApis>, connection: &mut ConnectionContext, f
 ///
 /// # Errors
 /// As for [`serve`].
-pub(crate) async fn serve_locally(
+pub async fn serve_locally(
     apis: &Rc<KafkaApis>,
     connection: &mut ConnectionContext,
     frame: Bytes,

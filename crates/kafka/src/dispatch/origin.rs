@@ -4,16 +4,16 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use chronik_controller::handlers::RequestHandler;
+use chronik_controller::messages::Origin;
 use chronik_state::access::Principal;
 use chronik_state::access::acl::AclSettings;
 use futures_util::future::LocalBoxFuture;
 
 use super::serve_locally;
-use crate::controller::handlers::RequestHandler;
-use crate::controller::messages::Origin;
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
+use crate::context::{Caller, ConnectionContext};
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
 
 impl RequestHandler for KafkaApis {
     fn serve(self: Rc<Self>, origin: Origin, frame: Bytes) -> LocalBoxFuture<'static, Option<Bytes>> {
@@ -39,7 +39,7 @@ pub(crate) fn origin_of(apis: &KafkaApis, connection: &ConnectionContext) -> Ori
 }
 
 /// Returns the connection on which the serving node handles the request.
-pub(crate) fn connection_of(origin: &Origin) -> ConnectionContext {
+pub fn connection_of(origin: &Origin) -> ConnectionContext {
     let nowhere = SocketAddr::from(([0, 0, 0, 0], 0));
     let mut connection = ConnectionContext::new(origin.address.parse().unwrap_or(nowhere), nowhere);
     connection.caller = match origin.is_node {

@@ -14,28 +14,28 @@ use chronik_security::FileError;
 use chronik_security::sasl::Mechanism;
 use chronik_security::tls::Certificates;
 
-use crate::kafka::context::ConnectionContext;
+use crate::context::ConnectionContext;
 
 /// The listeners for clients, in the order of [`Config::listeners`].
-pub(crate) struct ClientListeners(Vec<Listener>);
+pub struct ClientListeners(Vec<Listener>);
 
 /// A listener of a running node.
-pub(crate) struct Listener {
+pub struct Listener {
     /// Its name, addresses and security protocol.
-    pub(crate) config: ListenerConfig,
+    pub config: ListenerConfig,
     /// Present on a listener with TLS.
-    pub(crate) certificates: Option<Arc<Certificates>>,
+    pub certificates: Option<Arc<Certificates>>,
     /// The SASL mechanisms that it offers.
     pub(crate) mechanisms: Vec<Mechanism>,
     /// The number of its open connections.
-    pub(crate) connections: AtomicUsize,
+    pub connections: AtomicUsize,
     /// The usage of `connection_rate_max`.
-    pub(crate) accepted: parking_lot::Mutex<chronik_state::access::quota::Bucket>,
-    pub(crate) pending: pending::PendingLogins,
+    pub accepted: parking_lot::Mutex<chronik_state::access::quota::Bucket>,
+    pub pending: pending::PendingLogins,
     /// Successful authentications.
-    pub(crate) logins: Counter,
+    pub logins: Counter,
     /// Failed TLS handshakes and SASL exchanges.
-    pub(crate) failed_logins: Counter,
+    pub failed_logins: Counter,
 }
 
 /// Counts a connection of a listener while it lives.
@@ -43,7 +43,7 @@ pub(crate) struct Counted<'a>(&'a Listener);
 
 impl ClientListeners {
     /// Reads the TLS files. It binds no port.
-    pub(crate) fn new(config: &Config) -> Result<Self, FileError> {
+    pub fn new(config: &Config) -> Result<Self, FileError> {
         let listener = |listener: ListenerConfig| {
             let files = listener.protocol.has_tls().then(|| listener.tls.as_ref().expect("a TLS listener has files"));
             Ok(Listener {
@@ -63,7 +63,7 @@ impl ClientListeners {
     }
 
     /// Returns the listener that has accepted `connection`.
-    pub(crate) fn of(&self, connection: &ConnectionContext) -> &Listener {
+    pub fn of(&self, connection: &ConnectionContext) -> &Listener {
         &self.0[connection.listener]
     }
 

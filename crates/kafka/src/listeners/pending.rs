@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 const PENDING_MAX: usize = 2048;
 
 #[derive(Default)]
-pub(crate) struct PendingLogins(Mutex<Queue>);
+pub struct PendingLogins(Mutex<Queue>);
 
 #[derive(Default)]
 struct Queue {

@@ -13,6 +13,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use chronik_replica::partition::Waiter;
 use chronik_runtime::metrics::Outcome;
 use chronik_runtime::reactor::Position;
 use chronik_security::Protocol;
@@ -34,18 +35,17 @@ use super::output::Output;
 use super::processor::{AcceptedConnection, Processor};
 use super::server::SocketServer;
 use super::tls::{self, NonBlocking};
-use crate::kafka::api::committing::Committing;
-use crate::kafka::api::produce::{self, PartialProduce, Produced};
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::dispatch;
-use crate::kafka::errors::BadRequest;
-use crate::kafka::log_limiter::Event;
-use crate::kafka::net::advertised_check::ConnectionUse;
-use crate::kafka::quota::connections::AddressPermit;
-use crate::kafka::reply::{Reply, Run};
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::sockets::Listed;
-use crate::replica::partition::Waiter;
+use crate::api::committing::Committing;
+use crate::api::produce::{self, PartialProduce, Produced};
+use crate::context::ConnectionContext;
+use crate::dispatch;
+use crate::errors::BadRequest;
+use crate::log_limiter::Event;
+use crate::net::advertised_check::ConnectionUse;
+use crate::quota::connections::AddressPermit;
+use crate::reply::{Reply, Run};
+use crate::request::apis::KafkaApis;
+use crate::sockets::Listed;
 
 /// Produce requests that one connection may have waiting for their sync.
 const PARKED_MAX: usize = 256;

@@ -6,11 +6,12 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use chronik_replica::partition::append::ProduceError;
+use chronik_replica::partition::validate::Validated;
+
 use super::buffer::Loan;
-use crate::kafka::api::produce;
-use crate::kafka::request::apis::KafkaApis;
-use crate::replica::partition::append::ProduceError;
-use crate::replica::partition::validate::Validated;
+use crate::api::produce;
+use crate::request::apis::KafkaApis;
 
 /// Looks into the batches of the lent request, from the one behind the first `answered` on. Given up, it ends after the next batch.
 pub(crate) async fn examine(

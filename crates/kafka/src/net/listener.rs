@@ -13,8 +13,8 @@ use tracing::{debug, warn};
 use super::processor::AcceptedConnection;
 use super::server::SocketServer;
 use super::spare::Spare;
-use crate::kafka::log_limiter::Event;
-use crate::kafka::quota::connections::AddressPermit;
+use crate::log_limiter::Event;
+use crate::quota::connections::AddressPermit;
 
 /// How long accepting rests after the process ran out of descriptors.
 const ACCEPT_PAUSE_MS: u64 = 100;
@@ -27,7 +27,7 @@ const LOCAL_SEND_BUFFER_BYTES: usize = 100 << 10;
 
 impl SocketServer {
     /// Accepts on a bound socket, given with the index of its listener, until the node stops; every connection goes to the next reactor in turn.
-    pub(crate) async fn accept(self: Arc<Self>, (index, listener): (usize, TcpListener), reactors: Vec<UnboundedSender<AcceptedConnection>>) {
+    pub async fn accept(self: Arc<Self>, (index, listener): (usize, TcpListener), reactors: Vec<UnboundedSender<AcceptedConnection>>) {
         let Ok(listener) = tokio::net::TcpListener::from_std(listener) else {
             return self.shutdown.fail(&"a listener could not be registered with its thread");
         };

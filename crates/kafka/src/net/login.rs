@@ -19,13 +19,13 @@ use super::connection::{Closed, TLS_HANDSHAKE};
 use super::output::Output;
 use super::server::SocketServer;
 use super::tls::{self, unless_blocked};
-use crate::kafka::authentication::admitted::{Admission, Certified, Grounds};
-use crate::kafka::authentication::sasl;
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::dispatch;
-use crate::kafka::listeners::Listener;
-use crate::kafka::reply::{Reply, Run};
-use crate::kafka::request::apis::KafkaApis;
+use crate::authentication::admitted::{Admission, Certified, Grounds};
+use crate::authentication::sasl;
+use crate::context::{Caller, ConnectionContext};
+use crate::dispatch;
+use crate::listeners::Listener;
+use crate::reply::{Reply, Run};
+use crate::request::apis::KafkaApis;
 
 /// For the TLS handshake and the SASL exchange together.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);

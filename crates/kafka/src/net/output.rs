@@ -12,7 +12,7 @@ use tokio::io::Interest;
 use tokio::net::TcpStream;
 
 use super::tls::{NonBlocking, unless_blocked};
-use crate::kafka::reply::Run;
+use crate::reply::Run;
 
 /// Slices in one vectored write.
 const SLICES_MAX: usize = 64;

@@ -14,11 +14,11 @@ use tracing::error;
 use super::buffer::BufferPool;
 use super::connection;
 use super::server::SocketServer;
-use crate::kafka::quota::connections::AddressPermit;
-use crate::kafka::request::apis::KafkaApis;
+use crate::quota::connections::AddressPermit;
+use crate::request::apis::KafkaApis;
 
 /// Serves the connections of one thread: reads their requests, has the handlers answer them, and writes the responses.
-pub(crate) struct Processor {
+pub struct Processor {
     pub(super) server: Arc<SocketServer>,
     pub(super) apis: Rc<KafkaApis>,
     pub(super) buffers: BufferPool,
@@ -26,27 +26,27 @@ pub(crate) struct Processor {
 }
 
 /// A connection that the [`SocketServer`] has accepted for a [`Processor`].
-pub(crate) struct AcceptedConnection {
+pub struct AcceptedConnection {
     /// The socket, which does not block.
-    pub(crate) stream: std::net::TcpStream,
+    pub stream: std::net::TcpStream,
     /// The client's address.
-    pub(crate) peer: SocketAddr,
+    pub peer: SocketAddr,
     /// The address at which the client has reached this node.
-    pub(crate) local: SocketAddr,
+    pub local: SocketAddr,
     /// The index of its listener.
-    pub(crate) listener: usize,
+    pub listener: usize,
     /// Counts it for its address; none in tests without a listener.
-    pub(crate) permit: Option<AddressPermit>,
+    pub permit: Option<AddressPermit>,
 }
 
 impl Processor {
     /// Creates the processor of the calling thread.
-    pub(crate) fn new(server: Arc<SocketServer>, apis: Rc<KafkaApis>) -> Rc<Self> {
+    pub fn new(server: Arc<SocketServer>, apis: Rc<KafkaApis>) -> Rc<Self> {
         Rc::new(Processor { server, apis, buffers: BufferPool::default(), connections: Cell::new(0) })
     }
 
     /// Serves the connections from `accepted`, until that is closed and the last connection has ended.
-    pub(crate) async fn run(self: Rc<Self>, mut accepted: UnboundedReceiver<AcceptedConnection>) {
+    pub async fn run(self: Rc<Self>, mut accepted: UnboundedReceiver<AcceptedConnection>) {
         let ended = Rc::new(Notify::new());
         while let Some(accepted) = accepted.recv().await {
             self.spawn_connection(accepted, &ended);

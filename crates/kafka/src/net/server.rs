@@ -3,6 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use chronik_controller::cluster::Cluster;
+use chronik_controller::cluster::disk::DiskState;
+use chronik_controller::metadata::Metadata;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
 use chronik_runtime::dynamic::Dynamic;
@@ -12,17 +15,14 @@ use chronik_runtime::shutdown::Shutdown;
 
 use super::advertised_check::ClientTracker;
 use super::memory::RequestMemory;
-use crate::controller::cluster::Cluster;
-use crate::controller::cluster::disk::DiskState;
-use crate::controller::metadata::Metadata;
-use crate::kafka::authentication::Authenticator;
-use crate::kafka::listeners::ClientListeners;
-use crate::kafka::log_limiter::LogLimiter;
-use crate::kafka::quota::QuotaManager;
-use crate::kafka::sockets::OpenSockets;
+use crate::authentication::Authenticator;
+use crate::listeners::ClientListeners;
+use crate::log_limiter::LogLimiter;
+use crate::quota::QuotaManager;
+use crate::sockets::OpenSockets;
 
 /// Accepts client connections, and limits their number and memory.
-pub(crate) struct SocketServer {
+pub struct SocketServer {
     pub(super) live: Arc<Live>,
     pub(super) dynamic: Arc<Dynamic>,
     pub(super) settings: Arc<Settings>,
@@ -42,40 +42,40 @@ pub(crate) struct SocketServer {
 }
 
 /// The parts that a [`SocketServer`] uses.
-pub(crate) struct SocketServerHandles<'a> {
+pub struct SocketServerHandles<'a> {
     /// The configuration at the start.
-    pub(crate) config: &'a Config,
+    pub config: &'a Config,
     /// Has the configured limit of connections.
-    pub(crate) live: &'a Arc<Live>,
+    pub live: &'a Arc<Live>,
     /// Has the limits of connections that are stored in the metadata.
-    pub(crate) dynamic: &'a Arc<Dynamic>,
+    pub dynamic: &'a Arc<Dynamic>,
     /// Has the largest request and the idle timeout.
-    pub(crate) settings: &'a Arc<Settings>,
+    pub settings: &'a Arc<Settings>,
     /// Ends accepting and all connections.
-    pub(crate) shutdown: &'a Arc<Shutdown>,
+    pub shutdown: &'a Arc<Shutdown>,
     /// Tells when the log has room, and which threads wait for the disk.
-    pub(crate) commit: &'a Arc<GroupCommit>,
+    pub commit: &'a Arc<GroupCommit>,
     /// Tells whether other nodes have taken over the partitions of a node whose disk hangs.
-    pub(crate) metadata: &'a Arc<Metadata>,
+    pub metadata: &'a Arc<Metadata>,
     /// Tells when an isolated node disconnects its clients. None on a single node.
-    pub(crate) cluster: Option<&'a Arc<Cluster>>,
+    pub cluster: Option<&'a Arc<Cluster>>,
     /// Tells whether the disk hangs.
-    pub(crate) disk: &'a Arc<DiskState>,
+    pub disk: &'a Arc<DiskState>,
     /// The listeners whose connections it serves.
-    pub(crate) listeners: &'a Arc<ClientListeners>,
+    pub listeners: &'a Arc<ClientListeners>,
     /// Checks the logins.
-    pub(crate) authenticator: &'a Arc<Authenticator>,
+    pub authenticator: &'a Arc<Authenticator>,
     /// Limits new connections, and mutes those that exceed a quota.
-    pub(crate) quotas: &'a Arc<QuotaManager>,
+    pub quotas: &'a Arc<QuotaManager>,
     /// Limits the log lines about refused connections.
-    pub(crate) log_limiter: &'a Arc<LogLimiter>,
+    pub log_limiter: &'a Arc<LogLimiter>,
     /// Lists each connection, so that another thread can close it.
-    pub(crate) sockets: &'a Arc<OpenSockets>,
+    pub sockets: &'a Arc<OpenSockets>,
 }
 
 impl SocketServer {
     /// Creates a server without connections. [`SocketServer::accept`] serves one port.
-    pub(crate) fn new(handles: &SocketServerHandles<'_>) -> Self {
+    pub fn new(handles: &SocketServerHandles<'_>) -> Self {
         SocketServer {
             live: Arc::clone(handles.live),
             dynamic: Arc::clone(handles.dynamic),
@@ -97,12 +97,12 @@ impl SocketServer {
     }
 
     /// Returns the number of clients that read the metadata and never connected to the advertised address.
-    pub(crate) fn dangling_clients(&self) -> u64 {
+    pub fn dangling_clients(&self) -> u64 {
         self.clients.dangling.value()
     }
 
     /// Counts a new connection. Returns false at the limit, and then counts nothing.
-    pub(crate) fn try_add_connection(&self) -> bool {
+    pub fn try_add_connection(&self) -> bool {
         let allowed = self.connections.fetch_add(1, Ordering::Relaxed) < self.connections_max();
         if !allowed {
             self.remove_connection();
@@ -128,8 +128,8 @@ impl SocketServer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::testing::{self, MetadataFixture};
-    use crate::kafka::authentication::CredentialFiles;
+    use crate::authentication::CredentialFiles;
+    use chronik_controller::testing::{self, MetadataFixture};
 
     #[test]
     fn a_refused_connection_does_not_count_towards_the_limit() {

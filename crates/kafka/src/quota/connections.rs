@@ -9,18 +9,18 @@ use chronik_state::access::quota::{Bucket, QuotaKind};
 use tracing::warn;
 
 use super::QuotaManager;
-use crate::kafka::listeners::Listener;
-use crate::kafka::log_limiter::Event;
+use crate::listeners::Listener;
+use crate::log_limiter::Event;
 
 /// Counts a connection for its address until it is dropped.
-pub(crate) struct AddressPermit {
+pub struct AddressPermit {
     manager: Arc<QuotaManager>,
     address: IpAddr,
 }
 
 impl AddressPermit {
     /// Returns none if the address is at one of its limits.
-    pub(crate) fn take(manager: &Arc<QuotaManager>, address: IpAddr) -> Option<Self> {
+    pub fn take(manager: &Arc<QuotaManager>, address: IpAddr) -> Option<Self> {
         let address = address.to_canonical();
         let rules = manager.rules.load();
         let opened = manager.addresses.lock().open(address, &rules.quotas, &rules.settings, steady_ms());

@@ -24,15 +24,15 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::info;
 
-use crate::kafka::context::throttle::Throttle;
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::log_limiter::LogLimiter;
+use crate::context::throttle::Throttle;
+use crate::context::{Caller, ConnectionContext};
+use crate::log_limiter::LogLimiter;
 
 /// The log names one throttled client in this time.
 const LOG_INTERVAL_MS: i64 = 10_000;
 
 /// The quotas of a node, and their usage.
-pub(crate) struct QuotaManager {
+pub struct QuotaManager {
     node_id: i32,
     live: Arc<Live>,
     dynamic: Arc<Dynamic>,
@@ -50,13 +50,13 @@ pub(crate) struct QuotaManager {
 
 /// The counters of throttled requests and refused connections.
 #[derive(Default)]
-pub(crate) struct QuotaMetrics {
+pub struct QuotaMetrics {
     /// Throttled requests, by [`QuotaKind`].
-    pub(crate) throttles: [Counter; QuotaKind::ALL.len()],
+    pub throttles: [Counter; QuotaKind::ALL.len()],
     /// The sum of their throttle times, by [`QuotaKind`].
-    pub(crate) throttle_ms: [Counter; QuotaKind::ALL.len()],
+    pub throttle_ms: [Counter; QuotaKind::ALL.len()],
     /// Refused connections, by [`AddressRefusal`].
-    pub(crate) refusals: [Counter; 2],
+    pub refusals: [Counter; 2],
 }
 
 impl QuotaMetrics {
@@ -78,12 +78,7 @@ struct Rules {
 
 impl QuotaManager {
     /// Starts with the node's own configs, which apply until it has its metadata.
-    pub(crate) fn new(
-        config: &Config,
-        live: &Arc<Live>,
-        dynamic: &Arc<Dynamic>,
-        log_limiter: &Arc<LogLimiter>,
-    ) -> Self {
+    pub fn new(config: &Config, live: &Arc<Live>, dynamic: &Arc<Dynamic>, log_limiter: &Arc<LogLimiter>) -> Self {
         let rules =
             Rules { settings: QuotaSettings::resolve(BrokerLayers::of_node(&config.kafka)), ..Rules::default() };
         QuotaManager {
@@ -103,12 +98,12 @@ impl QuotaManager {
     }
 
     /// Returns the counters for the metrics.
-    pub(crate) fn metrics(&self) -> &QuotaMetrics {
+    pub fn metrics(&self) -> &QuotaMetrics {
         &self.metrics
     }
 
     /// Returns the number of token buckets that clients have in use.
-    pub(crate) fn bucket_count(&self) -> usize {
+    pub fn bucket_count(&self) -> usize {
         self.usage.lock().bucket_count()
     }
 
@@ -123,7 +118,7 @@ impl QuotaManager {
     }
 
     /// Applies `image` if the records can have changed a limit.
-    pub(crate) fn on_records(&self, image: &Image, records: &[Record]) {
+    pub fn on_records(&self, image: &Image, records: &[Record]) {
         let is_relevant = |record: &Record| match record {
             Record::Config(config) => config.resource.kind == ConfigResourceKind::Broker,
             record => matches!(record, Record::Quota(_)),
@@ -134,7 +129,7 @@ impl QuotaManager {
     }
 
     /// Takes over the limits of `image`. Changed quotas unmute all connections, so that a raised quota applies at once.
-    pub(crate) fn on_image(&self, image: &Image) {
+    pub fn on_image(&self, image: &Image) {
         let quotas = image.quotas();
         let settings = QuotaSettings::resolve(self.live.load().layers(image, &self.node_id.to_string()));
         let before = self.rules.swap(Arc::new(Rules { quotas: quotas.clone(), settings }));

@@ -6,7 +6,7 @@ use chronik_state::metadata::{Controller, Decision, MetadataError};
 use chronik_wire::{ApiKey, RequestHeader};
 
 use super::{Client, QuotaManager};
-use crate::kafka::context::ConnectionContext;
+use crate::context::ConnectionContext;
 
 /// The mutations of one request.
 pub(crate) struct Mutations<'a> {

@@ -7,8 +7,8 @@ use chronik_state::access::quota::QuotaKind;
 use chronik_wire::{ApiKey, RequestHeader, throttle_time_position};
 
 use super::{Client, QuotaManager};
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::reply::{Reply, Run};
+use crate::context::ConnectionContext;
+use crate::reply::{Reply, Run};
 
 impl QuotaManager {
     /// Returns the header that [`QuotaManager::charge`] needs, unless there are no client quotas. A first login does not come here.

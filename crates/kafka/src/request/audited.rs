@@ -6,11 +6,11 @@ use chronik_state::group::CommitRequest;
 use chronik_state::metadata::CreateTopics;
 use chronik_wire::ErrorCode;
 
-use crate::kafka::audit::changes::{PendingChange, Sender};
-use crate::kafka::audit::{Audit, CHANGE_FIELD_BYTES_MAX};
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::errors::Failure;
-use crate::kafka::request::Request;
+use crate::audit::changes::{PendingChange, Sender};
+use crate::audit::{Audit, CHANGE_FIELD_BYTES_MAX};
+use crate::context::{Caller, ConnectionContext};
+use crate::errors::Failure;
+use crate::request::Request;
 
 /// Returns none for the requests of nodes.
 fn sender(audit: &Arc<Audit>, connection: &ConnectionContext) -> Option<Sender> {
@@ -27,7 +27,7 @@ impl Request<'_> {
     }
 
     /// Records an action that the request and its response do not show.
-    pub(crate) fn audit(&self, action: &'static str, target: (&'static str, &str), result: ErrorCode, details: &str) {
+    pub fn audit(&self, action: &'static str, target: (&'static str, &str), result: ErrorCode, details: &str) {
         if let Some(sender) = sender(&self.apis.audit, self.connection) {
             sender.record(self.header().client_id.as_deref(), action, target, Some(result.code()), &|| details.into());
         }

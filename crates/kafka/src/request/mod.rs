@@ -1,6 +1,6 @@
 //! One request as its handler sees it, and the declaration of a handler.
 
-pub(crate) mod apis;
+pub mod apis;
 mod audited;
 
 use std::cell::Cell;
@@ -8,18 +8,18 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use bytes::BytesMut;
+use chronik_coordinator::thread::ThreadContext;
 use chronik_runtime::blocking::on_another_thread;
 use chronik_wire::messages::{KafkaDecode, KafkaEncode, KafkaMessage, KafkaRequest, KafkaResponse};
 use chronik_wire::{ApiKey, ErrorCode, RequestHeader};
 
-use crate::coordinator::thread::ThreadContext;
-use crate::kafka::audit::changes::PendingChange;
-use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::context::ConnectionContext;
-use crate::kafka::errors::BadRequest;
-use crate::kafka::quota::mutations::Mutations;
-use crate::kafka::reply::Reply;
-use crate::kafka::request::apis::KafkaApis;
+use crate::audit::changes::PendingChange;
+use crate::authorizer::{Access, Operation, Resource};
+use crate::context::ConnectionContext;
+use crate::errors::BadRequest;
+use crate::quota::mutations::Mutations;
+use crate::reply::Reply;
+use crate::request::apis::KafkaApis;
 
 /// A request is decoded elsewhere from this size on: that takes about as long as the hand-over.
 const LARGE_BYTES: usize = 16 << 10;
@@ -30,10 +30,10 @@ const LARGE_ITEMS: usize = 1000;
 pub(crate) type Serving<'a> = Pin<Box<dyn Future<Output = Result<Reply, BadRequest>> + 'a>>;
 
 /// One Kafka API.
-pub(crate) struct Api {
+pub struct Api {
     pub(crate) key: ApiKey,
     pub(crate) rule: Rule,
-    pub(crate) serve: for<'a> fn(Request<'a>) -> Serving<'a>,
+    pub serve: for<'a> fn(Request<'a>) -> Serving<'a>,
 }
 
 /// The rights that an API needs. `tests/e2e/harness/acl_steps.py` must have a step for every API that is not open.
@@ -52,9 +52,9 @@ pub(crate) enum Rule {
 /// Declares the [`Api`] of a file from its [`Rule`] and its functions `handle` and, for `Cluster(…)`, `denied`.
 macro_rules! serves {
     ($key:ident, $rule:ident $(($operation:ident))?) => {
-        pub(crate) const API: $crate::kafka::request::Api = $crate::kafka::request::Api {
+        pub(crate) const API: $crate::request::Api = $crate::request::Api {
             key: chronik_wire::ApiKey::$key,
-            rule: $crate::kafka::request::Rule::$rule $({ operation: $crate::kafka::authorizer::Operation::$operation, denied })?,
+            rule: $crate::request::Rule::$rule $({ operation: $crate::authorizer::Operation::$operation, denied })?,
             serve: |request| Box::pin(handle(request)),
         };
     };
@@ -62,25 +62,21 @@ macro_rules! serves {
 pub(crate) use serves;
 
 /// One request, with all that a handler may ask for.
-pub(crate) struct Request<'a> {
-    pub(crate) apis: &'a Rc<KafkaApis>,
-    pub(crate) connection: &'a mut ConnectionContext,
+pub struct Request<'a> {
+    pub apis: &'a Rc<KafkaApis>,
+    pub connection: &'a mut ConnectionContext,
     inner: chronik_wire::Request,
     /// Present until the response, if a client asks for a change.
     change: Cell<Option<Box<PendingChange>>>,
 }
 
 impl<'a> Request<'a> {
-    pub(crate) fn new(
-        apis: &'a Rc<KafkaApis>,
-        connection: &'a mut ConnectionContext,
-        inner: chronik_wire::Request,
-    ) -> Self {
+    pub fn new(apis: &'a Rc<KafkaApis>, connection: &'a mut ConnectionContext, inner: chronik_wire::Request) -> Self {
         Request { apis, connection, inner, change: Cell::new(None) }
     }
 
     /// Returns the context with which this thread appends and waits for commits.
-    pub(crate) fn thread(&self) -> &'a ThreadContext {
+    pub fn thread(&self) -> &'a ThreadContext {
         &self.apis.thread
     }
 
@@ -88,7 +84,7 @@ impl<'a> Request<'a> {
         &self.inner.header
     }
 
-    pub(crate) fn version(&self) -> i16 {
+    pub fn version(&self) -> i16 {
         self.inner.header.api_version
     }
 
@@ -97,7 +93,7 @@ impl<'a> Request<'a> {
         self.inner.header.client_id.as_deref().unwrap_or("")
     }
 
-    pub(crate) fn access(&self) -> Access<'_> {
+    pub fn access(&self) -> Access<'_> {
         self.apis.authorizer.access(self.connection)
     }
 

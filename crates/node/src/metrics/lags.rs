@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::messages::{CommittedOffsets, OffsetLag};
+use chronik_coordinator::groups::GroupStats;
 use chronik_state::ids::{BrokerId, LogId, Offset, PartitionIndex};
 use chronik_state::metadata::record::NO_LEADER;
 use chronik_state::metadata::{Image, Topic};
@@ -12,8 +14,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::catalogue::*;
 use super::text::Text;
-use crate::controller::messages::{CommittedOffsets, OffsetLag};
-use crate::coordinator::groups::GroupStats;
 use crate::node::Node;
 
 /// How long a scrape waits for the leaders of other partitions. What they have not answered by then is left out.

@@ -1,10 +1,10 @@
 //! Metrics of quotas and connection limits.
 
+use chronik_kafka::quota::QuotaMetrics;
 use chronik_state::access::quota::{AddressRefusal, QuotaKind};
 
 use super::catalogue::{QUOTA_BUCKETS, QUOTA_REFUSED_CONNECTIONS, QUOTA_THROTTLE_TIME, QUOTA_THROTTLES};
 use super::text::Text;
-use crate::kafka::quota::QuotaMetrics;
 use crate::node::Node;
 
 const REFUSALS: [AddressRefusal; 2] = [AddressRefusal::Count, AddressRefusal::Rate];

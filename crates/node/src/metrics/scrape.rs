@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use chronik_replica::partition::Partition;
 use chronik_runtime::metrics::histogram::Snapshot;
 use chronik_runtime::metrics::{Metrics, Outcome, Rpc};
 use chronik_state::health::NodeState;
@@ -18,7 +19,6 @@ use super::text::Text;
 use super::{exporters, lags, members};
 use crate::node::Node;
 use crate::observe::report;
-use crate::replica::partition::Partition;
 
 /// The listener that clients come in by.
 const LISTENER: &str = "PLAINTEXT";

@@ -5,11 +5,11 @@ pub(crate) mod report;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use chronik_kafka::authentication::http::{HttpClient, HttpRefusal};
 use chronik_runtime::config::Config;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::kafka::authentication::http::{HttpClient, HttpRefusal};
 use crate::metrics::{self, ProcessUsage};
 use crate::node::Node;
 pub use report::{ClusterReport, NodeReport, OwnReport};
@@ -138,7 +138,7 @@ impl Observer {
     /// Records a TLS handshake that has failed on an HTTP port, for example because of the client's certificate.
     pub fn audit_failed_handshake(&self, peer: std::net::SocketAddr, why: &dyn std::fmt::Display) {
         if let Some(node) = self.node() {
-            node.audit.failed_login(&crate::kafka::audit::Login { peer, listener: "HTTP", mechanism: None }, None, why);
+            node.audit.failed_login(&chronik_kafka::audit::Login { peer, listener: "HTTP", mechanism: None }, None, why);
         }
     }
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use chronik_controller::cluster::Cluster;
+use chronik_controller::control::members::report;
 use chronik_state::health::{Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Stage};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::{BrokerRecord, NO_LEADER};
 use chronik_wire::members;
 
-use crate::controller::cluster::Cluster;
-use crate::controller::control::members::report;
 use crate::node::Node;
 
 /// What a node knows of its cluster.
@@ -84,7 +84,7 @@ fn lost_leader_silence(node: &Node, cluster: &Cluster) -> Option<Duration> {
 }
 
 fn votes(cluster: &Cluster, directory_id: [u8; 16]) -> bool {
-    cluster.quorum().voters.contains(&crate::controller::metadata::raft_id(directory_id))
+    cluster.quorum().voters.contains(&chronik_controller::metadata::raft_id(directory_id))
 }
 
 fn raft_role(node: &Node, broker: &BrokerRecord) -> Option<RaftRole> {
@@ -252,8 +252,8 @@ pub(crate) fn report(node: &Node) -> ClusterReport {
                 false => broker.and_then(|broker| node.versions.program(broker.id, broker.epoch)),
             },
             kafka: endpoint("PLAINTEXT"),
-            wal: endpoint(crate::controller::endpoints::WAL_ENDPOINT),
-            raft: endpoint(crate::controller::endpoints::RAFT_ENDPOINT),
+            wal: endpoint(chronik_controller::endpoints::WAL_ENDPOINT),
+            raft: endpoint(chronik_controller::endpoints::RAFT_ENDPOINT),
             lag_records: lags.get(&health.id).copied(),
             own: (health.id == node.config.node_id).then(|| own(node)),
         }

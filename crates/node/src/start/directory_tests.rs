@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use chronik_controller::testing::config;
 use chronik_log::StorageError;
 use chronik_runtime::clock::now_ms;
 
 use super::StartError;
-use crate::controller::testing::config;
 use crate::node::Node;
 
 fn bring_up(data_dir: &Path) -> Result<Arc<Node>, StartError> {

@@ -3,10 +3,11 @@
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use crate::coordinator::thread::ThreadContext;
-use crate::kafka::request::apis::KafkaApis;
+use chronik_coordinator::thread::ThreadContext;
+use chronik_kafka::request::apis::KafkaApis;
+use chronik_replica::partition::appender::Appender;
+
 use crate::node::Node;
-use crate::replica::partition::appender::Appender;
 
 /// Creates the context in which the thread that owns `appender` serves requests.
 pub(crate) fn create(node: &Node, appender: Rc<Appender>) -> Rc<KafkaApis> {

@@ -6,6 +6,14 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
+use chronik_controller::control::{self, ControlHandlers, ControlHandles};
+use chronik_controller::disk_watch::DiskMonitor;
+use chronik_controller::handlers::{AlterPartition, LocalReplicas, ReplicaSize, ShareStateHandler, SnapshotStore};
+use chronik_controller::messages::{OffsetLag, ShareStateRequest, ShareStateResponse, StoredSnapshot};
+use chronik_coordinator::share::ShareCoordinator;
+use chronik_coordinator::thread::ThreadContext;
+use chronik_replica::partition::appender;
+use chronik_replica::tier;
 use chronik_state::ids::{LogId, Offset};
 use chronik_state::metadata::Image;
 use chronik_state::metadata::hearing::Hearing;
@@ -13,15 +21,7 @@ use chronik_state::metadata::survey::LogReport;
 use chronik_wire::members::UnreachableNode;
 use futures_util::future::LocalBoxFuture;
 
-use crate::controller::control::{self, ControlHandlers, ControlHandles};
-use crate::controller::disk_watch::DiskMonitor;
-use crate::controller::handlers::{AlterPartition, LocalReplicas, ReplicaSize, ShareStateHandler, SnapshotStore};
-use crate::controller::messages::{OffsetLag, ShareStateRequest, ShareStateResponse, StoredSnapshot};
-use crate::coordinator::share::ShareCoordinator;
-use crate::coordinator::thread::ThreadContext;
 use crate::node::Node;
-use crate::replica::partition::appender;
-use crate::replica::tier;
 
 /// Starts the control thread on a member of a cluster. Its reactor is the last one.
 pub(crate) fn spawn(node: &Arc<Node>) -> io::Result<Option<JoinHandle<()>>> {

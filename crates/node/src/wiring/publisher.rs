@@ -1,5 +1,6 @@
 //! Applies committed metadata to the replicas, coordinators, quotas and ACLs, in a fixed order.
 
+use chronik_controller::metadata::{LoadError, MetadataPublisher};
 use chronik_runtime::config::Config;
 use chronik_runtime::ids::format_id;
 use chronik_runtime::turn::Turns;
@@ -8,7 +9,6 @@ use chronik_state::metadata::record::{ConfigResourceKind, Record};
 use futures_util::future::LocalBoxFuture;
 use tracing::info;
 
-use crate::controller::metadata::{LoadError, MetadataPublisher};
 use crate::node::Node;
 
 impl MetadataPublisher for Node {

@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use chronik_kafka::net::processor::{AcceptedConnection, Processor};
+use chronik_kafka::request::apis::KafkaApis;
+use chronik_replica::partition::appender::Appender;
 use chronik_runtime::task::spawn_local;
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use crate::kafka::net::processor::{AcceptedConnection, Processor};
-use crate::kafka::request::apis::KafkaApis;
 use crate::node::Node;
-use crate::replica::partition::appender::Appender;
 
 /// Runs the reactor with this index on the calling thread. See [`run_with`].
 pub(crate) fn run(

@@ -4,15 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_controller::messages::Origin;
+use chronik_kafka::context::{Caller, ConnectionContext};
+use chronik_kafka::dispatch::{self, group_forwarding};
+use chronik_kafka::request::apis::KafkaApis;
+use chronik_replica::replication::requests::{CreateRequestHandler, PendingResponse, RequestHandler};
 use chronik_wire::ApiKey;
 
 use super::apis;
-use crate::controller::messages::Origin;
-use crate::kafka::context::{Caller, ConnectionContext};
-use crate::kafka::dispatch::{self, group_forwarding};
-use crate::kafka::request::apis::KafkaApis;
 use crate::node::Node;
-use crate::replica::replication::requests::{CreateRequestHandler, PendingResponse, RequestHandler};
 
 /// Passes the fetches of repairs, and the group requests that followers forward, to the handlers of the Kafka APIs.
 struct ReplicaRequests {

@@ -15,6 +15,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::Metadata;
 use chronik_log::Storage;
 use chronik_runtime::config::Config;
 use chronik_runtime::dynamic::Dynamic;
@@ -27,20 +29,18 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tracing::warn;
 
-use crate::controller::client::ClusterClient;
-use crate::controller::metadata::Metadata;
-use crate::replica::partition::Partition;
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::partition::Partition;
+use crate::partition::registry::PartitionRegistry;
 use reports::Reports;
 
-pub(crate) use replicas::{ANY_REPLICA, CLEAN_OFFSET};
+pub use replicas::{ANY_REPLICA, CLEAN_OFFSET};
 pub(crate) use reports::is_report;
 
 /// A shorter `log.cleaner.backoff.ms` would keep a core busy.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 /// Compacts this node's replicas of compacted topics, as Kafka's `LogCleaner` does.
-pub(crate) struct LogCleaner {
+pub struct LogCleaner {
     config: Arc<Config>,
     settings: Arc<Settings>,
     dynamic: Arc<Dynamic>,
@@ -60,16 +60,16 @@ pub(crate) struct LogCleaner {
 }
 
 /// The parts that a [`LogCleaner`] uses.
-pub(crate) struct CleanerHandles {
-    pub(crate) config: Arc<Config>,
-    pub(crate) settings: Arc<Settings>,
-    pub(crate) dynamic: Arc<Dynamic>,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) maintenance: Arc<MaintenanceWaker>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) cluster_client: Arc<ClusterClient>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
+pub struct CleanerHandles {
+    pub config: Arc<Config>,
+    pub settings: Arc<Settings>,
+    pub dynamic: Arc<Dynamic>,
+    pub storage: Arc<Storage>,
+    pub shutdown: Arc<Shutdown>,
+    pub maintenance: Arc<MaintenanceWaker>,
+    pub metadata: Arc<Metadata>,
+    pub cluster_client: Arc<ClusterClient>,
+    pub partitions: Arc<PartitionRegistry>,
 }
 
 /// The replicas of compacted topics on a node, after their compaction.
@@ -89,25 +89,25 @@ pub struct TopicsCompacted {
 
 /// The totals since the start, and the result of the last round.
 #[derive(Default)]
-pub(crate) struct CleanerStatus {
-    pub(crate) passes: u64,
-    pub(crate) removed_bytes: u64,
-    pub(crate) busy: Duration,
-    pub(crate) partitions: BTreeMap<LogId, PartitionStatus>,
+pub struct CleanerStatus {
+    pub passes: u64,
+    pub removed_bytes: u64,
+    pub busy: Duration,
+    pub partitions: BTreeMap<LogId, PartitionStatus>,
 }
 
 /// The sizes of a compacted replica at its last survey.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct PartitionStatus {
-    pub(crate) dirty_bytes: u64,
-    pub(crate) clean_bytes: u64,
+pub struct PartitionStatus {
+    pub dirty_bytes: u64,
+    pub clean_bytes: u64,
     /// When its last pass failed, if it did.
-    pub(crate) failed_at: Option<Instant>,
+    pub failed_at: Option<Instant>,
 }
 
 impl LogCleaner {
     /// Creates the cleaner. The maintenance thread starts its rounds.
-    pub(crate) fn new(handles: CleanerHandles) -> Self {
+    pub fn new(handles: CleanerHandles) -> Self {
         let CleanerHandles {
             config,
             settings,
@@ -138,18 +138,18 @@ impl LogCleaner {
     }
 
     /// Returns the status, for the metrics. A round waits while the caller holds it.
-    pub(crate) fn status(&self) -> MutexGuard<'_, CleanerStatus> {
+    pub fn status(&self) -> MutexGuard<'_, CleanerStatus> {
         self.status.lock()
     }
 
     /// Wakes upkeep after partitions or their settings have changed.
-    pub(crate) fn on_metadata_change(&self) {
+    pub fn on_metadata_change(&self) {
         self.has_changed.store(true, Ordering::Release);
         self.maintenance.wake();
     }
 
     /// Compacts all partitions now. The receiver gets the result, unless the node stops first.
-    pub(crate) fn compact_now(&self) -> oneshot::Receiver<TopicsCompacted> {
+    pub fn compact_now(&self) -> oneshot::Receiver<TopicsCompacted> {
         let (sender, receiver) = oneshot::channel();
         self.commands.lock().push(sender);
         self.maintenance.wake();

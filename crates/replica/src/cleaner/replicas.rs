@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use chronik_controller::client::ClusterClient;
 use chronik_state::ids::{BrokerId, LogId, Offset};
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
@@ -10,12 +11,11 @@ use chronik_wire::{StrBytes, decode_response, encode_request, message};
 use tokio::runtime::LocalRuntime;
 
 use super::LogCleaner;
-use crate::controller::client::ClusterClient;
 
 /// The replica id of a ListOffsets request that any replica answers, with its log end (Kafka's `DEBUGGING_REPLICA_ID`).
-pub(crate) const ANY_REPLICA: i32 = -2;
+pub const ANY_REPLICA: i32 = -2;
 /// The timestamp of a ListOffsets request that asks a replica for its clean offset. Kafka does not use it.
-pub(crate) const CLEAN_OFFSET: i64 = -10_010;
+pub const CLEAN_OFFSET: i64 = -10_010;
 const VERSION: i16 = 4;
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes of the length before a frame.

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 use super::pace::Pace;
 use super::replicas::Replicas;
 use super::{LogCleaner, TopicsCompacted};
-use crate::replica::partition::{Partition, display_name};
+use crate::partition::{Partition, display_name};
 
 /// A throttled pass notices within this time that the node stops.
 const SLEEP_MAX: Duration = Duration::from_millis(50);

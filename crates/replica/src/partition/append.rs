@@ -20,17 +20,17 @@ use super::validate::{self, ProduceParams, Validated};
 
 /// The result of an append on the leader, as Kafka's `LogAppendInfo`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct AppendInfo {
-    pub(crate) base_offset: i64,
+pub struct AppendInfo {
+    pub base_offset: i64,
     /// Exclusive.
-    pub(crate) end_offset: i64,
+    pub end_offset: i64,
     /// −1 unless the topic stamps the time of append.
-    pub(crate) log_append_time_ms: i64,
+    pub log_append_time_ms: i64,
     /// The position of the write-ahead log from which this node's copy may be acknowledged.
-    pub(crate) position: Position,
-    pub(crate) duplicate: bool,
+    pub position: Position,
+    pub duplicate: bool,
     /// The leader epoch of the append.
-    pub(crate) leader_epoch: LeaderEpoch,
+    pub leader_epoch: LeaderEpoch,
 }
 
 /// The conditions of an append.
@@ -44,7 +44,7 @@ pub(super) struct Terms {
 
 /// The reason why a batch was not appended. The Kafka layer maps it to an error code.
 #[derive(Debug, Error)]
-pub(crate) enum ProduceError {
+pub enum ProduceError {
     #[error("{0}")]
     Invalid(String),
     #[error("{0}")]
@@ -78,7 +78,7 @@ impl Partition {
     /// Appends the one batch that a producer has sent for this partition. `validated` is the result of its validation on another
     /// thread; without it the batch is validated here. Returns `None`, and changes nothing, if that exceeds the budget.
     /// `admission` is `None` for a request without a transactional id.
-    pub(crate) fn append(
+    pub fn append(
         self: &Arc<Self>,
         records: &[u8],
         params: ProduceParams<'_>,
@@ -109,7 +109,7 @@ impl Partition {
 
     /// Appends a batch that the node has built itself, without validation, as for acks=all. `privileged`: also while the disk is
     /// full. Fails unless this node has led since `leader_epoch`: the batch must not follow records of another leader.
-    pub(crate) fn append_internal(
+    pub fn append_internal(
         self: &Arc<Self>,
         batch: ValidBatch<'_>,
         now_ms: i64,
@@ -171,7 +171,7 @@ impl From<AppendError> for ProduceError {
 }
 
 /// What of a topic's settings the log itself needs.
-pub(crate) fn log_config(settings: &TopicSettings) -> LogConfig {
+pub fn log_config(settings: &TopicSettings) -> LogConfig {
     LogConfig {
         segment_bytes: settings.segment_bytes,
         segment_ms: i64::try_from(settings.segment_ms).unwrap_or(i64::MAX),

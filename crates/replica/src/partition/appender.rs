@@ -10,10 +10,10 @@ use chronik_runtime::reactor::{self, CommitQueue, Confirm};
 use super::Partition;
 
 /// The reactor of a thread that appends to partitions.
-pub(crate) type Appender = CommitQueue<Partition>;
+pub type Appender = CommitQueue<Partition>;
 
 /// The appends of one request, which share a commit.
-pub(crate) type Appends<'a> = reactor::Appends<'a, Partition>;
+pub type Appends<'a> = reactor::Appends<'a, Partition>;
 
 impl Confirm for Partition {
     fn confirm(self: &Arc<Self>, lsn: Lsn, end_offset: i64, durable: bool) {
@@ -23,7 +23,7 @@ impl Confirm for Partition {
 
 /// Creates the reactor with this index on the current thread, and starts its commit task, which ends with the thread's event loop.
 /// The task is on the path of a record, so it is compiled here and not in the calling crate.
-pub(crate) fn start(commit: Arc<GroupCommit>, index: usize) -> Rc<Appender> {
+pub fn start(commit: Arc<GroupCommit>, index: usize) -> Rc<Appender> {
     let appender = Appender::new(commit, index);
     appender.spawn_commit_task();
     appender

@@ -59,11 +59,11 @@ pub(crate) enum Says {
 #[derive(Debug, Default)]
 pub(crate) struct Followed {
     /// What was appended: when it may be confirmed, and up to which offset.
-    pub(crate) appended: Option<(Position, Offset)>,
+    pub appended: Option<(Position, Offset)>,
     /// It did not fit, and the leader is asked anew.
     pub(crate) misfit: Option<Misfit>,
     /// The leader is to be asked again after a while.
-    pub(crate) waits: bool,
+    pub waits: bool,
     /// The same, and for longer: looking again costs much, and changes nothing until somebody has done something.
     pub(crate) rests: bool,
 }
@@ -139,7 +139,7 @@ impl Following {
 
 impl Partition {
     /// Whom it follows, if it does.
-    pub(crate) fn follows(&self) -> Option<BrokerId> {
+    pub fn follows(&self) -> Option<BrokerId> {
         match &*self.role.lock() {
             Role::Follower(following) => Some(following.leader),
             _ => None,
@@ -147,7 +147,7 @@ impl Partition {
     }
 
     /// Whom it follows, and in which leadership.
-    pub(crate) fn leader(&self) -> Option<(BrokerId, LeaderEpoch)> {
+    pub fn leader(&self) -> Option<(BrokerId, LeaderEpoch)> {
         match &*self.role.lock() {
             Role::Follower(following) => Some((following.leader, following.follower.leader_epoch())),
             _ => None,

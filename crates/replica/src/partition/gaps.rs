@@ -18,7 +18,7 @@ use chronik_state::partition::stream::BatchBounds;
 
 use super::Partition;
 use super::read::FetchError;
-use crate::replica::tier_cache::read::{ReadPurpose, Records, no_records};
+use crate::tier_cache::read::{ReadPurpose, Records, no_records};
 
 /// A run of empty batches is searched for its end in steps of this size.
 const SKIP_BYTES: usize = 32 << 10;

@@ -90,7 +90,7 @@ pub(crate) enum Shipment {
 
 /// The reason why appended records cannot be acknowledged with acks=all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub(crate) enum NotCommitted {
+pub enum NotCommitted {
     #[error("another broker has become the leader of the partition")]
     NotLeader,
     #[error("the records were appended, but {0}")]
@@ -109,7 +109,7 @@ impl Partition {
     }
 
     /// Returns whether this node has led without interruption since `leader_epoch`. The epoch also changes when a replica is removed.
-    pub(crate) fn leads_since(&self, leader_epoch: LeaderEpoch) -> bool {
+    pub fn leads_since(&self, leader_epoch: LeaderEpoch) -> bool {
         self.is_led_since(&self.role.lock(), leader_epoch)
     }
 
@@ -120,7 +120,7 @@ impl Partition {
     }
 
     /// Returns whether the records before `end_offset`, appended in `leader_epoch`, are committed; `None` while that is undecided.
-    pub(crate) fn committed(&self, end_offset: Offset, leader_epoch: LeaderEpoch) -> Option<Result<(), NotCommitted>> {
+    pub fn committed(&self, end_offset: Offset, leader_epoch: LeaderEpoch) -> Option<Result<(), NotCommitted>> {
         let role = self.role.lock();
         match &*role {
             // Nobody has to send again because a replica went.
@@ -133,12 +133,12 @@ impl Partition {
     }
 
     /// Whether records wait for other replicas.
-    pub(crate) fn is_replicated(&self) -> bool {
+    pub fn is_replicated(&self) -> bool {
         self.link.get().is_some()
     }
 
     /// The other replicas, if this node leads.
-    pub(crate) fn followers(&self) -> Vec<BrokerId> {
+    pub fn followers(&self) -> Vec<BrokerId> {
         match &*self.role.lock() {
             Role::Leader(leader) => leader.followers().collect(),
             _ => Vec::new(),
@@ -146,14 +146,14 @@ impl Partition {
     }
 
     /// Is what `follower` gets from here to be bounded (KIP-73)? Not once it is in sync, or may be: everybody waits for it then.
-    pub(crate) fn is_throttled(&self, own_id: BrokerId, follower: BrokerId) -> bool {
+    pub fn is_throttled(&self, own_id: BrokerId, follower: BrokerId) -> bool {
         let is_added = self.link.get().is_some_and(|link| link.throttled_move.load().iter().any(|moving| moving.adding.contains(&follower)));
         (is_added || self.settings().throttled.contains(self.id.partition, own_id))
             && matches!(&*self.role.lock(), Role::Leader(leader) if leader.maximal_in_sync().all(|member| member != follower))
     }
 
     /// The in-sync followers that hold the record at `offset`, with how far they are (KIP-392); none if this node does not lead.
-    pub(crate) fn in_sync_followers_at(&self, offset: Offset) -> Vec<(BrokerId, Offset)> {
+    pub fn in_sync_followers_at(&self, offset: Offset) -> Vec<(BrokerId, Offset)> {
         let Role::Leader(leader) = &*self.role.lock() else { return Vec::new() };
         let known = |id: BrokerId| Some((id, leader.confirmed(id)?.written));
         leader.in_sync().skip(1).filter_map(known).filter(|(_, end)| *end >= offset).collect()
@@ -161,7 +161,7 @@ impl Partition {
 
     /// Returns whether a consumer of `offset` may be redirected to `follower`. A consumer that has just been redirected and has
     /// come back is not: the log of that follower may begin later, and the consumer would alternate between the two.
-    pub(crate) fn may_redirect(&self, follower: BrokerId, offset: Offset) -> bool {
+    pub fn may_redirect(&self, follower: BrokerId, offset: Offset) -> bool {
         let Some(link) = self.link.get() else { return true };
         let reader = offset.wrapping_mul(0x9e37_79b9).wrapping_add(follower.into());
         let last = &link.sent_away[reader.unsigned_abs() as usize % link.sent_away.len()];
@@ -173,7 +173,7 @@ impl Partition {
     }
 
     /// How far each follower is behind that has confirmed anything, if this node leads.
-    pub(crate) fn lags(&self) -> Vec<(BrokerId, Lag)> {
+    pub fn lags(&self) -> Vec<(BrokerId, Lag)> {
         let Role::Leader(leader) = &*self.role.lock() else { return Vec::new() };
         let now_ms = steady_ms();
         leader.followers().filter_map(|id| Some((id, leader.lag_of(id, now_ms)?))).collect()
@@ -242,7 +242,7 @@ impl Partition {
     }
 
     /// The log's start has moved: followers are told at once.
-    pub(crate) fn on_log_start(self: &Arc<Self>) {
+    pub fn on_log_start(self: &Arc<Self>) {
         let Some(link) = self.link.get() else { return };
         if let Role::Leader(leader) = &mut *self.role.lock() {
             leader.on_log_start(self.log.log_start_offset());

@@ -4,20 +4,20 @@
 //! change within one lock, which is also held while a batch gets its place in the log, so that nothing is appended in a role
 //! that is over. What a leader does for its followers is in `lead.rs`, what a follower does in `follow.rs`.
 
-pub(crate) mod append;
-pub(crate) mod appender;
+pub mod append;
+pub mod appender;
 mod copy_source;
-pub(crate) mod validate;
+pub mod validate;
 pub(crate) mod follow;
 mod gaps;
 mod lag;
-pub(crate) mod lead;
-pub(crate) mod probe;
+pub mod lead;
+pub mod probe;
 mod purged;
 pub(crate) mod queue;
-pub(crate) mod read;
-pub(crate) mod registry;
-pub(crate) mod restore;
+pub mod read;
+pub mod registry;
+pub mod restore;
 pub(crate) mod role;
 #[cfg(test)]
 mod tests;
@@ -41,20 +41,20 @@ use chronik_state::partition::leader::{Confirmation, Effects, Proposal, Rules};
 use chronik_state::partition::stream::BatchBounds;
 use parking_lot::Mutex;
 
-use crate::replica::tier_cache::Tiered;
+use crate::tier_cache::Tiered;
 use queue::ReplicationQueue;
 use role::Role;
-pub(crate) use role::Assignment;
-pub(crate) use waiters::{Waiter, Waiters};
-pub(crate) use waiting::PartitionWatch;
+pub use role::Assignment;
+pub use waiters::{Waiter, Waiters};
+pub use waiting::PartitionWatch;
 
 /// `replica_lag_max_ms` of a node on its own.
 pub(crate) const LAG_MAX_MS: i64 = 10_000;
 
 /// A partition that this node holds a replica of.
-pub(crate) struct Partition {
-    pub(crate) id: LogId,
-    pub(crate) log: Arc<PartitionLog>,
+pub struct Partition {
+    pub id: LogId,
+    pub log: Arc<PartitionLog>,
     role: Mutex<Role>,
     /// Exclusive end of what readers may see. A copy of the machine's, which owns it; written under the role's lock.
     high_watermark: AtomicI64,
@@ -110,7 +110,7 @@ struct Aftermath {
 
 impl Partition {
     /// A log that nobody is known to lead: all that recovery kept is on disk.
-    pub(crate) fn open(id: LogId, log: Arc<PartitionLog>, settings: Arc<TopicSettings>) -> Arc<Self> {
+    pub fn open(id: LogId, log: Arc<PartitionLog>, settings: Arc<TopicSettings>) -> Arc<Self> {
         Arc::new(Partition {
             id,
             high_watermark: AtomicI64::new(log.high_watermark()),
@@ -130,12 +130,12 @@ impl Partition {
     }
 
     /// Returns the current leader epoch, in any role.
-    pub(crate) fn leader_epoch(&self) -> LeaderEpoch {
+    pub fn leader_epoch(&self) -> LeaderEpoch {
         self.role.lock().leader_epoch()
     }
 
     /// Returns the leader epoch if this node leads the partition.
-    pub(crate) fn epoch_as_leader(&self) -> Option<LeaderEpoch> {
+    pub fn epoch_as_leader(&self) -> Option<LeaderEpoch> {
         match &*self.role.lock() {
             Role::Leader(leader) => Some(leader.leader_epoch()),
             _ => None,
@@ -143,12 +143,12 @@ impl Partition {
     }
 
     /// Exclusive end of what readers may see.
-    pub(crate) fn high_watermark(&self) -> i64 {
+    pub fn high_watermark(&self) -> i64 {
         self.high_watermark.load(Ordering::Acquire)
     }
 
     /// False while a new leader's high watermark is only a lower bound: an earlier one may have shown more.
-    pub(crate) fn high_watermark_is_known(&self) -> bool {
+    pub fn high_watermark_is_known(&self) -> bool {
         match &*self.role.lock() {
             Role::Leader(leader) => leader.high_watermark_is_known(),
             _ => true,
@@ -156,7 +156,7 @@ impl Partition {
     }
 
     /// Returns the resolved configs of its topic.
-    pub(crate) fn settings(&self) -> arc_swap::Guard<Arc<TopicSettings>> {
+    pub fn settings(&self) -> arc_swap::Guard<Arc<TopicSettings>> {
         self.settings.load()
     }
 
@@ -172,7 +172,7 @@ impl Partition {
     }
 
     /// All before `end_offset` is written here, and on disk if `durable`: the write-ahead log has come to `lsn`.
-    pub(crate) fn confirm(self: &Arc<Self>, lsn: Lsn, end_offset: Offset, durable: bool) {
+    pub fn confirm(self: &Arc<Self>, lsn: Lsn, end_offset: Offset, durable: bool) {
         let mut role = self.role.lock();
         if self.link.get().is_some_and(|link| lsn <= link.cut_lsn.load(Ordering::Acquire)) {
             return;
@@ -257,22 +257,22 @@ impl Partition {
     }
 
     /// Returns the counters of produced and fetched records.
-    pub(crate) fn traffic(&self) -> &Traffic {
+    pub fn traffic(&self) -> &Traffic {
         &self.used.get_or_init(Box::default).traffic
     }
 
     /// As [`Partition::traffic`]; `None` for a partition that has not been used, which has no counters.
-    pub(crate) fn traffic_if_used(&self) -> Option<&Traffic> {
+    pub fn traffic_if_used(&self) -> Option<&Traffic> {
         self.used.get().map(|used| &used.traffic)
     }
 
     /// Wakes `waiter` at each change that a reader could see, and tells it that the partition with this number changed.
-    pub(crate) fn wait(&self, waiter: &Arc<Waiter>, number: usize) {
+    pub fn wait(&self, waiter: &Arc<Waiter>, number: usize) {
         self.waiters.add(waiter, number);
     }
 
     /// Undoes [`Partition::wait`] with the same arguments.
-    pub(crate) fn stop_waiting(&self, waiter: &Arc<Waiter>, number: usize) {
+    pub fn stop_waiting(&self, waiter: &Arc<Waiter>, number: usize) {
         self.waiters.remove(waiter, number);
     }
 

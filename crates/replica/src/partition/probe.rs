@@ -16,7 +16,7 @@ use super::{Aftermath, Partition, PartitionWatch};
 const CHECK_EVERY: Duration = Duration::from_millis(50);
 
 /// A probe of the followers whose echoes the leader waits for.
-pub(crate) struct PendingProbe {
+pub struct PendingProbe {
     partition: Arc<Partition>,
     proof: Proof,
     /// The leadership that has to last.
@@ -27,7 +27,7 @@ pub(crate) struct PendingProbe {
 
 /// The leadership ended before the followers had echoed.
 #[derive(Debug)]
-pub(crate) struct NotLeader;
+pub struct NotLeader;
 
 /// Whether a follower can echo a probe.
 pub(crate) enum Readiness {
@@ -41,7 +41,7 @@ pub(crate) enum Readiness {
 
 impl Partition {
     /// Probes the followers of the leadership that began in `since_epoch`. Needs level 6.
-    pub(crate) fn probe(self: &Arc<Self>, proof: Proof, since_epoch: LeaderEpoch) -> PendingProbe {
+    pub fn probe(self: &Arc<Self>, proof: Proof, since_epoch: LeaderEpoch) -> PendingProbe {
         let mut probing = PendingProbe { partition: Arc::clone(self), proof, since_epoch, sent: None };
         probing.check();
         probing
@@ -77,7 +77,7 @@ impl Partition {
 
 impl PendingProbe {
     /// Returns when the echoes give the proof. The caller limits the time.
-    pub(crate) async fn proven(mut self) -> Result<(), NotLeader> {
+    pub async fn proven(mut self) -> Result<(), NotLeader> {
         let partition = Arc::clone(&self.partition);
         let waiting = PartitionWatch::begin(&partition);
         loop {

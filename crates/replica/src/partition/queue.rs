@@ -15,7 +15,7 @@ use super::Partition;
 pub(crate) type Proposals = UnboundedReceiver<(LogId, Proposal)>;
 
 /// The partitions that have something to send to other replicas, and their proposals. Any thread adds to it.
-pub(crate) struct ReplicationQueue {
+pub struct ReplicationQueue {
     /// `replica_lag_max_ms`
     pub(crate) lag_max_ms: i64,
     /// The time from an election until an in-sync follower replicates from the new leader.
@@ -28,7 +28,7 @@ pub(crate) struct ReplicationQueue {
 
 impl ReplicationQueue {
     /// Creates the queue, and the receiver of its proposals.
-    pub(crate) fn new(lag_max_ms: i64) -> (Arc<Self>, Proposals) {
+    pub fn new(lag_max_ms: i64) -> (Arc<Self>, Proposals) {
         let (proposals, receiver) = mpsc::unbounded_channel();
         let (discovery, wake) = (Histogram::default(), Notify::new());
         (Arc::new(ReplicationQueue { lag_max_ms, discovery, wake, ready: Mutex::default(), proposals }), receiver)

@@ -11,58 +11,58 @@ use chronik_state::partition::producers::AbortedTransaction;
 
 use super::Partition;
 use super::role::Role;
-use crate::replica::tier_cache::read::ReadPurpose;
+use crate::tier_cache::read::ReadPurpose;
 
 #[cfg(any(test, feature = "harness"))]
 thread_local! {
     /// Counts the reads of partitions on this thread.
-    pub(crate) static READS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+    pub static READS: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 
 /// The parameters of a fetch from one partition.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FetchParams {
-    pub(crate) offset: Offset,
+pub struct FetchParams {
+    pub offset: Offset,
     /// The most bytes of this partition.
-    pub(crate) bytes_max: usize,
+    pub bytes_max: usize,
     /// The epoch the reader believes in; −1 where it does not say.
-    pub(crate) current_leader_epoch: LeaderEpoch,
+    pub current_leader_epoch: LeaderEpoch,
     /// The epoch of the record before `offset`; −1 where it does not say.
-    pub(crate) last_fetched_epoch: LeaderEpoch,
+    pub last_fetched_epoch: LeaderEpoch,
     /// The reader's protocol knows that followers may be read.
-    pub(crate) of_any_replica: bool,
+    pub of_any_replica: bool,
     /// Only records below the last stable offset, with their aborted transactions.
-    pub(crate) read_committed: bool,
+    pub read_committed: bool,
     /// Also the batches without records, and none of them changed.
-    pub(crate) as_stored: bool,
+    pub as_stored: bool,
     /// Another replica repairs its log, and gets the stored batches up to the log end: the high watermark may be waiting for it.
-    pub(crate) is_repair: bool,
+    pub is_repair: bool,
 }
 
 /// The records and offsets that a fetch from one partition returns, as Kafka's `LogReadResult`.
-pub(crate) struct FetchedData {
-    pub(crate) pieces: Vec<Piece>,
-    pub(crate) bytes: usize,
+pub struct FetchedData {
+    pub pieces: Vec<Piece>,
+    pub bytes: usize,
     /// Where the next read of this partition begins.
-    pub(crate) next_offset: Offset,
+    pub next_offset: Offset,
     /// Readers may see more, and a limit of the request keeps it out of this answer.
-    pub(crate) is_limited: bool,
+    pub is_limited: bool,
     /// The records are being loaded from the object store.
-    pub(crate) is_loading: bool,
-    pub(crate) high_watermark: Offset,
-    pub(crate) last_stable_offset: Offset,
+    pub is_loading: bool,
+    pub high_watermark: Offset,
+    pub last_stable_offset: Offset,
     /// The aborted transactions that overlap the pieces; only for `read_committed`.
-    pub(crate) aborted: Vec<AbortedTransaction>,
-    pub(crate) log_start_offset: Offset,
+    pub aborted: Vec<AbortedTransaction>,
+    pub log_start_offset: Offset,
     /// Where the reader's log leaves this one: epoch and end offset.
-    pub(crate) diverging: Option<(LeaderEpoch, Offset)>,
+    pub diverging: Option<(LeaderEpoch, Offset)>,
     /// The preferred read replica (KIP-392).
-    pub(crate) preferred: Option<BrokerId>,
+    pub preferred: Option<BrokerId>,
 }
 
 /// The reason why a fetch from a partition has failed. The Kafka layer maps it to an error code.
 #[derive(Debug)]
-pub(crate) enum FetchError {
+pub enum FetchError {
     /// The reader's epoch is behind: it must refresh its metadata.
     FencedLeaderEpoch,
     /// The reader knows an epoch that this node does not yet.
@@ -78,7 +78,7 @@ pub(crate) enum FetchError {
 
 impl Partition {
     /// Compares the epoch that a client believes in with ours (KIP-320).
-    pub(crate) fn check_epoch(&self, believed: LeaderEpoch) -> Result<(), FetchError> {
+    pub fn check_epoch(&self, believed: LeaderEpoch) -> Result<(), FetchError> {
         compare_epochs(believed, self.leader_epoch())
     }
 
@@ -94,17 +94,17 @@ impl Partition {
     }
 
     /// Returns whether this replica, in its current role and epoch, serves the fetch.
-    pub(crate) fn serves(&self, wanted: FetchParams) -> bool {
+    pub fn serves(&self, wanted: FetchParams) -> bool {
         self.check_reader(wanted).is_ok()
     }
 
     /// Reads whole batches below the high watermark. `must_advance`: the first batch comes even if it is larger than wanted.
-    pub(crate) fn read(&self, wanted: FetchParams, must_advance: bool, now_ms: i64) -> Result<FetchedData, FetchError> {
+    pub fn read(&self, wanted: FetchParams, must_advance: bool, now_ms: i64) -> Result<FetchedData, FetchError> {
         self.read_for(ReadPurpose::Deliver, wanted, wanted.offset, must_advance, now_ms)
     }
 
     /// As [`Partition::read`], for a waiting reader that counts the bytes from `offset` on.
-    pub(crate) fn read_on(&self, wanted: FetchParams, offset: Offset, must_advance: bool, now_ms: i64) -> Result<FetchedData, FetchError> {
+    pub fn read_on(&self, wanted: FetchParams, offset: Offset, must_advance: bool, now_ms: i64) -> Result<FetchedData, FetchError> {
         self.read_for(ReadPurpose::Count, wanted, offset, must_advance, now_ms)
     }
 

@@ -13,14 +13,14 @@ use super::Partition;
 const SHARDS: usize = 16;
 
 /// The partitions of which this node has a replica.
-pub(crate) struct PartitionRegistry {
+pub struct PartitionRegistry {
     is_read_only_follower: bool,
     shards: [RwLock<FxHashMap<LogId, Arc<Partition>>>; SHARDS],
 }
 
 /// The reason why this node cannot serve a request for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LookupError {
+pub enum LookupError {
     /// The metadata has no such topic or partition.
     UnknownPartition,
     /// This node has no replica, or the request needs the leader.
@@ -32,12 +32,12 @@ pub(crate) enum LookupError {
 
 impl PartitionRegistry {
     /// Creates an empty registry. A read-only follower copies all partitions of a configured leader.
-    pub(crate) fn new(is_read_only_follower: bool) -> Self {
+    pub fn new(is_read_only_follower: bool) -> Self {
         PartitionRegistry { is_read_only_follower, shards: Default::default() }
     }
 
     /// Returns the partition if this node leads it.
-    pub(crate) fn find_leader(
+    pub fn find_leader(
         &self,
         image: &Image,
         topic: &str,
@@ -52,7 +52,7 @@ impl PartitionRegistry {
     }
 
     /// Returns the partition if clients take this node for its leader: it leads, or it is a read-only follower.
-    pub(crate) fn find_readable(
+    pub fn find_readable(
         &self,
         image: &Image,
         topic: &str,
@@ -65,7 +65,7 @@ impl PartitionRegistry {
     }
 
     /// Returns this node's replica of the partition, in any role.
-    pub(crate) fn find_replica(
+    pub fn find_replica(
         &self,
         image: &Image,
         topic: &str,
@@ -79,21 +79,21 @@ impl PartitionRegistry {
     }
 
     /// The partition, if this node holds it.
-    pub(crate) fn partition(&self, id: LogId) -> Option<Arc<Partition>> {
+    pub fn partition(&self, id: LogId) -> Option<Arc<Partition>> {
         self.shard(&id).read().get(&id).map(Arc::clone)
     }
 
-    pub(crate) fn insert(&self, partition: Arc<Partition>) {
+    pub fn insert(&self, partition: Arc<Partition>) {
         self.shard(&partition.id).write().insert(partition.id, partition);
     }
 
     /// Removes the partition. Requests that hold it run to their end.
-    pub(crate) fn remove(&self, id: LogId) -> Option<Arc<Partition>> {
+    pub fn remove(&self, id: LogId) -> Option<Arc<Partition>> {
         self.shard(&id).write().remove(&id)
     }
 
     /// All partitions of this node, in no particular order.
-    pub(crate) fn ids(&self) -> Vec<LogId> {
+    pub fn ids(&self) -> Vec<LogId> {
         self.shards.iter().flat_map(|shard| shard.read().keys().copied().collect::<Vec<_>>()).collect()
     }
 

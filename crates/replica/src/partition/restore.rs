@@ -19,7 +19,7 @@ use super::role::Role;
 use super::validate::Validated;
 
 /// Checks the records of restored batches; `None` for other requests. Runs on the examiner's thread.
-pub(crate) fn validate(records: &[u8], settings: &TopicSettings) -> Option<Result<Validated, ProduceError>> {
+pub fn validate(records: &[u8], settings: &TopicSettings) -> Option<Result<Validated, ProduceError>> {
     let check = || {
         for batch in parse(records)? {
             check_restored(&batch, settings.max_unpacked_bytes)

@@ -30,18 +30,18 @@ pub(super) enum Role {
 }
 
 /// The leader and the replicas of a partition, as the metadata has them.
-pub(crate) struct Assignment<'a> {
+pub struct Assignment<'a> {
     /// This node.
-    pub(crate) broker_id: BrokerId,
+    pub broker_id: BrokerId,
     /// Its incarnation.
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
     /// Who leads, or [`NO_LEADER`].
-    pub(crate) leader: BrokerId,
-    pub(crate) agreed: AgreedPartition,
+    pub leader: BrokerId,
+    pub agreed: AgreedPartition,
     /// A follower may truncate committed records of earlier leader epochs only.
-    pub(crate) unclean_epoch: LeaderEpoch,
+    pub unclean_epoch: LeaderEpoch,
     /// For partitions with several replicas.
-    pub(crate) queue: &'a Arc<ReplicationQueue>,
+    pub queue: &'a Arc<ReplicationQueue>,
 }
 
 impl Role {
@@ -80,7 +80,7 @@ impl Role {
 impl Partition {
     /// Takes the role that the metadata gives it, or goes on in the one that it has. A leadership that is over does not come
     /// back: who waited for it is told.
-    pub(crate) fn assign(self: &Arc<Self>, assignment: Assignment<'_>) {
+    pub fn assign(self: &Arc<Self>, assignment: Assignment<'_>) {
         let was_alone = self.link.get().is_none();
         if assignment.agreed.replicas.len() > 1 {
             self.link.get_or_init(|| Box::new(Link::to(assignment.queue)));
@@ -116,7 +116,7 @@ impl Partition {
     }
 
     /// This node is no replica of it any more, or it is gone.
-    pub(crate) fn retire(self: &Arc<Self>) {
+    pub fn retire(self: &Arc<Self>) {
         let mut role = self.role.lock();
         *role = Role::Nobody { leader_epoch: LeaderEpoch::MAX, durable_end_offset: role.durable_end_offset() };
         drop(role);
@@ -124,7 +124,7 @@ impl Partition {
     }
 
     /// Describes the log for an election, if the partition has no leader here. The log does not change until it has one.
-    pub(crate) fn report_log(&self) -> Option<LogReport> {
+    pub fn report_log(&self) -> Option<LogReport> {
         let role = self.role.lock();
         let Role::Nobody { leader_epoch, durable_end_offset } = *role else { return None };
         let (log_start_offset, log_end_offset) = (self.log.log_start_offset(), self.log.log_end_offset());
@@ -137,7 +137,7 @@ impl Partition {
     }
 
     /// Brokers came, went, or were fenced.
-    pub(crate) fn on_brokers(self: &Arc<Self>, standing: impl Fn(BrokerId) -> Option<Standing>) {
+    pub fn on_brokers(self: &Arc<Self>, standing: impl Fn(BrokerId) -> Option<Standing>) {
         self.change(|role| match role {
             Role::Leader(leader) => leader.on_brokers(standing, steady_ms()),
             _ => Default::default(),

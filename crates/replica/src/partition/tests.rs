@@ -13,7 +13,7 @@ use chronik_state::partition::stream::{Ack, Frame, Replicate, SessionId, Verdict
 use super::follow::{Followed, Says};
 use super::role::Role;
 use super::{Assignment, Partition, bounds};
-use crate::replica::testing::{ReplicaFixture, on_replicas};
+use crate::testing::{ReplicaFixture, on_replicas};
 
 const LOG: LogId = LogId { topic: TopicId([7; 16]), partition: 0 };
 const SELF: i32 = 1;

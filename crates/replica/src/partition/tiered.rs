@@ -16,8 +16,8 @@ use super::follow::Following;
 use super::read::FetchError;
 use super::role::Role;
 use super::{Aftermath, Partition};
-use crate::replica::tier_cache::read::{ReadPurpose, Records};
-use crate::replica::tier_cache::{Tiered, Unavailable};
+use crate::tier_cache::read::{ReadPurpose, Records};
+use crate::tier_cache::{Tiered, Unavailable};
 
 /// The source from which a follower takes its next records.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(super) enum Source {
 }
 
 impl Partition {
-    pub(crate) fn tiered(&self) -> Option<Arc<Tiered>> {
+    pub fn tiered(&self) -> Option<Arc<Tiered>> {
         self.used.get()?.tiered.load_full()
     }
 
@@ -40,27 +40,27 @@ impl Partition {
     }
 
     /// Returns an empty log if nothing is tiered.
-    pub(crate) fn tiered_log(&self) -> Arc<TieredLog> {
+    pub fn tiered_log(&self) -> Arc<TieredLog> {
         self.tiered().map(|tiered| Arc::clone(&tiered.log)).unwrap_or_default()
     }
 
     /// Returns the log start offset that clients see.
-    pub(crate) fn start_offset(&self) -> Offset {
+    pub fn start_offset(&self) -> Offset {
         let local_start = self.log.log_start_offset();
         self.tiered().map_or(local_start, |tiered| tiered.log.readable_from(local_start))
     }
 
-    pub(crate) fn first_untiered_offset(&self) -> Offset {
+    pub fn first_untiered_offset(&self) -> Offset {
         self.log.log_start_offset().max(self.tiered_log().end_offset())
     }
 
     /// Returns the leader epochs from [`Partition::start_offset`] on.
-    pub(crate) fn epochs(&self) -> Arc<LeaderEpochs> {
+    pub fn epochs(&self) -> Arc<LeaderEpochs> {
         let local = self.log.epochs();
         self.tiered().map(|tiered| Arc::new(tiered.log.epochs_with(&local))).unwrap_or(local)
     }
 
-    pub(crate) fn epoch_end_offset(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
+    pub fn epoch_end_offset(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
         match self.tiered() {
             Some(tiered) => self.epochs().end_offset_for(epoch, self.log.log_end_offset().max(tiered.log.end_offset())),
             None => self.log.epoch_end_offset(epoch),
@@ -74,7 +74,7 @@ impl Partition {
     }
 
     /// Estimates the size and age of the records from `offset` on.
-    pub(crate) fn behind(&self, offset: Offset) -> Behind {
+    pub fn behind(&self, offset: Offset) -> Behind {
         let tiered = self.tiered().filter(|_| offset < self.log.log_start_offset());
         let Some(Tiered { log, .. }) = tiered.as_deref() else { return self.log.behind(offset) };
         let spans = || log.segments_from(offset).filter_map(|segment| Span::of(segment).rest_from(offset));
@@ -87,7 +87,7 @@ impl Partition {
     }
 
     /// Reads from the disk, or else from the store. Returns `None` while tiered records are being loaded.
-    pub(crate) fn read_records(
+    pub fn read_records(
         &self,
         request: ReadRequest,
         read_committed: bool,

@@ -15,19 +15,19 @@ use super::append::{AppendInfo, ProduceError, Terms};
 
 impl Partition {
     /// The exclusive end of the records that a `read_committed` consumer may get.
-    pub(crate) fn last_stable_offset(&self) -> Offset {
+    pub fn last_stable_offset(&self) -> Offset {
         self.log.last_stable_offset(self.high_watermark())
     }
 
     /// For how long the oldest transaction has been open, if there is one and this node leads.
-    pub(crate) fn transaction_age_ms(&self) -> Option<u64> {
+    pub fn transaction_age_ms(&self) -> Option<u64> {
         let open = self.log.oldest_open_transaction().filter(|_| self.epoch_as_leader().is_some())?;
         Some(u64::try_from(now_ms().saturating_sub(open.start_ms)).unwrap_or(0))
     }
 
     /// The guard to append with after the coordinator has confirmed the transaction, or `None` if the transaction is open here.
     /// `first_sequence` is −1 for a batch of the group coordinator. `bumps_epoch`: the request uses transaction version 2.
-    pub(crate) fn begin_verification(
+    pub fn begin_verification(
         &self,
         producer_id: ProducerId,
         producer_epoch: ProducerEpoch,
@@ -46,7 +46,7 @@ impl Partition {
     }
 
     /// As [`Partition::append_internal`], for a batch without a sequence that belongs to a producer's transaction.
-    pub(crate) fn append_internal_transactional(
+    pub fn append_internal_transactional(
         self: &Arc<Self>,
         batch: ValidBatch<'_>,
         now_ms: i64,
@@ -58,7 +58,7 @@ impl Partition {
     }
 
     /// Appends a marker as for acks=all, also while the disk is full. With `leader_epoch`, only in that leadership.
-    pub(crate) fn append_marker(
+    pub fn append_marker(
         self: &Arc<Self>,
         marker: Marker,
         now_ms: i64,
@@ -73,7 +73,7 @@ impl Partition {
     }
 
     /// True while the open and aborted transactions are unknown. Another thread then reads them from the log.
-    pub(crate) fn rebuilds_transactions(&self) -> bool {
+    pub fn rebuilds_transactions(&self) -> bool {
         let is_needed = self.log.transactions_need_rebuild();
         // Damaged records have to be repaired first.
         if is_needed && !self.log.has_damage() && !self.log.is_rebuilding_transactions() {

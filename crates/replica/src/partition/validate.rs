@@ -15,11 +15,11 @@ use chronik_state::metadata::configs::{CompressionType, TimestampType, TopicSett
 use super::append::ProduceError;
 
 /// The bytes of one request that a reactor may decompress itself, which takes a few milliseconds.
-pub(crate) const INLINE_VALIDATION_BYTES: usize = 1 << 20;
+pub const INLINE_VALIDATION_BYTES: usize = 1 << 20;
 
 /// The work that the validation of a request may do on the current thread.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum ValidationBudget<'a> {
+pub enum ValidationBudget<'a> {
     /// On a reactor: the bytes that may still be decompressed.
     Limited(&'a Cell<usize>),
     /// On a blocking thread.
@@ -28,17 +28,17 @@ pub(crate) enum ValidationBudget<'a> {
 
 /// The parameters of a produce request that apply to all of its batches.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ProduceParams<'a> {
-    pub(crate) version: i16,
+pub struct ProduceParams<'a> {
+    pub version: i16,
     /// True for acks=all.
-    pub(crate) all_replicas: bool,
-    pub(crate) now_ms: i64,
-    pub(crate) budget: ValidationBudget<'a>,
+    pub all_replicas: bool,
+    pub now_ms: i64,
+    pub budget: ValidationBudget<'a>,
 }
 
 /// The result of the successful validation of a batch.
 #[derive(Debug)]
-pub(crate) struct Validated {
+pub struct Validated {
     /// The time of its newest record, whatever its header says.
     pub(super) max_timestamp: TimestampMs,
     /// The same records, compressed as the topic wants them; none if they are so already.
@@ -47,14 +47,14 @@ pub(crate) struct Validated {
 
 impl Validated {
     /// Bytes of memory that it holds.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.rebuilt.as_ref().map_or(0, |batch| batch.bytes().len())
     }
 }
 
 /// Validates the one batch that a producer has sent for a partition, as Kafka's `LogValidator` does. Returns `None` if that
 /// exceeds the budget.
-pub(crate) fn validate<'a>(
+pub fn validate<'a>(
     records: &'a [u8],
     params: ProduceParams<'_>,
     settings: &TopicSettings,
@@ -189,7 +189,7 @@ fn refuse_records(error: RecordError) -> ProduceError {
 }
 
 /// Returns the error message for one record (KIP-467).
-pub(crate) fn describe_fault(fault: Fault, timestamps: &RangeInclusive<TimestampMs>) -> String {
+pub fn describe_fault(fault: Fault, timestamps: &RangeInclusive<TimestampMs>) -> String {
     let index = fault.index;
     match fault.kind {
         FaultKind::WithoutKey => {
@@ -214,7 +214,7 @@ pub(super) fn explain_all(faults: &Faults, timestamps: &RangeInclusive<Timestamp
 }
 
 /// Returns whether one of the named records has a timestamp outside the allowed range.
-pub(crate) fn has_timestamp_fault(faults: &Faults) -> bool {
+pub fn has_timestamp_fault(faults: &Faults) -> bool {
     faults.named.iter().any(|fault| matches!(fault.kind, FaultKind::Timestamp(_)))
 }
 

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 
 /// One request that waits, on however many partitions; or one connection, for however many of its requests.
 #[derive(Default)]
-pub(crate) struct Waiter {
+pub struct Waiter {
     wake: Notify,
     /// By the number that the waiter gave to each partition: it is in `changed`. Empty for a waiter that does not ask which changed.
     is_noted: Box<[AtomicBool]>,
@@ -17,17 +17,17 @@ pub(crate) struct Waiter {
 
 impl Waiter {
     /// A waiter that is told which of its partitions have changed: they have the numbers below `count`.
-    pub(crate) fn of_partitions(count: usize) -> Self {
+    pub fn of_partitions(count: usize) -> Self {
         Waiter { is_noted: (0..count).map(|_| AtomicBool::new(false)).collect(), ..Waiter::default() }
     }
 
     /// Returns after a change, perhaps one of before this call.
-    pub(crate) async fn notified(&self) {
+    pub async fn notified(&self) {
         self.wake.notified().await;
     }
 
     /// The partition with this number has changed.
-    pub(crate) fn note(&self, number: usize) {
+    pub fn note(&self, number: usize) {
         if let Some(is_noted) = self.is_noted.get(number) {
             if is_noted.swap(true, Ordering::AcqRel) {
                 return;
@@ -39,7 +39,7 @@ impl Waiter {
 
     /// The partitions that have changed since the last call, each once. A change of one from here on is noted again, so the
     /// caller looks at them afterwards.
-    pub(crate) fn take_changed(&self) -> Vec<usize> {
+    pub fn take_changed(&self) -> Vec<usize> {
         let changed = std::mem::take(&mut *self.changed.lock());
         for number in &changed {
             self.is_noted[*number].swap(false, Ordering::AcqRel);
@@ -49,7 +49,7 @@ impl Waiter {
 }
 
 #[derive(Default)]
-pub(crate) struct Waiters {
+pub struct Waiters {
     /// So that an append to a partition nobody waits for takes no lock.
     count: AtomicUsize,
     /// Each with the number that it gave to this partition.
@@ -57,14 +57,14 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    pub(crate) fn add(&self, waiter: &Arc<Waiter>, number: usize) {
+    pub fn add(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
         waiting.push((Arc::clone(waiter), number));
         self.count.store(waiting.len(), Ordering::SeqCst);
     }
 
     /// Takes out what was added once.
-    pub(crate) fn remove(&self, waiter: &Arc<Waiter>, number: usize) {
+    pub fn remove(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
         if let Some(index) = waiting.iter().position(|(other, its)| *its == number && Arc::ptr_eq(other, waiter)) {
             waiting.swap_remove(index);
@@ -73,7 +73,7 @@ impl Waiters {
     }
 
     /// Wakes everyone and keeps them: each leaves by itself.
-    pub(crate) fn wake_all(&self) {
+    pub fn wake_all(&self) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.waiting.lock().iter().for_each(|(waiter, number)| waiter.note(*number));
         }

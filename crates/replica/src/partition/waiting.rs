@@ -5,19 +5,19 @@ use std::sync::Arc;
 use super::{Partition, Waiter};
 
 /// A waiter that is registered with the partition until this is dropped.
-pub(crate) struct PartitionWatch<'a> {
+pub struct PartitionWatch<'a> {
     partition: &'a Partition,
     waiter: Arc<Waiter>,
 }
 
 impl<'a> PartitionWatch<'a> {
-    pub(crate) fn begin(partition: &'a Partition) -> Self {
+    pub fn begin(partition: &'a Partition) -> Self {
         let waiter = Arc::default();
         partition.wait(&waiter, 0);
         PartitionWatch { partition, waiter }
     }
 
-    pub(crate) async fn changed(&self) {
+    pub async fn changed(&self) {
         self.waiter.notified().await;
     }
 }

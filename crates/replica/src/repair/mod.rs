@@ -14,7 +14,7 @@
 mod copy;
 mod inventory;
 mod leader;
-pub(crate) mod offline;
+pub mod offline;
 mod peer;
 mod scrub;
 
@@ -25,6 +25,9 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::cluster::Cluster;
+use chronik_controller::metadata::Metadata;
 use chronik_log::{Checked, DamagedSegment, MendError, PartitionLog, Place, Storage};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
@@ -38,17 +41,14 @@ use chronik_state::tier::{Retention, Span};
 use tokio::sync::Notify;
 use tracing::{debug, error, info, warn};
 
-use crate::controller::client::ClusterClient;
-use crate::controller::cluster::Cluster;
-use crate::controller::metadata::Metadata;
-use crate::replica::partition::display_name;
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::replication::Replication;
+use crate::partition::display_name;
+use crate::partition::registry::PartitionRegistry;
+use crate::replication::Replication;
 use copy::Transfer;
 use inventory::Inventory;
 use peer::Answer;
 use scrub::Scrub;
-pub(crate) use peer::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
+pub use peer::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 
 /// How often known damage is looked at. Without any, the thread sleeps until damage is found, or the inventory or the scrub is due.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
@@ -63,21 +63,21 @@ const STEP_PAUSE: Duration = Duration::from_millis(2);
 const TURN: Duration = Duration::from_millis(200);
 
 /// The parts that the repair thread uses.
-pub(crate) struct RepairHandles {
-    pub(crate) config: Arc<Config>,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) transport: Arc<Transport>,
-    pub(crate) metadata: Arc<Metadata>,
+pub struct RepairHandles {
+    pub config: Arc<Config>,
+    pub storage: Arc<Storage>,
+    pub shutdown: Arc<Shutdown>,
+    pub transport: Arc<Transport>,
+    pub metadata: Arc<Metadata>,
     /// `None` outside a cluster with automatic elections.
-    pub(crate) cluster: Option<Arc<Cluster>>,
-    pub(crate) cluster_client: Arc<ClusterClient>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) replication: Arc<Replication>,
+    pub cluster: Option<Arc<Cluster>>,
+    pub cluster_client: Arc<ClusterClient>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub replication: Arc<Replication>,
 }
 
 /// Starts the thread that finds damaged records and repairs them from other replicas. It ends when the node stops.
-pub(crate) fn spawn(handles: RepairHandles) -> io::Result<JoinHandle<()>> {
+pub fn spawn(handles: RepairHandles) -> io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("repair".to_owned()).spawn(move || {
         let ended = catch_unwind(AssertUnwindSafe(|| match chronik_runtime::thread::event_loop() {
             Ok(runtime) => runtime.block_on(run(&handles)),

@@ -22,7 +22,7 @@ pub struct Damage {
 }
 
 /// Reads all records in the storage of a stopped node. With `discards`, empty batches take the place of the damaged ones.
-pub(crate) fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> Result<Vec<Damage>, Box<dyn Error>> {
+pub fn find_damage(storage: &Storage, data_dir: &Path, discards: bool) -> Result<Vec<Damage>, Box<dyn Error>> {
     storage.load_damaged_segments();
     let mut ids = storage.log_ids();
     ids.sort_unstable();

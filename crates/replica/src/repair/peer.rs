@@ -5,6 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use chronik_controller::client::client_port;
+use chronik_controller::dns;
+use chronik_controller::endpoints::wal_address;
+use chronik_controller::messages::Origin;
 use chronik_runtime::config::HostPort;
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset};
 use chronik_state::metadata::record::BrokerRecord;
@@ -16,16 +20,12 @@ use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 use tokio::time::timeout;
 
 use super::RepairHandles;
-use crate::controller::client::client_port;
-use crate::controller::dns;
-use crate::controller::endpoints::wal_address;
-use crate::controller::messages::Origin;
-use crate::replica::replication::requests::LeaderLink;
+use crate::replication::requests::LeaderLink;
 
 /// The replica id of a node that repairs its log. Kafka does not use it, and versions before 0.8 take it for a consumer.
-pub(crate) const REPAIRING_REPLICA: i32 = -10_010;
+pub const REPAIRING_REPLICA: i32 = -10_010;
 /// The client id of a node that repairs its log, which needs the empty batches. Earlier versions are known by nothing else.
-pub(crate) const REPAIR_CLIENT_ID: &str = "chronik-repair";
+pub const REPAIR_CLIENT_ID: &str = "chronik-repair";
 /// Topics have ids from this version on: a topic that was created anew under the same name is another one.
 const FETCH_VERSION: i16 = 13;
 /// Bytes of the length before a frame.

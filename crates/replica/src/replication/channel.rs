@@ -25,9 +25,9 @@ use super::delay::ConfirmationDelay;
 use super::echo::Echoes;
 use super::frame::{self, Damaged, Message, Speaker};
 use super::thread::Hub;
-use crate::replica::partition::Partition;
-use crate::replica::partition::follow::{FollowError, Followed, Says};
-use crate::replica::partition::lead::{Fed, Shipment};
+use crate::partition::Partition;
+use crate::partition::follow::{FollowError, Followed, Says};
+use crate::partition::lead::{Fed, Shipment};
 
 /// What is put together for one write, the last frame apart.
 const OUT_BYTES: usize = 256 << 10;

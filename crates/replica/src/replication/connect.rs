@@ -5,6 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use chronik_controller::dns;
 use chronik_runtime::config::{Dns, HostPort};
 use chronik_runtime::ids::random_id;
 use chronik_runtime::task::spawn_local;
@@ -24,7 +25,6 @@ use super::guide::{self, Parted};
 use super::receiver;
 use super::requests::{self, Opening};
 use super::thread::Hub;
-use crate::controller::dns;
 
 /// How long a connection may take to be made, and then to say who it is.
 pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(5);

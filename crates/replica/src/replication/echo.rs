@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 
 use super::frame::Message;
 use super::thread::Hub;
-use crate::replica::partition::probe::Readiness;
+use crate::partition::probe::Readiness;
 
 /// The latest probe of each partition: its echo covers the earlier ones.
 #[derive(Default)]

@@ -6,6 +6,9 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use chronik_controller::endpoints::{WAL_ENDPOINT, wal_address};
+use chronik_controller::messages::Levels;
+use chronik_controller::metadata::SubmitError;
 use chronik_metadata_raft::decision;
 use chronik_runtime::config::HostPort;
 use chronik_security::nodes::NodeStream;
@@ -24,9 +27,6 @@ use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, Parted, identity};
 use super::requests::Offer;
 use super::thread::Hub;
-use crate::controller::endpoints::{WAL_ENDPOINT, wal_address};
-use crate::controller::messages::Levels;
-use crate::controller::metadata::SubmitError;
 
 /// How often a follower that says nothing is asked whether it lives.
 const HEARTBEAT_MAX: Duration = Duration::from_secs(1);

@@ -18,7 +18,7 @@ use chronik_state::partition::leader::Probe;
 use chronik_state::partition::stream::{Ack, Answer, BatchBounds, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
 
-use crate::replica::partition::bounds;
+use crate::partition::bounds;
 
 /// "WA"
 const MAGIC: u16 = 0x5741;
@@ -36,11 +36,11 @@ const RECORDS_AT: usize = 20 + 8 + 28;
 /// Who is at the other end, and whom it wants to speak to: the first frame in either direction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Hello {
-    pub(crate) cluster_id: String,
-    pub(crate) from: BrokerId,
+    pub cluster_id: String,
+    pub from: BrokerId,
     pub(crate) to: BrokerId,
     /// The incarnation of `from`.
-    pub(crate) broker_epoch: i64,
+    pub broker_epoch: i64,
 }
 
 /// What a frame says.
@@ -73,8 +73,8 @@ pub(crate) enum Message<'a> {
 /// Who speaks: what a question does not repeat.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Speaker {
-    pub(crate) broker_id: BrokerId,
-    pub(crate) broker_epoch: i64,
+    pub broker_id: BrokerId,
+    pub broker_epoch: i64,
 }
 
 /// Bytes that no node of this cluster sends.

@@ -16,6 +16,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use chronik_controller::messages::Levels;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::LeaderStart;
 use thiserror::Error;
@@ -23,7 +24,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::frame::{self, Damaged, Message, Speaker};
-use crate::controller::messages::Levels;
 
 /// What this program speaks; fields are only ever added.
 pub(super) const VERSION: u32 = 1;

@@ -21,7 +21,7 @@ mod frame;
 mod guide;
 mod observations;
 mod receiver;
-pub(crate) mod requests;
+pub mod requests;
 #[cfg(test)]
 mod tests;
 mod thread;
@@ -35,6 +35,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_controller::endpoints::wal_address;
+use chronik_controller::metadata::Metadata;
+use chronik_controller::versions::Versions;
 use chronik_log::Storage;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::{Config, HostPort, OneLeader, Part};
@@ -53,13 +56,10 @@ use parking_lot::{Mutex, RwLock};
 use rustc_hash::FxHashMap;
 use thiserror::Error;
 
-use crate::controller::endpoints::wal_address;
-use crate::controller::metadata::Metadata;
-use crate::controller::versions::Versions;
-use crate::replica::cleaner::LogCleaner;
-use crate::replica::partition::queue::{Proposals, ReplicationQueue};
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::partition::{LAG_MAX_MS, Partition};
+use crate::cleaner::LogCleaner;
+use crate::partition::queue::{Proposals, ReplicationQueue};
+use crate::partition::registry::PartitionRegistry;
+use crate::partition::{LAG_MAX_MS, Partition};
 use requests::CreateRequestHandler;
 use thread::Times;
 pub(crate) use observations::Observations;
@@ -71,7 +71,7 @@ const LEADER_SILENCE_MAX: Duration = Duration::from_secs(5);
 const CATCH_UP_RATE: &str = "leader.replication.throttled.rate";
 
 /// The state of replication that other threads read and change. [`spawn`] starts the thread that moves the records.
-pub(crate) struct Replication {
+pub struct Replication {
     queue: Arc<ReplicationQueue>,
     /// Those with several replicas.
     partitions: RwLock<FxHashMap<LogId, Arc<Partition>>>,
@@ -97,29 +97,29 @@ pub(crate) struct Replication {
 }
 
 /// The parts that the replication thread uses.
-pub(crate) struct ReplicationHandles {
-    pub(crate) config: Arc<Config>,
-    pub(crate) settings: Arc<Settings>,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) commit: Arc<GroupCommit>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) transport: Arc<Transport>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) versions: Arc<Versions>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) replication: Arc<Replication>,
-    pub(crate) cleaner: Arc<LogCleaner>,
-    pub(crate) cluster_id: String,
+pub struct ReplicationHandles {
+    pub config: Arc<Config>,
+    pub settings: Arc<Settings>,
+    pub storage: Arc<Storage>,
+    pub commit: Arc<GroupCommit>,
+    pub shutdown: Arc<Shutdown>,
+    pub transport: Arc<Transport>,
+    pub metadata: Arc<Metadata>,
+    pub versions: Arc<Versions>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub replication: Arc<Replication>,
+    pub cleaner: Arc<LogCleaner>,
+    pub cluster_id: String,
     /// The id of the data directory (KIP-858).
-    pub(crate) directory_id: [u8; 16],
+    pub directory_id: [u8; 16],
 }
 
 /// The port on which this node receives records from leaders cannot be bound.
 #[derive(Debug, Error)]
 #[error("cannot listen on {address}: {source}")]
-pub(crate) struct ListenError {
-    pub(crate) address: SocketAddr,
-    pub(crate) source: io::Error,
+pub struct ListenError {
+    pub address: SocketAddr,
+    pub source: io::Error,
 }
 
 /// The cluster as the metadata has it.
@@ -142,7 +142,7 @@ struct Peer {
 
 impl Replication {
     /// Binds the port for records, if the node has one. Everything else waits for [`spawn`].
-    pub(crate) fn new(config: &Config) -> Result<Self, ListenError> {
+    pub fn new(config: &Config) -> Result<Self, ListenError> {
         let (times, address) = match (&config.cluster, &config.one_leader) {
             (Some(cluster), _) => (Some(Times::of(cluster)), Some(cluster.wal_listen)),
             (None, Some(OneLeader { part: Part::Follows { listen }, replica_lag_max_ms })) => {
@@ -178,33 +178,33 @@ impl Replication {
     }
 
     /// Returns whether [`spawn`] starts a thread.
-    pub(crate) fn has_thread(&self) -> bool {
+    pub fn has_thread(&self) -> bool {
         self.times.is_some()
     }
 
     /// Waits until a configured leader connects to this new follower, and returns the id of its cluster.
-    pub(crate) async fn first_leader(&self, transport: &Arc<Transport>) -> io::Result<String> {
+    pub async fn first_leader(&self, transport: &Arc<Transport>) -> io::Result<String> {
         let listener = self.listener.lock().as_ref().map(TcpListener::try_clone).transpose()?;
         receiver::first_leader(Incoming::new(transport, listener.ok_or(io::ErrorKind::NotConnected)?)?).await
     }
 
     /// Returns the address on which this node receives records from leaders.
-    pub(crate) fn listening(&self) -> Option<SocketAddr> {
+    pub fn listening(&self) -> Option<SocketAddr> {
         self.listening
     }
 
     /// Returns the receiver of the proposals for in-sync sets, at the first call.
-    pub(crate) fn take_proposals(&self) -> Option<Proposals> {
+    pub fn take_proposals(&self) -> Option<Proposals> {
         self.proposals.lock().take()
     }
 
     /// A partition with several replicas has got one here.
-    pub(crate) fn add(&self, partition: &Arc<Partition>) {
+    pub fn add(&self, partition: &Arc<Partition>) {
         self.partitions.write().insert(partition.id, Arc::clone(partition));
     }
 
     /// It is gone.
-    pub(crate) fn remove(&self, id: LogId) {
+    pub fn remove(&self, id: LogId) {
         self.partitions.write().remove(&id);
     }
 
@@ -219,7 +219,7 @@ impl Replication {
     }
 
     /// Takes over the brokers of `image`: their addresses, epochs and fencing.
-    pub(crate) fn on_brokers(&self, own_id: BrokerId, image: &Image) {
+    pub fn on_brokers(&self, own_id: BrokerId, image: &Image) {
         let peers = Peers::of(own_id, image);
         {
             let mut known = self.peers.lock();
@@ -238,45 +238,45 @@ impl Replication {
     }
 
     /// Returns the queue that a partition gets with its role.
-    pub(crate) fn queue(&self) -> &Arc<ReplicationQueue> {
+    pub fn queue(&self) -> &Arc<ReplicationQueue> {
         &self.queue
     }
 
     /// Returns whether leaders send consumers to followers (KIP-392). A follower serves the consumers that come in any case: its
     /// leader may be configured otherwise.
-    pub(crate) fn allows_fetch_from_followers(&self) -> bool {
+    pub fn allows_fetch_from_followers(&self) -> bool {
         self.followers_are_read
     }
 
     /// Returns the state of the connections to other nodes, for the status of the cluster.
-    pub(crate) fn observations(&self) -> &Observations {
+    pub fn observations(&self) -> &Observations {
         &self.observations
     }
 
     /// Returns the times from an election until an in-sync follower replicates from the new leader.
-    pub(crate) fn leader_discovery_times(&self) -> &Histogram {
+    pub fn leader_discovery_times(&self) -> &Histogram {
         &self.queue.discovery
     }
 
     /// Forgets all other nodes, as if the changes of the metadata had been lost.
     #[cfg(any(test, feature = "harness"))]
-    pub(crate) fn forget_peers(&self) {
+    pub fn forget_peers(&self) {
         *self.peers.lock() = Peers::default();
         self.queue.wake.notify_one();
     }
 
     /// Returns which nodes are silent on the connections for records.
-    pub(crate) fn hearing(&self) -> Hearing {
+    pub fn hearing(&self) -> Hearing {
         self.hearing.lock().clone()
     }
 
     /// Returns the id and the address of the configured leader that this node follows; `None` before it has connected.
-    pub(crate) fn configured_leader(&self) -> Option<(BrokerId, IpAddr)> {
+    pub fn configured_leader(&self) -> Option<(BrokerId, IpAddr)> {
         *self.guided_by.lock()
     }
 
     /// Returns the id of the configured leader that this node follows, whether it is reachable or not.
-    pub(crate) fn configured_leader_id(&self, image: &Image) -> Option<BrokerId> {
+    pub fn configured_leader_id(&self, image: &Image) -> Option<BrokerId> {
         let last = image.succession().last().copied();
         let copied = last.and_then(|last| image.brokers().find(|broker| broker.directory_id == last).map(|broker| broker.id));
         // Before its metadata has been copied, the leader is known by its connection.
@@ -289,7 +289,7 @@ impl Replication {
     }
 
     /// Returns for how long this node has heard nothing from its configured leader, if that is too long for a leader that runs.
-    pub(crate) fn leader_silence(&self) -> Option<Duration> {
+    pub fn leader_silence(&self) -> Option<Duration> {
         Some(self.leader_heard_at.lock().elapsed()).filter(|silence| *silence >= LEADER_SILENCE_MAX)
     }
 
@@ -300,7 +300,7 @@ impl Replication {
 
 /// Passes the proposals of this node's leaders for their in-sync sets to `decide`, and its outcomes, in the same order, back to
 /// the partitions. A partition without an outcome proposes again. Returns at once if another task does this already.
-pub(crate) async fn settle_proposals(&self, partitions: &PartitionRegistry, decide: impl AsyncFn(&[(LogId, Proposal)]) -> Vec<Option<Outcome>>) {
+pub async fn settle_proposals(&self, partitions: &PartitionRegistry, decide: impl AsyncFn(&[(LogId, Proposal)]) -> Vec<Option<Outcome>>) {
     let Some(mut proposals) = self.take_proposals() else { return };
     let mut together = Vec::new();
     while proposals.recv_many(&mut together, PROPOSALS_TOGETHER).await > 0 {
@@ -336,7 +336,7 @@ impl Peers {
 ///
 /// `reactor_index` is the index of its reactor. `requests` runs on that thread, and creates the handler of the Kafka requests
 /// that other nodes send to it.
-pub(crate) fn spawn(handles: ReplicationHandles, reactor_index: usize, requests: CreateRequestHandler) -> io::Result<Option<JoinHandle<()>>> {
+pub fn spawn(handles: ReplicationHandles, reactor_index: usize, requests: CreateRequestHandler) -> io::Result<Option<JoinHandle<()>>> {
     let listener = handles.replication.listener.lock().take();
     let Some(times) = handles.replication.times else { return Ok(None) };
     if let Some(address) = handles.replication.listening() {

@@ -17,7 +17,7 @@ const FOREIGN_CLUSTERS_MAX: usize = 8;
 
 /// The nodes that this node cannot reach, the delays of its followers, and the nodes of other clusters that connect to it.
 #[derive(Default)]
-pub(crate) struct Observations {
+pub struct Observations {
     failures: Mutex<BTreeMap<BrokerId, DialFailure>>,
     delays: Mutex<Vec<FollowerDelay>>,
     /// By cluster id, with the time of the last attempt.
@@ -32,7 +32,7 @@ struct DialFailure {
 
 impl Observations {
     /// Returns the unfenced nodes to which this node cannot connect.
-    pub(crate) fn unreachable(&self, image: &Image) -> Vec<UnreachableNode> {
+    pub fn unreachable(&self, image: &Image) -> Vec<UnreachableNode> {
         let is_current = |failure: &&DialFailure| {
             let broker = image.broker(failure.node.id);
             broker.is_some_and(|broker| broker.may_lead() && broker.epoch == failure.broker_epoch)
@@ -42,12 +42,12 @@ impl Observations {
     }
 
     /// Returns how long the followers that get records take to confirm them.
-    pub(crate) fn delays(&self) -> Vec<FollowerDelay> {
+    pub fn delays(&self) -> Vec<FollowerDelay> {
         self.delays.lock().clone()
     }
 
     /// Returns one node of each other cluster that takes this node for its member.
-    pub(crate) fn foreign(&self) -> Vec<ForeignNode> {
+    pub fn foreign(&self) -> Vec<ForeignNode> {
         let foreign = self.foreign.lock();
         foreign.values().filter(|(_, at)| at.elapsed() < FOREIGN_FOR).map(|(node, _)| node.clone()).collect()
     }

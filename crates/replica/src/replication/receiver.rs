@@ -6,6 +6,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use chronik_controller::messages::Levels;
 use chronik_metadata_raft::decision;
 use chronik_runtime::config::SyncPolicy;
 use chronik_security::nodes::{Incoming, NodeStream};
@@ -17,8 +18,7 @@ use super::connect::HANDSHAKE_MAX;
 use super::frame::Message;
 use super::guide::{self, Copied, Greeted, Greeting, METADATA_BYTES_MAX, Parted, VERSION};
 use super::thread::Hub;
-use crate::controller::messages::Levels;
-use crate::replica::cleaner::is_report;
+use crate::cleaner::is_report;
 
 /// Between two connections that brought nothing.
 const PAUSE: Duration = Duration::from_millis(50);

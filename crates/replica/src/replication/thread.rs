@@ -6,6 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::metadata::Metadata;
+use chronik_controller::versions::Versions;
 use chronik_log::Storage;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::{ClusterConfig, Config};
@@ -25,12 +27,10 @@ use super::channel::{Channel, DAMAGED_AGAIN_TICKS};
 use super::requests::{CreateRequestHandler, RequestHandler};
 use super::throttle::{HeldBack, Throttle};
 use super::{Peers, Replication, ReplicationHandles, connect, followers};
-use crate::controller::metadata::Metadata;
-use crate::controller::versions::Versions;
-use crate::replica::cleaner::LogCleaner;
-use crate::replica::partition::Partition;
-use crate::replica::partition::appender::{self, Appender};
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::cleaner::LogCleaner;
+use crate::partition::Partition;
+use crate::partition::appender::{self, Appender};
+use crate::partition::registry::PartitionRegistry;
 
 /// How often followers that wait ask their leader again.
 const ASK_AGAIN: Duration = Duration::from_millis(50);

@@ -11,8 +11,8 @@ use chronik_state::metadata::{
     ConfigChange, ConfigOperation, CreatableTopic, CreateTopics, IncrementalAlterConfigs, ResourceChanges,
 };
 
-use crate::replica::partition::Partition;
-use crate::replica::testing::{ReplicaFixture, on_replicas};
+use crate::partition::Partition;
+use crate::testing::{ReplicaFixture, on_replicas};
 
 /// The only partition of a topic; the topic is made where there is none.
 async fn partition(fixture: &ReplicaFixture, reactor: &Reactor, name: &str) -> Arc<Partition> {

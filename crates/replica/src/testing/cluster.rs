@@ -8,6 +8,8 @@ use std::task::{Context, Waker};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use chronik_controller::endpoints::WAL_ENDPOINT;
+use chronik_controller::metadata::Metadata;
 use chronik_log::records::BatchBuilder;
 use chronik_log::{ReadRequest, Storage};
 use chronik_runtime::clock::now_ms;
@@ -24,22 +26,20 @@ use chronik_state::metadata::{
 use chronik_state::partition::leader::{AgreedPartition, Outcome};
 
 use super::proxy::Proxy;
-use crate::controller::endpoints::WAL_ENDPOINT;
-use crate::controller::metadata::Metadata;
-use crate::replica::partition::Partition;
-use crate::replica::partition::queue::Proposals;
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::replication::Replication;
+use crate::partition::Partition;
+use crate::partition::queue::Proposals;
+use crate::partition::registry::PartitionRegistry;
+use crate::replication::Replication;
 
 /// Far longer than anything takes, however busy the machine is.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub const PATIENCE: Duration = Duration::from_secs(30);
 /// After which a follower leaves the in-sync set.
-pub(crate) const LAG_MAX: Duration = Duration::from_millis(500);
+pub const LAG_MAX: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(2);
 pub(crate) const CLUSTER_ID: &str = "a-cluster-for-tests-01";
 
 /// A cluster of nodes of type `N`, which replicate over real sockets, each behind a [`Proxy`].
-pub(crate) struct Cluster<N> {
+pub struct Cluster<N> {
     start: Start<N>,
     controller: Controller,
     next_offset: i64,
@@ -59,22 +59,22 @@ struct Seat<N> {
 pub(crate) type Start<N> = fn(Config, &ClusterConfig) -> Running<N>;
 
 /// A node that runs, and the parts of it that the cluster drives. Dropping it stops the node.
-pub(crate) struct Running<N> {
-    pub(crate) node: N,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) replication: Arc<Replication>,
-    pub(crate) proposals: Proposals,
-    pub(crate) threads: Vec<JoinHandle<()>>,
+pub struct Running<N> {
+    pub node: N,
+    pub storage: Arc<Storage>,
+    pub shutdown: Arc<Shutdown>,
+    pub metadata: Arc<Metadata>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub replication: Arc<Replication>,
+    pub proposals: Proposals,
+    pub threads: Vec<JoinHandle<()>>,
     /// The address for clients, if the node serves any.
-    pub(crate) kafka: Option<SocketAddr>,
+    pub kafka: Option<SocketAddr>,
 }
 
 impl<N> Cluster<N> {
     /// Starts the nodes 1 to `count`. `fetch_from_followers`: leaders send consumers to the followers in their racks.
-    pub(crate) fn new(count: BrokerId, fetch_from_followers: bool, start: Start<N>) -> Self {
+    pub fn new(count: BrokerId, fetch_from_followers: bool, start: Start<N>) -> Self {
         let mut cluster = Cluster {
             start,
             fetch_from_followers,
@@ -94,28 +94,28 @@ impl<N> Cluster<N> {
         cluster
     }
 
-    pub(crate) fn image(&self) -> &Image {
+    pub fn image(&self) -> &Image {
         self.controller.image()
     }
 
-    pub(crate) fn node(&self, id: BrokerId) -> &N {
+    pub fn node(&self, id: BrokerId) -> &N {
         &self.running(id).node
     }
 
-    pub(crate) fn running(&self, id: BrokerId) -> &Running<N> {
+    pub fn running(&self, id: BrokerId) -> &Running<N> {
         self.seats[&id].running.as_ref().expect("it runs")
     }
 
-    pub(crate) fn proxy(&self, id: BrokerId) -> &Proxy {
+    pub fn proxy(&self, id: BrokerId) -> &Proxy {
         &self.seats[&id].proxy
     }
 
-    pub(crate) fn broker_epoch(&self, id: BrokerId) -> i64 {
+    pub fn broker_epoch(&self, id: BrokerId) -> i64 {
         self.image().broker(id).unwrap().epoch
     }
 
     /// Starts a process and registers it.
-    pub(crate) fn start(&mut self, id: BrokerId) {
+    pub fn start(&mut self, id: BrokerId) {
         let running = Running::new(self.start, id, self.seats[&id].data_dir.path(), self.fetch_from_followers);
         let seat = self.seats.get_mut(&id).unwrap();
         seat.proxy.leads_to(running.replication.listening());
@@ -146,7 +146,7 @@ impl<N> Cluster<N> {
     }
 
     /// Ends a process without putting anything in order, and lets everybody know.
-    pub(crate) fn kill(&mut self, id: BrokerId) {
+    pub fn kill(&mut self, id: BrokerId) {
         self.stop(id);
         let fenced = self.controller.fence_broker(id, self.broker_epoch(id));
         assert_eq!(fenced.reply, Ok(()));
@@ -154,25 +154,25 @@ impl<N> Cluster<N> {
     }
 
     /// Ends a process; nobody notices yet.
-    pub(crate) fn stop(&mut self, id: BrokerId) {
+    pub fn stop(&mut self, id: BrokerId) {
         let seat = self.seats.get_mut(&id).unwrap();
         seat.proxy.leads_to(None);
         drop(seat.running.take());
     }
 
     /// Others lead in place of `id`, which runs on.
-    pub(crate) fn fence(&mut self, id: BrokerId) {
+    pub fn fence(&mut self, id: BrokerId) {
         let fenced = self.controller.fence_broker(id, self.broker_epoch(id));
         self.decide(fenced.records);
     }
 
-    pub(crate) fn unfence(&mut self, id: BrokerId) {
+    pub fn unfence(&mut self, id: BrokerId) {
         let unfenced = self.controller.unfence_broker(id, self.broker_epoch(id));
         self.decide(unfenced.records);
     }
 
     /// A topic with one partition, on these nodes; the first one leads.
-    pub(crate) fn create(&mut self, name: &str, replicas: &[BrokerId], configs: &[(&str, &str)]) -> LogId {
+    pub fn create(&mut self, name: &str, replicas: &[BrokerId], configs: &[(&str, &str)]) -> LogId {
         let topic = TopicId(random_id());
         let creatable = CreatableTopic {
             name: name.to_owned(),
@@ -189,7 +189,7 @@ impl<N> Cluster<N> {
     }
 
     /// Sends partition 0 of a topic to these nodes; it is there once they are in sync.
-    pub(crate) fn reassign(&mut self, name: &str, replicas: &[BrokerId]) {
+    pub fn reassign(&mut self, name: &str, replicas: &[BrokerId]) {
         let replicas = Some(replicas.to_vec());
         let wanted = Reassignment { topic: name.into(), partition: 0, replicas, may_change_count: true };
         let decision = self.controller.reassign_partitions(&[wanted]);
@@ -198,13 +198,13 @@ impl<N> Cluster<N> {
     }
 
     /// Changes a topic's config.
-    pub(crate) fn configure(&mut self, topic: &str, name: &str, value: &str) {
+    pub fn configure(&mut self, topic: &str, name: &str, value: &str) {
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
         self.decide(vec![Record::Config(ConfigRecord { resource, name: name.to_owned(), value: Some(value.to_owned()) })]);
     }
 
     /// Applies records, and tells every node that runs.
-    pub(crate) fn decide(&mut self, records: Vec<Record>) {
+    pub fn decide(&mut self, records: Vec<Record>) {
         self.next_offset += records.len() as i64;
         records.iter().for_each(|record| self.controller.apply(record));
         for running in self.seats.values().filter_map(|seat| seat.running.as_ref()) {
@@ -213,7 +213,7 @@ impl<N> Cluster<N> {
     }
 
     /// Decides upon what leaders have asked for.
-    pub(crate) fn answer_proposals(&mut self) {
+    pub fn answer_proposals(&mut self) {
         let mut asked = Vec::new();
         for (id, seat) in &mut self.seats {
             let Some(running) = &mut seat.running else { continue };
@@ -254,7 +254,7 @@ impl<N> Cluster<N> {
     }
 
     /// Waits for something to become true, deciding what is asked meanwhile.
-    pub(crate) fn wait(&mut self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
+    pub fn wait(&mut self, what: &str, mut is_so: impl FnMut(&Self) -> bool) {
         let deadline = Instant::now() + PATIENCE;
         while !is_so(self) {
             assert!(Instant::now() < deadline, "waited in vain for this: {what}");
@@ -264,18 +264,18 @@ impl<N> Cluster<N> {
         }
     }
 
-    pub(crate) fn partition(&self, id: BrokerId, log: LogId) -> Arc<Partition> {
+    pub fn partition(&self, id: BrokerId, log: LogId) -> Arc<Partition> {
         self.running(id).partitions.partition(log).unwrap()
     }
 
     /// Log end and high watermark.
-    pub(crate) fn ends(&self, id: BrokerId, log: LogId) -> (i64, i64) {
+    pub fn ends(&self, id: BrokerId, log: LogId) -> (i64, i64) {
         let partition = self.partition(id, log);
         (partition.log.log_end_offset(), partition.high_watermark())
     }
 
     /// Everything that lies in a log.
-    pub(crate) fn bytes(&self, id: BrokerId, log: LogId) -> Vec<u8> {
+    pub fn bytes(&self, id: BrokerId, log: LogId) -> Vec<u8> {
         let log = &self.partition(id, log).log;
         let request = ReadRequest {
             offset: log.log_start_offset(),
@@ -287,7 +287,7 @@ impl<N> Cluster<N> {
         log.read(request).unwrap().to_vec().unwrap()
     }
 
-    pub(crate) fn in_sync(&self, log: LogId) -> Vec<BrokerId> {
+    pub fn in_sync(&self, log: LogId) -> Vec<BrokerId> {
         let mut in_sync = self.image().partition(log.topic, log.partition).unwrap().in_sync.to_vec();
         in_sync.sort_unstable();
         in_sync
@@ -296,24 +296,24 @@ impl<N> Cluster<N> {
 
 /// Records to be written.
 #[derive(Clone, Copy)]
-pub(crate) struct Produce {
-    pub(crate) acks: i16,
-    pub(crate) timeout_ms: i32,
-    pub(crate) bytes: usize,
+pub struct Produce {
+    pub acks: i16,
+    pub timeout_ms: i32,
+    pub bytes: usize,
     /// In one batch.
-    pub(crate) records: usize,
+    pub records: usize,
     /// The first batch of this idempotent producer.
-    pub(crate) producer_id: Option<i64>,
+    pub producer_id: Option<i64>,
 }
 
 /// With acks=all.
-pub(crate) const ALL: Produce = Produce { acks: -1, timeout_ms: PATIENCE.as_millis() as i32, bytes: 10, records: 1, producer_id: None };
+pub const ALL: Produce = Produce { acks: -1, timeout_ms: PATIENCE.as_millis() as i32, bytes: 10, records: 1, producer_id: None };
 /// With acks=1.
-pub(crate) const ONE: Produce = Produce { acks: 1, ..ALL };
+pub const ONE: Produce = Produce { acks: 1, ..ALL };
 
 impl Produce {
     /// Returns the batch.
-    pub(crate) fn batch(self) -> Vec<u8> {
+    pub fn batch(self) -> Vec<u8> {
         let mut batch = match self.producer_id {
             Some(id) => BatchBuilder::new().producer(id, 0, 0),
             None => BatchBuilder::new(),

@@ -1,6 +1,6 @@
 //! Builds the parts of this layer for a single node, on the layers below, for its own tests and those above it.
 
-pub(crate) mod cluster;
+pub mod cluster;
 pub(crate) mod proxy;
 
 use std::ops::Deref;
@@ -8,6 +8,9 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::{LoadError, MetadataPublisher};
+use chronik_controller::testing::MetadataFixture;
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::thread::event_loop;
 use chronik_runtime::turn::Turns;
@@ -16,37 +19,34 @@ use chronik_state::metadata::record::Record;
 use chronik_state::metadata::{Image, Topic};
 use futures_util::future::LocalBoxFuture;
 
-use crate::controller::client::ClusterClient;
-use crate::controller::metadata::{LoadError, MetadataPublisher};
-use crate::controller::testing::MetadataFixture;
-use crate::replica::cleaner::{CleanerHandles, LogCleaner};
-use crate::replica::partition::appender::{self, Appender};
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::replication::Replication;
-use crate::replica::roles::ReplicaManager;
-use crate::replica::tier::{TierHandles, TierManager};
-use crate::replica::upkeep::{LogMaintenance, MaintenanceHandles};
+use crate::cleaner::{CleanerHandles, LogCleaner};
+use crate::partition::appender::{self, Appender};
+use crate::partition::registry::PartitionRegistry;
+use crate::replication::Replication;
+use crate::roles::ReplicaManager;
+use crate::tier::{TierHandles, TierManager};
+use crate::upkeep::{LogMaintenance, MaintenanceHandles};
 
 /// The parts of this layer, without their threads. It derefs to the layers below.
 ///
 /// A test of a higher layer builds its parts from these, and then calls [`ReplicaFixture::start_with`].
-pub(crate) struct ReplicaFixture {
+pub struct ReplicaFixture {
     base: MetadataFixture,
-    pub(crate) blocking: Arc<BlockingPool>,
-    pub(crate) cluster_client: Arc<ClusterClient>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) replication: Arc<Replication>,
-    pub(crate) cleaner: Arc<LogCleaner>,
-    pub(crate) log_maintenance: Arc<LogMaintenance>,
-    pub(crate) tier: Arc<TierManager>,
+    pub blocking: Arc<BlockingPool>,
+    pub cluster_client: Arc<ClusterClient>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub replication: Arc<Replication>,
+    pub cleaner: Arc<LogCleaner>,
+    pub log_maintenance: Arc<LogMaintenance>,
+    pub tier: Arc<TierManager>,
     replicas: Arc<ReplicaManager>,
     /// The metadata holds it weakly.
     publisher: OnceLock<Arc<Publisher>>,
 }
 
 /// The calls that a node makes to its coordinators when the replicas change.
-pub(crate) trait ReplicaListener: Send + Sync {
-    /// See [`RoleListener`](crate::replica::roles::RoleListener).
+pub trait ReplicaListener: Send + Sync {
+    /// See [`RoleListener`](crate::roles::RoleListener).
     fn on_role(&self, _id: LogId) {}
 
     /// The replicas of `topic` have been removed. `image` is the last one that has the topic.
@@ -65,12 +65,12 @@ impl Deref for ReplicaFixture {
 
 impl ReplicaFixture {
     /// Opens a single node with one reactor on `data_dir`, which is empty or was opened before. It has no replica before its start.
-    pub(crate) fn open(data_dir: &Path) -> Self {
+    pub fn open(data_dir: &Path) -> Self {
         Self::on(MetadataFixture::open(data_dir))
     }
 
     /// Builds the parts on the given lower layers.
-    pub(crate) fn on(base: MetadataFixture) -> Self {
+    pub fn on(base: MetadataFixture) -> Self {
         let replication = Replication::new(&base.config).expect("the port for records is free");
         Self::with_replication(base, replication)
     }
@@ -143,18 +143,18 @@ impl ReplicaFixture {
     }
 
     /// Opens the replicas that the metadata has, and applies its changes from here on.
-    pub(crate) fn start(&self) {
+    pub fn start(&self) {
         self.start_with(Box::new(()));
     }
 
     /// As [`ReplicaFixture::start`], and tells `listener` of the changes.
-    pub(crate) fn start_with(&self, listener: Box<dyn ReplicaListener>) {
+    pub fn start_with(&self, listener: Box<dyn ReplicaListener>) {
         self.subscribe(listener);
         self.metadata.start().expect("the replicas open");
     }
 
     /// Applies the changes of the metadata from here on, without opening the replicas that it has.
-    pub(crate) fn subscribe(&self, listener: Box<dyn ReplicaListener>) {
+    pub fn subscribe(&self, listener: Box<dyn ReplicaListener>) {
         let publisher =
             Publisher { replicas: Arc::clone(&self.replicas), cleaner: Arc::clone(&self.cleaner), listener };
         let publisher = self.publisher.get_or_init(|| Arc::new(publisher));
@@ -162,7 +162,7 @@ impl ReplicaFixture {
     }
 
     /// Runs `test` on the first reactor, and then signals the stop.
-    pub(crate) fn run(&self, test: impl AsyncFnOnce(&Rc<Appender>)) {
+    pub fn run(&self, test: impl AsyncFnOnce(&Rc<Appender>)) {
         event_loop().expect("an event loop").block_on(async {
             test(&appender::start(Arc::clone(&self.commit), 0)).await;
             self.shutdown.stop();
@@ -171,7 +171,7 @@ impl ReplicaFixture {
 }
 
 /// Opens and starts a single node on `data_dir`, and runs `test` on its first reactor.
-pub(crate) fn on_replicas(data_dir: &Path, test: impl AsyncFnOnce(&ReplicaFixture, &Rc<Appender>)) {
+pub fn on_replicas(data_dir: &Path, test: impl AsyncFnOnce(&ReplicaFixture, &Rc<Appender>)) {
     let fixture = ReplicaFixture::open(data_dir);
     fixture.start();
     fixture.run(async |appender| test(&fixture, appender).await);

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 const POLL: Duration = Duration::from_millis(2);
 
 /// In front of one node. Bytes go *there*, to that node, and *back*.
-pub(crate) struct Proxy {
+pub struct Proxy {
     address: SocketAddr,
     state: Arc<State>,
     accepting: Option<JoinHandle<()>>,
@@ -33,7 +33,7 @@ struct State {
 }
 
 impl Proxy {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         listener.set_nonblocking(true).unwrap();
         let address = listener.local_addr().unwrap();
@@ -43,7 +43,7 @@ impl Proxy {
         Proxy { address, state, accepting: Some(accepting) }
     }
 
-    pub(crate) fn address(&self) -> SocketAddr {
+    pub fn address(&self) -> SocketAddr {
         self.address
     }
 
@@ -58,24 +58,24 @@ impl Proxy {
         self.state.age.fetch_add(1, Ordering::SeqCst);
     }
 
-    pub(crate) fn hold_there(&self, holds: bool) {
+    pub fn hold_there(&self, holds: bool) {
         self.state.holds_there.store(holds, Ordering::SeqCst);
     }
 
-    pub(crate) fn hold_back(&self, holds: bool) {
+    pub fn hold_back(&self, holds: bool) {
         self.state.holds_back.store(holds, Ordering::SeqCst);
     }
 
     /// Flips a bit of the byte that follows so many others to the node.
-    pub(crate) fn damage(&self, after_bytes: u64) {
+    pub fn damage(&self, after_bytes: u64) {
         self.state.damages.store(after_bytes + 1, Ordering::SeqCst);
     }
 
-    pub(crate) fn bytes_there(&self) -> u64 {
+    pub fn bytes_there(&self) -> u64 {
         self.state.bytes_there.load(Ordering::SeqCst)
     }
 
-    pub(crate) fn connections(&self) -> usize {
+    pub fn connections(&self) -> usize {
         self.state.connections.load(Ordering::SeqCst)
     }
 }

@@ -14,9 +14,9 @@ use tracing::{info, warn};
 
 use super::thread::{Worker, within};
 use super::work_queue::WorkQueue;
-use crate::replica::partition::Partition;
-use crate::replica::tier_cache::read::ReadPurpose;
-use crate::replica::tier_cache::{Tiered, Unavailable};
+use crate::partition::Partition;
+use crate::tier_cache::read::ReadPurpose;
+use crate::tier_cache::{Tiered, Unavailable};
 
 /// A follower repeats a failed read for so long before it asks its leader.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::status::TierWork;
 use super::thread::Worker;
-use crate::replica::tier_cache::Item;
+use crate::tier_cache::Item;
 
 /// Readers that found no room try again after this time.
 const CROWDED_PAUSE: Duration = Duration::from_millis(5);

@@ -13,16 +13,16 @@ use chronik_tier::segment::ChunkEntry;
 use tokio::time::Instant;
 
 use super::TierManager;
-use crate::replica::partition::Partition;
-use crate::replica::partition::read::FetchError;
-use crate::replica::tier_cache::{Item, Loaded, Tiered, Unavailable};
+use crate::partition::Partition;
+use crate::partition::read::FetchError;
+use crate::tier_cache::{Item, Loaded, Tiered, Unavailable};
 
 /// A larger `remote.list.offsets.request.timeout.ms` could overflow the clock.
 const STORE_TIMEOUT_MAX: Duration = Duration::from_secs(86_400);
 
 /// The record that a search by timestamp finds.
 #[derive(Clone, Copy)]
-pub(crate) enum TimestampSearch {
+pub enum TimestampSearch {
     /// The first one with at least this timestamp.
     Since(TimestampMs),
     /// The first one with the greatest timestamp (KIP-734).
@@ -38,7 +38,7 @@ struct Lookup<'a> {
 
 impl TierManager {
     /// Searches the records before `end_offset` of any partition, for a request that arrived at `began`.
-    pub(crate) async fn find_by_time(
+    pub async fn find_by_time(
         &self,
         partition: &Partition,
         search: TimestampSearch,

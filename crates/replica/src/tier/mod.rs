@@ -8,7 +8,7 @@ mod collect;
 mod load;
 mod lookup;
 mod retain;
-pub(crate) mod snapshot;
+pub mod snapshot;
 pub(crate) mod status;
 mod thread;
 mod upload;
@@ -16,6 +16,9 @@ mod work_queue;
 
 use std::sync::{Arc, OnceLock};
 
+use chronik_controller::client::ClusterClient;
+use chronik_controller::cluster::Cluster;
+use chronik_controller::metadata::Metadata;
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
@@ -29,19 +32,16 @@ use chronik_runtime::shutdown::Shutdown;
 use chronik_state::ids::LogId;
 use chronik_state::tier::is_enabled;
 
-use crate::controller::client::ClusterClient;
-use crate::controller::cluster::Cluster;
-use crate::controller::metadata::Metadata;
-use crate::replica::partition::Partition;
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::tier_cache::TierCache;
+use crate::partition::Partition;
+use crate::partition::registry::PartitionRegistry;
+use crate::tier_cache::TierCache;
 
-pub(crate) use lookup::TimestampSearch;
+pub use lookup::TimestampSearch;
 
 /// Moves records between this node's replicas and the object store, as Kafka's `RemoteLogManager` does (KIP-405).
 ///
 /// A node without a store has one too: it may hold replicas of tiered topics, and reports that it cannot serve them.
-pub(crate) struct TierManager {
+pub struct TierManager {
     config: Arc<Config>,
     settings: Arc<Settings>,
     live: Arc<Live>,
@@ -60,21 +60,21 @@ pub(crate) struct TierManager {
 }
 
 /// The parts that a [`TierManager`] uses.
-pub(crate) struct TierHandles {
-    pub(crate) config: Arc<Config>,
-    pub(crate) settings: Arc<Settings>,
-    pub(crate) live: Arc<Live>,
-    pub(crate) dynamic: Arc<Dynamic>,
-    pub(crate) commit: Arc<GroupCommit>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) maintenance: Arc<MaintenanceWaker>,
-    pub(crate) blocking: Arc<BlockingPool>,
-    pub(crate) metadata: Arc<Metadata>,
+pub struct TierHandles {
+    pub config: Arc<Config>,
+    pub settings: Arc<Settings>,
+    pub live: Arc<Live>,
+    pub dynamic: Arc<Dynamic>,
+    pub commit: Arc<GroupCommit>,
+    pub shutdown: Arc<Shutdown>,
+    pub maintenance: Arc<MaintenanceWaker>,
+    pub blocking: Arc<BlockingPool>,
+    pub metadata: Arc<Metadata>,
     /// `None` outside a cluster with automatic elections.
-    pub(crate) cluster: Option<Arc<Cluster>>,
-    pub(crate) cluster_client: Arc<ClusterClient>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) cluster_id: String,
+    pub cluster: Option<Arc<Cluster>>,
+    pub cluster_client: Arc<ClusterClient>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub cluster_id: String,
 }
 
 /// The state of a node with a store.
@@ -90,7 +90,7 @@ struct Tier {
 
 impl TierManager {
     /// Creates the manager. It does not call the store before [`TierManager::spawn`].
-    pub(crate) fn new(handles: TierHandles) -> Self {
+    pub fn new(handles: TierHandles) -> Self {
         let TierHandles {
             config,
             settings,
@@ -134,17 +134,17 @@ impl TierManager {
     }
 
     /// Returns the cache through which partitions read tiered records; `None` on a node without a store.
-    pub(crate) fn cache(&self) -> Option<Arc<TierCache>> {
+    pub fn cache(&self) -> Option<Arc<TierCache>> {
         self.tier.as_ref().map(|tier| Arc::clone(&tier.cache))
     }
 
     /// Returns how many partitions a request may look up in the store at a time.
-    pub(crate) fn concurrency(&self) -> usize {
+    pub fn concurrency(&self) -> usize {
         self.tier.as_ref().map_or(1, |tier| tier.concurrency)
     }
 
     /// Returns this node's replicas of tiered topics.
-    pub(crate) fn replicas(&self) -> Vec<Arc<Partition>> {
+    pub fn replicas(&self) -> Vec<Arc<Partition>> {
         let image = self.metadata.image();
         let topics = image.topics().filter(|topic| is_enabled(&topic.configs));
         let ids = topics

@@ -14,7 +14,7 @@ use chronik_state::tier::{Action, Change, Span, TierSettings};
 
 use super::status::TierWork;
 use super::thread::Worker;
-use crate::replica::partition::Partition;
+use crate::partition::Partition;
 
 pub(super) async fn run(worker: Rc<Worker>) {
     let (mut last_check, mut seen) = (Instant::now(), BTreeMap::new());

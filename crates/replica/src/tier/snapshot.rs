@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use chronik_controller::messages::StoredSnapshot;
 use chronik_tier::Store;
 use chronik_tier::segment::{TierError, read_checked};
 use tracing::{info, warn};
 
 use super::TierManager;
 use super::thread::within;
-use crate::controller::messages::StoredSnapshot;
 
 /// After this time the snapshot is sent directly. A further second is allowed for each 8 MiB.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -23,7 +23,7 @@ fn timeout(stored: &StoredSnapshot) -> Duration {
 }
 
 /// Returns `None` if the snapshot has to be sent directly.
-pub(crate) async fn store(manager: &TierManager, index: u64, data: Bytes) -> Option<StoredSnapshot> {
+pub async fn store(manager: &TierManager, index: u64, data: Bytes) -> Option<StoredSnapshot> {
     let client = manager.tier.as_ref()?.client.get().filter(|_| manager.metadata.image().is_level_5())?;
     let stored = StoredSnapshot { index, checksum: crc32c::crc32c(&data), bytes: data.len().try_into().ok()? };
     let written =
@@ -32,7 +32,7 @@ pub(crate) async fn store(manager: &TierManager, index: u64, data: Bytes) -> Opt
 }
 
 /// Returns `None` if the sender has to send the snapshot directly.
-pub(crate) async fn load(manager: &TierManager, stored: StoredSnapshot) -> Option<Bytes> {
+pub async fn load(manager: &TierManager, stored: StoredSnapshot) -> Option<Bytes> {
     let (client, key) = (manager.tier.as_ref()?.client.get()?, key(&stored, manager));
     let read =
         client.run(|store| within(timeout(&stored), async move { read_checked(&store, &key, stored.checksum).await }));

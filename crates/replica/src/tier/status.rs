@@ -11,7 +11,7 @@ use chronik_tier::segment::TierError;
 use parking_lot::Mutex;
 
 use super::TierManager;
-use crate::replica::partition::Partition;
+use crate::partition::Partition;
 
 /// A failure that has not recurred is shown for this long.
 const FAILURE_SHOWN_MS: i64 = 120_000;
@@ -22,22 +22,22 @@ const NO_STORE: &str = "the node has no object store: set [tier] url";
 
 /// The kinds of work on the store that can fail.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum TierWork {
+pub enum TierWork {
     Upload,
     Read,
     Delete,
 }
 
 /// The state of tiering on a node with a store.
-pub(crate) struct TierCounters {
+pub struct TierCounters {
     /// An upload or a deletion has not found the object `owner`, and has not succeeded since.
-    pub(crate) is_owner_missing: bool,
+    pub is_owner_missing: bool,
     /// The size of the cached indexes and chunks.
-    pub(crate) cache_bytes: usize,
+    pub cache_bytes: usize,
     /// The size of the records that followers have copied from the store since the start.
-    pub(crate) copied_bytes: u64,
+    pub copied_bytes: u64,
     /// The failures of each kind since the start.
-    pub(crate) failures: [(TierWork, u64); TierWork::ALL.len()],
+    pub failures: [(TierWork, u64); TierWork::ALL.len()],
 }
 
 /// See the module.
@@ -57,9 +57,9 @@ struct Failure {
 }
 
 impl TierWork {
-    pub(crate) const ALL: [TierWork; 3] = [TierWork::Upload, TierWork::Read, TierWork::Delete];
+    pub const ALL: [TierWork; 3] = [TierWork::Upload, TierWork::Read, TierWork::Delete];
 
-    pub(crate) fn as_str(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             TierWork::Upload => "upload",
             TierWork::Read => "read",
@@ -120,7 +120,7 @@ impl Board {
 
 impl TierManager {
     /// Returns the counters for the metrics; `None` on a node without a store.
-    pub(crate) fn counters(&self) -> Option<TierCounters> {
+    pub fn counters(&self) -> Option<TierCounters> {
         let tier = self.tier.as_ref()?;
         Some(TierCounters {
             is_owner_missing: tier.board.is_owner_missing(),
@@ -131,7 +131,7 @@ impl TierManager {
     }
 
     /// Returns the status of a replica, if its topic is tiered.
-    pub(crate) fn status(&self, partition: &Partition) -> Option<TierStatus> {
+    pub fn status(&self, partition: &Partition) -> Option<TierStatus> {
         partition.settings().tier?;
         let mut status = TierStatus::default();
         let Some(tier) = &self.tier else { return Some(TierStatus { error: Some(self.on_node(NO_STORE)), ..status }) };
@@ -148,7 +148,7 @@ impl TierManager {
     }
 
     /// Returns the failure to delete the objects of deleted topics, which belongs to no partition.
-    pub(crate) fn topic_deletion_failure(&self) -> Option<String> {
+    pub fn topic_deletion_failure(&self) -> Option<String> {
         let failures = self.tier.as_ref()?.board.failures.lock();
         failures.get(&(ROOT, TierWork::Delete)).map(|failure| self.on_node(&failure.text))
     }

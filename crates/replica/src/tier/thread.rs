@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::{Tier, TierManager, catch_up, collect, load, retain, upload};
-use crate::replica::partition::appender::{self, Appender};
+use crate::partition::appender::{self, Appender};
 
 /// Uploads get about a tenth of a core that they share with a busy reactor.
 const UPLOAD_NICENESS: i32 = 10;
@@ -67,7 +67,7 @@ pub(super) async fn within<T>(
 
 impl TierManager {
     /// Starts the threads if the node has a store. They end when it stops. `reactor_index` is that of the thread `tier`.
-    pub(crate) fn spawn(self: &Arc<Self>, reactor_index: usize) -> io::Result<Vec<JoinHandle<()>>> {
+    pub fn spawn(self: &Arc<Self>, reactor_index: usize) -> io::Result<Vec<JoinHandle<()>>> {
         let Some((tier, config)) = self.tier.clone().zip(self.config.tier.store.clone()) else { return Ok(Vec::new()) };
         let (uploading, upload_runtime) = spawn_uploader(self, config.concurrency)?;
         let manager = Arc::clone(self);

@@ -17,7 +17,7 @@ use super::status::TierWork;
 use super::thread::Worker;
 use super::work_queue::WorkQueue;
 use super::{TierManager, random};
-use crate::replica::partition::Partition;
+use crate::partition::Partition;
 
 const RATE: &BrokerConfig = known_broker_config("remote.log.manager.copy.max.bytes.per.second");
 

@@ -30,15 +30,15 @@ const INDEX_RATIO: u64 = 20_000;
 type Key = (LogId, SegmentId, Offset, Offset);
 
 /// The indexes and chunks that this node has read from the object store, and the requests for more.
-pub(crate) struct TierCache {
+pub struct TierCache {
     state: Mutex<State>,
     /// The chunks that are requested ahead of a sequential reader.
     chunks_ahead: usize,
     pub(crate) successes: Counter,
     /// Notified when a reader has requested an item, or waits for room.
-    pub(crate) requested: Notify,
+    pub requested: Notify,
     /// Notified when a load has ended, or there may be room for one.
-    pub(crate) changed: Notify,
+    pub changed: Notify,
     /// Notified when a follower waits for records from the store.
     pub(crate) catch_up_wanted: Notify,
 }
@@ -55,22 +55,22 @@ struct State {
 
 /// A chunk of a segment, or a part of its index.
 #[derive(Clone, Copy)]
-pub(crate) struct Item {
+pub struct Item {
     pub(crate) segment: TieredSegment,
     chunk: Option<ChunkEntry>,
     offsets: (Offset, Offset),
 }
 
 /// The contents of an [`Item`]. The other field is empty.
-pub(crate) struct Loaded {
-    pub(crate) index: Index,
+pub struct Loaded {
+    pub index: Index,
     pub(crate) chunk: Chunk,
     /// The offset at which the last reader of the chunk has stopped, or −1.
-    pub(crate) next_offset: AtomicI64,
+    pub next_offset: AtomicI64,
 }
 
 impl TierCache {
-    pub(crate) fn new(cache_bytes: usize, concurrency: usize) -> TierCache {
+    pub fn new(cache_bytes: usize, concurrency: usize) -> TierCache {
         let state = State {
             indexes: Cache::new(cache_bytes / INDEX_SHARE, INDEXES_MAX),
             chunks: Cache::new(cache_bytes - cache_bytes / INDEX_SHARE, CHUNKS_MAX.max(cache_bytes >> 19)),
@@ -88,7 +88,7 @@ impl TierCache {
         }
     }
 
-    pub(crate) fn cache_bytes(&self) -> usize {
+    pub fn cache_bytes(&self) -> usize {
         let state = self.state.lock();
         state.indexes.bytes() + state.chunks.bytes()
     }
@@ -118,7 +118,7 @@ impl TierCache {
     }
 
     /// Stores the result of a load; `None` if it has failed.
-    pub(crate) fn finish(&self, log: LogId, item: Item, loaded: Option<Loaded>) {
+    pub fn finish(&self, log: LogId, item: Item, loaded: Option<Loaded>) {
         self.successes.add(loaded.is_some().into());
         self.state.lock().cache(&item).finish(&item.key(log), loaded, steady_ms());
     }
@@ -131,12 +131,12 @@ impl State {
 }
 
 impl Item {
-    pub(crate) fn index(segment: &TieredSegment) -> Item {
+    pub fn index(segment: &TieredSegment) -> Item {
         Item { segment: *segment, chunk: None, offsets: (segment.id.base_offset, segment.end_offset) }
     }
 
     /// The part of the index that a reader at `offset` needs.
-    pub(crate) fn window(segment: &TieredSegment, offset: Offset) -> Item {
+    pub fn window(segment: &TieredSegment, offset: Offset) -> Item {
         let Range { start, end } = index_window(segment, offset);
         Item { segment: *segment, chunk: None, offsets: (start, end) }
     }
@@ -145,7 +145,7 @@ impl Item {
         Item { segment: *segment, chunk: Some(*chunk), offsets: (chunk.end_offset, chunk.end_offset) }
     }
 
-    pub(crate) fn end_offset(&self) -> Offset {
+    pub fn end_offset(&self) -> Offset {
         self.offsets.1
     }
 
@@ -156,7 +156,7 @@ impl Item {
     }
 
     /// Reads the item from the partition's `directory` in the store.
-    pub(crate) async fn read(self, store: &Store, directory: &str) -> Result<Loaded, TierError> {
+    pub async fn read(self, store: &Store, directory: &str) -> Result<Loaded, TierError> {
         let mut loaded = Loaded { index: Index::default(), chunk: Chunk::default(), next_offset: AtomicI64::new(-1) };
         let Item { segment, offsets: (start, end), .. } = self;
         match &self.chunk {
@@ -178,7 +178,7 @@ impl Item {
 
 impl Tiered {
     /// Returns the item if it is cached. Otherwise it is requested, and the partition's waiters are woken later.
-    pub(crate) fn cached(&self, item: Item, need: Need) -> Result<Option<Arc<Loaded>>, Unavailable> {
+    pub fn cached(&self, item: Item, need: Need) -> Result<Option<Arc<Loaded>>, Unavailable> {
         let (loads, key, now_ms) = (self.loads()?, item.key(self.id), steady_ms());
         let (mut state, is_index) = (loads.state.lock(), item.chunk.is_none());
         match state.cache(&item).slot(&key) {

@@ -16,11 +16,11 @@ use super::{Tiered, Unavailable};
 const CHUNKS_PER_READ: usize = 4;
 
 /// Batches, and the aborted transactions that overlap them.
-pub(crate) type Records = (ReadOutcome, Vec<AbortedTransaction>);
+pub type Records = (ReadOutcome, Vec<AbortedTransaction>);
 
 /// The use of a read.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ReadPurpose {
+pub enum ReadPurpose {
     /// The batches go to the reader.
     Deliver,
     /// A waiting request counts them, and will read them again.
@@ -37,13 +37,13 @@ impl AsRef<[u8]> for Pinned {
 }
 
 /// Returns the result of a read that found nothing at `offset`.
-pub(crate) fn no_records(offset: Offset) -> Records {
+pub fn no_records(offset: Offset) -> Records {
     (ReadOutcome { pieces: Vec::new(), bytes: 0, next_offset: offset }, Vec::new())
 }
 
 impl Tiered {
     /// Reads from one segment. Returns `None` while the first batch is being loaded.
-    pub(crate) fn read(&self, request: ReadRequest, purpose: ReadPurpose) -> Result<Option<Records>, Unavailable> {
+    pub fn read(&self, request: ReadRequest, purpose: ReadPurpose) -> Result<Option<Records>, Unavailable> {
         let (mut outcome, mut aborted) = no_records(request.offset);
         if request.max_bytes == 0 && !request.at_least_one {
             return Ok(Some((outcome, aborted)));

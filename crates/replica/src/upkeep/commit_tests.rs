@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use chronik_controller::testing::{self, MetadataFixture};
 use chronik_log::records::{BatchBuilder, OwnedBatch};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
@@ -15,10 +16,9 @@ use chronik_runtime::task::contained;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
 
-use crate::controller::testing::{self, MetadataFixture};
-use crate::replica::partition::Partition;
-use crate::replica::partition::appender::{self, Appender};
-use crate::replica::testing::ReplicaFixture;
+use crate::partition::Partition;
+use crate::partition::appender::{self, Appender};
+use crate::testing::ReplicaFixture;
 
 /// Far longer than a commit takes, however busy the machine is.
 const FOR_EVER: Duration = Duration::from_secs(20);

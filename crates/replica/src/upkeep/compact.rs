@@ -7,7 +7,7 @@ use chronik_log::{Storage, UpkeepError, wal_file_bytes};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 
-use crate::replica::cleaner::TopicsCompacted;
+use crate::cleaner::TopicsCompacted;
 
 /// The result of `chronik-server compact` on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub(super) fn compact(storage: &Storage, config: &Config) -> Result<Compaction, 
 }
 
 /// Returns the size of the write-ahead log in `data_dir`.
-pub(crate) fn wal_use(storage: &Storage, data_dir: &Path) -> WalUse {
+pub fn wal_use(storage: &Storage, data_dir: &Path) -> WalUse {
     // Numbers to be told: a disk that does not tell them says so where it matters.
     let file_bytes = wal_file_bytes(storage.disk(), data_dir).unwrap_or(0);
     WalUse { file_bytes, replay_bytes: storage.replay_bytes() }

@@ -3,11 +3,12 @@
 //! One thread that sleeps while nothing is to be done. A commit wakes it when the storage is under
 //! pressure, or when the thread sleeps without a deadline and should know that there is work again.
 
-pub(crate) mod compact;
+pub mod compact;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use chronik_controller::metadata::Metadata;
 use chronik_log::{Storage, UpkeepError};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
@@ -22,9 +23,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
-use crate::controller::metadata::Metadata;
-use crate::replica::cleaner::{LogCleaner, Rounds};
-use crate::replica::partition::registry::PartitionRegistry;
+use crate::cleaner::{LogCleaner, Rounds};
+use crate::partition::registry::PartitionRegistry;
 use compact::Compaction;
 
 /// After this long without a checkpoint, what is new since the last is checkpointed, however little it is.
@@ -41,7 +41,7 @@ type Compacted = Result<Compaction, UpkeepError>;
 
 /// Keeps the storage in order in the background, as Kafka's `LogManager` does: checkpoints, retention, the expiry of
 /// producers, metadata snapshots, and the start of the cleaner's rounds.
-pub(crate) struct LogMaintenance {
+pub struct LogMaintenance {
     config: Arc<Config>,
     settings: Arc<Settings>,
     dynamic: Arc<Dynamic>,
@@ -58,36 +58,36 @@ pub(crate) struct LogMaintenance {
 }
 
 /// The parts that [`LogMaintenance`] uses.
-pub(crate) struct MaintenanceHandles {
-    pub(crate) config: Arc<Config>,
-    pub(crate) settings: Arc<Settings>,
-    pub(crate) dynamic: Arc<Dynamic>,
-    pub(crate) storage: Arc<Storage>,
-    pub(crate) commit: Arc<GroupCommit>,
-    pub(crate) shutdown: Arc<Shutdown>,
-    pub(crate) metrics: Arc<Metrics>,
-    pub(crate) maintenance: Arc<MaintenanceWaker>,
-    pub(crate) metadata: Arc<Metadata>,
-    pub(crate) partitions: Arc<PartitionRegistry>,
-    pub(crate) cleaner: Arc<LogCleaner>,
+pub struct MaintenanceHandles {
+    pub config: Arc<Config>,
+    pub settings: Arc<Settings>,
+    pub dynamic: Arc<Dynamic>,
+    pub storage: Arc<Storage>,
+    pub commit: Arc<GroupCommit>,
+    pub shutdown: Arc<Shutdown>,
+    pub metrics: Arc<Metrics>,
+    pub maintenance: Arc<MaintenanceWaker>,
+    pub metadata: Arc<Metadata>,
+    pub partitions: Arc<PartitionRegistry>,
+    pub cleaner: Arc<LogCleaner>,
 }
 
 impl LogMaintenance {
     /// Creates the part. Nothing is done before [`LogMaintenance::spawn`].
-    pub(crate) fn new(handles: MaintenanceHandles) -> Self {
+    pub fn new(handles: MaintenanceHandles) -> Self {
         let MaintenanceHandles { config, settings, dynamic, storage, commit, shutdown, metrics, maintenance, metadata, partitions, cleaner } = handles;
         LogMaintenance { config, settings, dynamic, storage, commit, shutdown, metrics, maintenance, metadata, partitions, cleaner, wal_compactions: Mutex::default() }
     }
 
     /// Starts the thread `upkeep`. It ends when the node stops. Its panic stops the node: the write-ahead log would fill up, and
     /// producers would wait for ever.
-    pub(crate) fn spawn(self: &Arc<Self>) -> std::io::Result<std::thread::JoinHandle<()>> {
+    pub fn spawn(self: &Arc<Self>) -> std::io::Result<std::thread::JoinHandle<()>> {
         let upkeep = Arc::clone(self);
         chronik_runtime::thread::spawn("upkeep".to_owned(), "the maintenance thread", &self.shutdown, Box::new(move || run(&upkeep)))
     }
 
     /// Asks the thread to empty the write-ahead log. The receiver gets the result, unless the node stops before.
-    pub(crate) fn compact_wal(&self) -> oneshot::Receiver<Compacted> {
+    pub fn compact_wal(&self) -> oneshot::Receiver<Compacted> {
         let (tell, told) = oneshot::channel();
         self.wal_compactions.lock().push(tell);
         self.maintenance.wake();
@@ -95,7 +95,7 @@ impl LogMaintenance {
     }
 
     /// Applies retention to the partitions that this node leads. Their followers adopt the new log start offset.
-    pub(crate) fn apply_retention(&self, now_ms: i64) -> Result<(), UpkeepError> {
+    pub fn apply_retention(&self, now_ms: i64) -> Result<(), UpkeepError> {
         let leads = |id| self.partitions.partition(id).is_some_and(|partition| partition.epoch_as_leader().is_some());
         self.storage.retention(now_ms, leads)
     }

@@ -12,11 +12,12 @@ use chronik_log::{Lsn, Storage};
 use chronik_state::health::Shortage;
 use tokio::sync::Notify;
 
-pub use self::signal::Signal;
 use self::writer::WriterThread;
 use crate::maintenance::MaintenanceWaker;
 use crate::metrics::Metrics;
 use crate::shutdown::Shutdown;
+
+pub use self::signal::Signal;
 
 /// Coordinates the commits of all reactors of a node: wakes them after a commit, and writes large groups on threads of its own.
 pub struct GroupCommit {

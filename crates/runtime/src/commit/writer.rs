@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use super::GroupCommit;
 use chronik_log::{Commit, Fatal, UpkeepError};
 use parking_lot::{Condvar, Mutex};
 
+use super::GroupCommit;
 use crate::clock::now_ms;
 
 /// Groups of at least so many bytes are handed over.

@@ -1,6 +1,7 @@
 //! How long something took, how often: counts in fixed buckets.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// Upper bounds of the buckets in nanoseconds, inclusive; behind them is one without a bound.

@@ -7,14 +7,16 @@ pub mod disk;
 pub mod histogram;
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use chronik_wire::ApiKey;
-use disk::DiskTrend;
-pub use histogram::Histogram;
-use histogram::{Snapshot, add_alone};
 use parking_lot::Mutex;
+
+use disk::DiskTrend;
+use histogram::{Snapshot, add_alone};
+pub use histogram::Histogram;
 
 /// Numbers of APIs are below this.
 const APIS: usize = 128;

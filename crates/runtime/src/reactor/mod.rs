@@ -16,10 +16,11 @@ use std::sync::atomic::Ordering;
 use chronik_log::{Appended, Lsn};
 use tokio::sync::Notify;
 
-pub use self::commit_queue::{Appends, CommitQueue, Confirm};
 use self::waiting::Waiting;
 use crate::commit::{GroupCommit, Signal};
 use crate::metrics::ThreadMetrics;
+
+pub use self::commit_queue::{Appends, CommitQueue, Confirm};
 
 /// How far the log must have come before something may be told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

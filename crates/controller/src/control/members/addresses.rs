@@ -7,11 +7,11 @@ use chronik_runtime::config::HostPort;
 use chronik_state::metadata::Image;
 use tracing::{info, warn};
 
-use crate::controller::cluster::events::Event;
-use crate::controller::control::Control;
-use crate::controller::endpoints::RAFT_ENDPOINT;
-use crate::controller::messages::Introduction;
-use crate::controller::metadata::raft_id;
+use crate::cluster::events::Event;
+use crate::control::Control;
+use crate::endpoints::RAFT_ENDPOINT;
+use crate::messages::Introduction;
+use crate::metadata::raft_id;
 
 /// Notes the address of a member that introduces itself. A member that is known to run keeps its address.
 pub(super) fn note(control: &Control, from: &Introduction) -> Option<()> {

@@ -5,15 +5,12 @@ use std::time::Instant;
 use chronik_state::metadata::members::{Applicant, Refusal, raft_id};
 use tracing::{info, warn};
 
-use crate::controller::bootstrap::{endpoints, introduction};
-use crate::controller::control::{Control, Leader};
-use crate::controller::messages::{IntroduceRequest, IntroduceResponse, Introduction, Levels, VERSION};
+use crate::bootstrap::{endpoints, introduction};
+use crate::control::{Control, Leader};
+use crate::messages::{IntroduceRequest, IntroduceResponse, Introduction, Levels, VERSION};
 
 /// Names this node, and says whether the directory of the sender is a member.
-pub(in crate::controller::control) async fn introduce(
-    control: &Control,
-    request: IntroduceRequest,
-) -> IntroduceResponse {
+pub(in crate::control) async fn introduce(control: &Control, request: IntroduceRequest) -> IntroduceResponse {
     let applicant = request.from.as_ref().and_then(applicant);
     if let Some(from) = request.from.as_ref().filter(|_| request.has_data) {
         super::addresses::note(control, from);

@@ -14,11 +14,11 @@ use tracing::info;
 
 use super::report;
 use super::sizes::{self, Answers};
-use crate::controller::cluster::Cluster;
-use crate::controller::cluster::events::{Call, Event};
-use crate::controller::control::Control;
-use crate::controller::endpoints::ENDPOINTS;
-use crate::controller::metadata::SubmitError;
+use crate::cluster::Cluster;
+use crate::cluster::events::{Call, Event};
+use crate::control::Control;
+use crate::endpoints::ENDPOINTS;
+use crate::metadata::SubmitError;
 
 /// The length of a DNS name.
 const NAME_BYTES_MAX: usize = 253;
@@ -44,7 +44,7 @@ pub(crate) async fn execute(cluster: Option<&Cluster>, request: MemberCommand) -
     answered.await.unwrap_or_else(|_| refused(unavailable(SubmitError::NodeStops)))
 }
 
-pub(in crate::controller::control) async fn serve(control: &Control, request: MemberCommand) -> MemberReport {
+pub(in crate::control) async fn serve(control: &Control, request: MemberCommand) -> MemberReport {
     carry_out(control, &request).await.unwrap_or_else(refused)
 }
 

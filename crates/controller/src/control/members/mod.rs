@@ -5,7 +5,7 @@ pub(super) mod admission;
 pub(crate) mod commands;
 pub(super) mod reconcile;
 pub(super) mod removal;
-pub(crate) mod report;
+pub mod report;
 pub(super) mod sizes;
 mod superseded;
 

@@ -13,15 +13,15 @@ use chronik_state::metadata::{Controller, Image};
 use tracing::{debug, info, warn};
 
 use super::sizes;
-use crate::controller::control::Control;
-use crate::controller::metadata::SubmitError;
+use crate::control::Control;
+use crate::metadata::SubmitError;
 
 const STEP_EVERY: Duration = Duration::from_millis(100);
 /// A step may look at all partitions. Steps take at most about a fifth of the time of the control thread.
 const PAUSE_PER_STEP_TIME: u32 = 4;
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-pub(in crate::controller::control) async fn run(control: Rc<Control>) {
+pub(in crate::control) async fn run(control: Rc<Control>) {
     let (mut members, mut has_noted_peers, mut pause) = (Vec::new(), false, STEP_EVERY);
     loop {
         tokio::time::sleep(pause).await;

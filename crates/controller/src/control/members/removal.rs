@@ -7,16 +7,16 @@ use chronik_state::metadata::members::LEVEL;
 use tokio::time::{sleep, timeout};
 use tracing::info;
 
-use crate::controller::bootstrap::introduction;
-use crate::controller::control::Control;
-use crate::controller::messages::{IntroduceRequest, VERSION};
+use crate::bootstrap::introduction;
+use crate::control::Control;
+use crate::messages::{IntroduceRequest, VERSION};
 
 const ASK_EVERY: Duration = Duration::from_secs(1);
 /// After so many answers without a Raft message in between, the other nodes do not reach this one.
 const UNREACHED_AFTER_ANSWERS: u32 = 8;
 
 /// Finds out whether this directory was removed, or left out by a recovery.
-pub(in crate::controller::control) async fn watch(control: Rc<Control>) {
+pub(in crate::control) async fn watch(control: Rc<Control>) {
     let from = Some(introduction(&control.node_config, control.cluster.directory_id));
     let request = IntroduceRequest { version: VERSION, from, has_data: true, is_forwarded: false };
     tokio::join!(watch_membership(&control, &request), super::superseded::watch(&control, &request));
@@ -67,7 +67,7 @@ async fn watch_membership(control: &Control, request: &IntroduceRequest) {
 }
 
 /// Stops the node, since its clients would get metadata that is never updated. The end of a removal is no error.
-pub(in crate::controller::control) fn stop(control: &Control) {
+pub(in crate::control) fn stop(control: &Control) {
     let (id, directory) = (control.node_config.node_id, control.node_config.data_dir.display());
     if *control.shutdown.stopping().borrow() {
         return;

@@ -11,13 +11,13 @@ use chronik_wire::members::{
 use rustc_hash::FxHashMap;
 
 use super::sizes::Answers;
-use crate::controller::endpoints::ENDPOINTS;
+use crate::endpoints::ENDPOINTS;
 
 /// Moves or partitions that one report lists.
 const LISTED_MAX: usize = 10_000;
 
 /// Returns the part of a node in the Raft group.
-pub(crate) fn raft_role(broker: &BrokerRecord, quorum: &Membership, voters_max: usize) -> RaftRole {
+pub fn raft_role(broker: &BrokerRecord, quorum: &Membership, voters_max: usize) -> RaftRole {
     match broker.raft_id() {
         None => RaftRole::Absent,
         Some(id) if quorum.voters.contains(&id) => RaftRole::Voter,
@@ -26,7 +26,7 @@ pub(crate) fn raft_role(broker: &BrokerRecord, quorum: &Membership, voters_max: 
     }
 }
 
-pub(crate) fn nodes(image: &Image, quorum: &Membership, voters_max: usize) -> Vec<MemberNode> {
+pub fn nodes(image: &Image, quorum: &Membership, voters_max: usize) -> Vec<MemberNode> {
     let mut counts: FxHashMap<BrokerId, (u64, u64)> = FxHashMap::default();
     for (_, partition) in image.partitions() {
         partition.replicas.iter().for_each(|id| counts.entry(*id).or_default().0 += 1);

@@ -10,8 +10,8 @@ use chronik_state::metadata::Image;
 use chronik_state::metadata::members::{LogEnds, Sizes};
 use tokio::time::timeout;
 
-use crate::controller::control::Control;
-use crate::controller::messages::{ReplicaSizesRequest, ReplicaSizesResponse, TopicSizes, VERSION};
+use crate::control::Control;
+use crate::messages::{ReplicaSizesRequest, ReplicaSizesResponse, TopicSizes, VERSION};
 
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 /// A plan leaves this share of a disk free, beside `disk_reserve`: partitions grow while they move.
@@ -22,7 +22,7 @@ const FREE_SHARE_DIVISOR: u64 = 50;
 pub(super) struct Answers(Vec<(BrokerId, ReplicaSizesResponse)>);
 
 /// Returns the sizes on this node.
-pub(in crate::controller::control) async fn answer(control: &Control) -> ReplicaSizesResponse {
+pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesResponse {
     let (mut topics, mut turns) = (BTreeMap::<TopicId, TopicSizes>::new(), Turns::default());
     for log in control.replicas.ids() {
         if let Some(size) = control.replicas.size(log) {

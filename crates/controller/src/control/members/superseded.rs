@@ -14,10 +14,10 @@ use chronik_state::metadata::members::raft_id;
 use chronik_state::metadata::members::recover::is_after_recovery;
 use tracing::warn;
 
-use crate::controller::bootstrap::ask_at;
-use crate::controller::bootstrap::callers::CALL_EVERY;
-use crate::controller::control::Control;
-use crate::controller::messages::{IntroduceRequest, IntroduceResponse};
+use crate::bootstrap::ask_at;
+use crate::bootstrap::callers::CALL_EVERY;
+use crate::control::Control;
+use crate::messages::{IntroduceRequest, IntroduceResponse};
 
 /// Members that are asked in one turn.
 const ASKED_MAX: usize = 8;

@@ -8,7 +8,7 @@ use chronik_state::group::consumer::{
 use chronik_state::group::{GroupRecord, Protocol};
 use chronik_state::ids::LogId;
 
-use crate::coordinator::fields::{CodecError, Reader, Writer};
+use crate::fields::{CodecError, Reader, Writer};
 
 const EPOCH: i16 = 3;
 const MEMBER: i16 = 5;

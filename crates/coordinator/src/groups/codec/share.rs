@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use chronik_state::group::GroupRecord;
 use chronik_state::group::share::{CurrentAssignment, GroupEpoch, ShareMember, ShareRecord, TargetEpoch};
 
-use crate::coordinator::fields::{CodecError, Reader, Writer};
+use crate::fields::{CodecError, Reader, Writer};
 
 const MEMBER: i16 = 10;
 const EPOCH: i16 = 11;

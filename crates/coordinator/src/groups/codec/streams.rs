@@ -9,7 +9,7 @@ use chronik_state::group::streams::{
     NOT_VALIDATED, Role, StreamsRecord, Subtopology, TargetEpoch, TaskEpochs, TaskList, Tasks, Topology,
 };
 
-use crate::coordinator::fields::{CodecError, Reader, Writer};
+use crate::fields::{CodecError, Reader, Writer};
 
 const GROUP: i16 = 17;
 const MEMBER: i16 = 19;

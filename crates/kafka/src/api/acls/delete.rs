@@ -7,9 +7,9 @@ use chronik_wire::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::{check_enabled, filter};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DeleteAcls, Cluster(Alter));
 

@@ -10,9 +10,9 @@ use chronik_wire::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::{check_enabled, filter};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeAcls, Cluster(Describe));
 

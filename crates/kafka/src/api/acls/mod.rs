@@ -9,8 +9,8 @@ use chronik_state::access::acl::{AclFilter, NameMatch, Operation, Permission, Re
 use chronik_wire::ErrorCode;
 use chronik_wire::messages::delete_acls_request::DeleteAclsFilter;
 
-use crate::kafka::errors::Failure;
-use crate::kafka::request::Request;
+use crate::errors::Failure;
+use crate::request::Request;
 
 fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
     let config = &request.apis.config;

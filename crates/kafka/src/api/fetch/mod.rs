@@ -18,6 +18,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use chronik_log::Piece as LogPiece;
+use chronik_replica::partition::Partition;
+use chronik_replica::partition::read::{FetchError, FetchParams, FetchedData};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{BrokerId, Offset};
@@ -27,13 +29,11 @@ use chronik_wire::messages::FetchRequest;
 use chronik_wire::{ErrorCode, StrBytes};
 use tokio::time::Instant;
 
-use crate::kafka::api::leaders::Leaders;
-use crate::kafka::errors::{self, BadRequest};
-use crate::kafka::reply::{Reply, Run};
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::request::{Request, serves};
-use crate::replica::partition::Partition;
-use crate::replica::partition::read::{FetchError, FetchParams, FetchedData};
+use crate::api::leaders::Leaders;
+use crate::errors::{self, BadRequest};
+use crate::reply::{Reply, Run};
+use crate::request::apis::KafkaApis;
+use crate::request::{Request, serves};
 use sessions::{Exchange, Target};
 
 serves!(Fetch, InHandler);

@@ -5,7 +5,12 @@
 
 use std::sync::Arc;
 
+use chronik_controller::metadata::Metadata;
 use chronik_log::Piece;
+use chronik_replica::partition::Partition;
+use chronik_replica::partition::read::{FetchParams, FetchedData};
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_replica::repair::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::turn::Turns;
 use chronik_state::fetch_session::{
@@ -19,15 +24,10 @@ use chronik_wire::fetch::{FetchResponse, TopicKey};
 use chronik_wire::messages::FetchRequest;
 
 use super::{Round, partition_response};
-use crate::controller::metadata::Metadata;
-use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::errors;
-use crate::kafka::request::Request;
-use crate::kafka::request::apis::KafkaApis;
-use crate::replica::partition::Partition;
-use crate::replica::partition::read::{FetchParams, FetchedData};
-use crate::replica::partition::registry::PartitionRegistry;
-use crate::replica::repair::{REPAIR_CLIENT_ID, REPAIRING_REPLICA};
+use crate::authorizer::{Access, Operation, Resource};
+use crate::errors;
+use crate::request::Request;
+use crate::request::apis::KafkaApis;
 
 /// The version from which a request names topics by id.
 const TOPIC_IDS_VERSION: i16 = 13;
@@ -40,8 +40,8 @@ const WITHOUT_SESSION: i32 = -1;
 
 /// One partition that is to be read.
 pub(crate) struct Target {
-    pub(crate) partition: Result<Arc<Partition>, ErrorCode>,
-    pub(crate) wanted: FetchParams,
+    pub partition: Result<Arc<Partition>, ErrorCode>,
+    pub wanted: FetchParams,
     slot: Slot,
     topic: FetchTopic,
     index: i32,

@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use chronik_log::records::BatchBuilder;
+use chronik_replica::partition::read::READS;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::TopicKey;
 use chronik_wire::messages::{FetchRequest, FetchResponse, fetch_request};
 use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 
-use crate::kafka::dispatch;
-use crate::kafka::reply::{Reply, Run};
-use crate::kafka::request::apis::KafkaApis;
-use crate::kafka::testing::{connection, create_topic, on_apis};
-use crate::replica::partition::read::READS;
+use crate::dispatch;
+use crate::reply::{Reply, Run};
+use crate::request::apis::KafkaApis;
+use crate::testing::{connection, create_topic, on_apis};
 
 /// Far longer than an answer takes, and than any of these requests is ready to wait.
 const FOR_EVER: Duration = Duration::from_secs(20);

@@ -4,6 +4,8 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use chronik_replica::partition::Waiter;
+use chronik_replica::partition::read::FetchParams;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::Offset;
@@ -12,9 +14,7 @@ use tokio::time::Instant;
 
 use super::sessions::Target;
 use super::{Reading, Round};
-use crate::kafka::request::Request;
-use crate::replica::partition::Waiter;
-use crate::replica::partition::read::FetchParams;
+use crate::request::Request;
 
 impl Reading<'_> {
     /// Returns when there is enough to answer, at `deadline`, when the client has gone, or when the node stops. `round` is what

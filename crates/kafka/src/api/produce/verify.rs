@@ -14,9 +14,9 @@ use chronik_wire::produce::ProduceRequest;
 use rustc_hash::FxHashMap;
 
 use super::topic_id;
-use crate::kafka::authorizer::{Access, Operation, Resource};
-use crate::kafka::errors::Failure;
-use crate::kafka::request::apis::KafkaApis;
+use crate::authorizer::{Access, Operation, Resource};
+use crate::errors::Failure;
+use crate::request::apis::KafkaApis;
 
 /// Clients know TRANSACTION_ABORTABLE from this version of Produce on.
 const ABORTABLE_VERSION: i16 = 11;

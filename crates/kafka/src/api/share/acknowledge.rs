@@ -4,6 +4,7 @@
 //!
 //! KIP-1222 (renewal of locks, v2).
 
+use chronik_coordinator::share::session::{Acknowledgements, Session};
 use chronik_state::share::CLOSING_EPOCH;
 use chronik_wire::message;
 use chronik_wire::messages::share_acknowledge_response::{
@@ -15,12 +16,11 @@ use super::{
     Outcomes, acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key, take_denied,
     with_failures,
 };
-use crate::coordinator::share::session::{Acknowledgements, Session};
-use crate::kafka::api::leaders::Leaders;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::api::leaders::Leaders;
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ShareAcknowledge, InHandler);
 

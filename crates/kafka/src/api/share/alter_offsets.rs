@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use chronik_coordinator::share::coordinator::Query;
 use chronik_state::group::Reply as GroupReply;
 use chronik_state::ids::{LogId, Offset, TopicId};
 use chronik_state::metadata::Image;
@@ -17,11 +18,10 @@ use chronik_wire::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffse
 use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields, failure, log_id};
-use crate::coordinator::share::coordinator::Query;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(AlterShareGroupOffsets, InHandler);
 

@@ -10,10 +10,10 @@ use chronik_wire::messages::{ShareGroupDescribeRequest, ShareGroupDescribeRespon
 use chronik_wire::{StrBytes, Uuid, message};
 
 use super::{check_enabled, error_fields};
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ShareGroupDescribe, InHandler);
 

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use chronik_coordinator::share::coordinator::{Entries, Query};
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup as AskedGroup;
@@ -18,11 +19,10 @@ use chronik_wire::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGrou
 use chronik_wire::{Uuid, message};
 
 use super::{by_topic, check_enabled, error_fields, log_id};
-use crate::coordinator::share::coordinator::{Entries, Query};
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(DescribeShareGroupOffsets, InHandler);
 

@@ -8,6 +8,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use chronik_coordinator::share::fetch::{Budget, Delivery, Fetch};
+use chronik_coordinator::share::session::{Acknowledgements, Session};
 use chronik_state::ids::LogId;
 use chronik_state::share::{Acquired, CLOSING_EPOCH, OPENING_EPOCH};
 use chronik_wire::messages::share_fetch_response::{
@@ -21,13 +23,11 @@ use super::{
     Outcomes, acknowledgement, by_topic, check_enabled, check_read, current_leader, error_fields, failure, log_id,
     session_key, take_denied, with_failures,
 };
-use crate::coordinator::share::fetch::{Budget, Delivery, Fetch};
-use crate::coordinator::share::session::{Acknowledgements, Session};
-use crate::kafka::api::leaders::Leaders;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::api::leaders::Leaders;
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ShareFetch, InHandler);
 

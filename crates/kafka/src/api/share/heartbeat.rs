@@ -1,5 +1,6 @@
 //! ShareGroupHeartbeat (key 76): a member joins, stays in or leaves a share group, and gets its assignment. Version 1.
 
+use chronik_coordinator::internal_topic::SHARE_STATE;
 use chronik_state::group::share::{ShareHeartbeat, ShareHeartbeatReply};
 use chronik_state::group::{Reply as GroupReply, topics};
 use chronik_wire::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -7,11 +8,10 @@ use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResp
 use chronik_wire::{ErrorCode, Uuid, message};
 
 use super::{check_enabled, error_fields};
-use crate::coordinator::internal_topic::SHARE_STATE;
-use crate::kafka::authorizer::{Operation, Resource};
-use crate::kafka::errors::{BadRequest, Failure};
-use crate::kafka::reply::Reply;
-use crate::kafka::request::{Request, serves};
+use crate::authorizer::{Operation, Resource};
+use crate::errors::{BadRequest, Failure};
+use crate::reply::Reply;
+use crate::request::{Request, serves};
 
 serves!(ShareGroupHeartbeat, InHandler);
 

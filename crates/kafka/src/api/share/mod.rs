@@ -10,6 +10,8 @@ pub(crate) mod heartbeat;
 
 use std::collections::BTreeMap;
 
+use chronik_coordinator::error::CoordinatorError;
+use chronik_coordinator::share::session::Acknowledgements;
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use chronik_state::metadata::SHARE_VERSION;
 use chronik_state::share::{AcknowledgeType, Acknowledgement};
@@ -17,11 +19,9 @@ use chronik_wire::produce::TopicKey;
 use chronik_wire::{ErrorCode, StrBytes, Uuid};
 
 use super::leaders::Leaders;
-use crate::coordinator::error::CoordinatorError;
-use crate::coordinator::share::session::Acknowledgements;
-use crate::kafka::authorizer::Operation;
-use crate::kafka::errors::Failure;
-use crate::kafka::request::Request;
+use crate::authorizer::Operation;
+use crate::errors::Failure;
+use crate::request::Request;
 
 /// The length of a UUID as text.
 const MEMBER_ID_BYTES_MAX: usize = 36;

@@ -5,7 +5,7 @@ use chronik_wire::messages::{
 };
 
 use super::Exchange;
-use crate::kafka::audit::{FIELD_BYTES_MAX, clipped};
+use crate::audit::{FIELD_BYTES_MAX, clipped};
 
 /// Parts of the names of Kafka's configs that hold secrets.
 const SECRET_NAMES: [&str; 8] = ["password", "secret", "token", "jaas", "credential", "keystore", "truststore", ".key"];

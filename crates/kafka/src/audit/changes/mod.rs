@@ -22,7 +22,7 @@ use super::{Audit, CHANGE_FIELD_BYTES_MAX, FIELD_BYTES_MAX, Limited, Line, clipp
 
 /// The client that asks for a change.
 pub(crate) struct Sender {
-    pub(crate) audit: Arc<Audit>,
+    pub audit: Arc<Audit>,
     pub(crate) principal: Principal,
     pub(crate) peer: SocketAddr,
     /// Another node has the client's connection.

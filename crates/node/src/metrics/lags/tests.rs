@@ -1,10 +1,10 @@
+use chronik_controller::testing::create_topic;
+use chronik_coordinator::internal_topic::OFFSETS;
+use chronik_coordinator::testing::commit_offset;
 use chronik_log::records::BatchBuilder;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
 
-use crate::controller::testing::create_topic;
-use crate::coordinator::internal_topic::OFFSETS;
-use crate::coordinator::testing::commit_offset;
 use crate::metrics;
 use crate::testing::on_node;
 

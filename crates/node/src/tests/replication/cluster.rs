@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chronik_client::Connection;
+use chronik_replica::testing::cluster::{self, Running};
 use chronik_runtime::config::{ClusterConfig, Config};
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -12,9 +13,8 @@ use chronik_wire::messages::{KafkaRequest, ProduceRequest, RequestResponsePair};
 use chronik_wire::{Uuid, message};
 
 use crate::node::Node;
-use crate::replica::testing::cluster::{self, Running};
-pub(super) use crate::replica::testing::cluster::{ALL, LAG_MAX, ONE, PATIENCE, Produce};
 use crate::start;
+pub(super) use chronik_replica::testing::cluster::{ALL, LAG_MAX, ONE, PATIENCE, Produce};
 
 pub(super) type Cluster = cluster::Cluster<Arc<Node>>;
 

@@ -8,9 +8,9 @@ mod reading;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_controller::control::look_for_what_was_missed;
 use chronik_wire::ErrorCode;
 
-use crate::controller::control::look_for_what_was_missed;
 use cluster::{ALL, Clients, Cluster, Produce};
 
 fn code(error: ErrorCode) -> i16 {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use chronik_controller::messages::Origin;
 use chronik_runtime::config::HostPort;
 use chronik_security::nodes::{NodeStream, Transport};
 use chronik_state::ids::BrokerId;
@@ -14,11 +15,10 @@ use rustc_hash::FxHashMap;
 use tokio::sync::{mpsc, oneshot};
 
 use super::{Call, HANDSHAKE_MAX, Hub, Parted, RESPONSE_BYTES_MAX, Replication, decode, exchange, guide, open};
-use crate::controller::messages::Origin;
 
 impl Replication {
     /// Returns the connection of the configured leader that this node follows. A leader before version 0.7 opens none.
-    pub(crate) fn leader_link(&self) -> Option<Arc<LeaderLink>> {
+    pub fn leader_link(&self) -> Option<Arc<LeaderLink>> {
         let (leader, _) = self.configured_leader()?;
         self.leader_links.lock().iter().rfind(|link| link.leader == leader).cloned()
     }
@@ -46,7 +46,7 @@ impl Replication {
 }
 
 /// The connection on which a configured leader serves the requests of this follower.
-pub(crate) struct LeaderLink {
+pub struct LeaderLink {
     leader: BrokerId,
     outgoing: mpsc::UnboundedSender<(Call, ())>,
     waiting: Mutex<FxHashMap<u64, oneshot::Sender<Bytes>>>,
@@ -55,12 +55,12 @@ pub(crate) struct LeaderLink {
 
 impl LeaderLink {
     /// Returns the id of the leader.
-    pub(crate) fn leader(&self) -> BrokerId {
+    pub fn leader(&self) -> BrokerId {
         self.leader
     }
 
     /// Returns the response with its length; none if the connection ends first. Dropping the future cancels the call.
-    pub(crate) async fn ask(&self, frame: Bytes, origin: Origin) -> Option<Bytes> {
+    pub async fn ask(&self, frame: Bytes, origin: Origin) -> Option<Bytes> {
         let (id, (respond, response)) = (self.next_id.fetch_add(1, Ordering::Relaxed), oneshot::channel());
         self.waiting.lock().insert(id, respond);
         let _cancel = Cancel { link: self, id };

@@ -18,6 +18,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use chronik_controller::messages::Origin;
 use chronik_runtime::config::HostPort;
 use chronik_security::nodes::{NodeStream, Transport};
 use chronik_state::ids::BrokerId;
@@ -31,10 +32,9 @@ use super::connect::HANDSHAKE_MAX;
 use super::frame::Message;
 use super::guide::{self, Parted};
 use super::thread::{Hub, Times};
-use crate::controller::messages::Origin;
 pub(crate) use ask::LeaderLink;
 pub(super) use serve::Offer;
-pub(crate) use serve::{CreateRequestHandler, PendingResponse, RequestHandler};
+pub use serve::{CreateRequestHandler, PendingResponse, RequestHandler};
 
 /// A fetch returns its first batch whole, however large it is.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;

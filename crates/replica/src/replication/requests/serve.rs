@@ -16,8 +16,8 @@ use tokio::task::JoinHandle;
 use tracing::debug;
 
 use super::{Call, Hub, Origin, Parted, exchange, open};
-use crate::replica::partition::appender::Appender;
-use crate::replica::replication::connect::Pause;
+use crate::partition::appender::Appender;
+use crate::replication::connect::Pause;
 
 /// Unanswered calls of a follower. Each of its clients has at most one.
 const CALLS_MAX: usize = 1 << 16;
@@ -25,27 +25,27 @@ const CALLS_MAX: usize = 1 << 16;
 const ORIGIN_BYTES_MAX: usize = 64 << 10;
 
 /// Serves the Kafka requests that other nodes send to the port for records. It lives on the replication thread.
-pub(crate) trait RequestHandler {
+pub trait RequestHandler {
     /// Prepares the response to `frame`, a request without its length. Nothing happens before the response is polled.
     fn handle(&self, origin: &Origin, frame: Bytes) -> PendingResponse;
 }
 
 /// Creates the [`RequestHandler`] on the replication thread, with the reactor of that thread.
-pub(crate) type CreateRequestHandler = Box<dyn FnOnce(&Rc<Appender>) -> Box<dyn RequestHandler> + Send>;
+pub type CreateRequestHandler = Box<dyn FnOnce(&Rc<Appender>) -> Box<dyn RequestHandler> + Send>;
 
 /// The response to a request of another node.
-pub(crate) struct PendingResponse {
+pub struct PendingResponse {
     /// Yields the response with its length; `None` if the request is malformed, or not served on this port.
-    pub(crate) response: LocalBoxFuture<'static, Option<Bytes>>,
+    pub response: LocalBoxFuture<'static, Option<Bytes>>,
     /// Tells the handler that the client has gone. `response` still runs to its end.
-    pub(crate) cancel: Box<dyn Fn()>,
+    pub cancel: Box<dyn Fn()>,
 }
 
 /// The task in which a configured leader serves one follower. It ends when this is dropped.
-pub(in crate::replica::replication) struct Offer(JoinHandle<()>);
+pub(in crate::replication) struct Offer(JoinHandle<()>);
 
 impl Offer {
-    pub(in crate::replica::replication) fn begin(hub: &Rc<Hub>, follower: BrokerId, address: &HostPort) -> Offer {
+    pub(in crate::replication) fn begin(hub: &Rc<Hub>, follower: BrokerId, address: &HostPort) -> Offer {
         let (hub, address) = (Rc::clone(hub), address.clone());
         Offer(spawn_local(async move {
             let mut pause = Pause::new();

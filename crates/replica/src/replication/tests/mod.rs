@@ -4,9 +4,9 @@ mod moving;
 mod node;
 mod peer;
 
-use crate::replica::partition::append::ProduceError;
-use crate::replica::partition::lead::NotCommitted;
-use crate::replica::testing::cluster::{ALL, LAG_MAX, ONE, Produce};
+use crate::partition::append::ProduceError;
+use crate::partition::lead::NotCommitted;
+use crate::testing::cluster::{ALL, LAG_MAX, ONE, Produce};
 use node::{Cluster, NotWritten};
 
 #[test]

@@ -5,7 +5,7 @@ use std::time::Duration;
 use chronik_state::ids::{BrokerId, LogId};
 
 use super::node::Cluster;
-use crate::replica::testing::cluster::{ALL, ONE, Produce};
+use crate::testing::cluster::{ALL, ONE, Produce};
 
 fn is_on(cluster: &Cluster, log: LogId, replicas: &[BrokerId]) -> bool {
     let partition = cluster.image().partition(log.topic, 0).unwrap();

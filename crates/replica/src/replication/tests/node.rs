@@ -6,6 +6,8 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
+use chronik_controller::messages::Origin as Sender;
+use chronik_controller::testing::MetadataFixture;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::{ClusterConfig, Config};
@@ -15,17 +17,15 @@ use chronik_state::ids::{BrokerId, LogId, Offset};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::timeout;
 
-use crate::controller::messages::Origin as Sender;
-use crate::controller::testing::MetadataFixture;
-use crate::replica::partition::append::ProduceError;
-use crate::replica::partition::appender::{self, Appender};
-use crate::replica::partition::lead::NotCommitted;
-use crate::replica::partition::validate::{ProduceParams, ValidationBudget};
-use crate::replica::partition::{Partition, PartitionWatch};
-use crate::replica::replication::requests::{PendingResponse, RequestHandler};
-use crate::replica::replication::{self, Replication, ReplicationHandles};
-use crate::replica::testing::ReplicaFixture;
-use crate::replica::testing::cluster::{self, PATIENCE, Produce, Running};
+use crate::partition::append::ProduceError;
+use crate::partition::appender::{self, Appender};
+use crate::partition::lead::NotCommitted;
+use crate::partition::validate::{ProduceParams, ValidationBudget};
+use crate::partition::{Partition, PartitionWatch};
+use crate::replication::requests::{PendingResponse, RequestHandler};
+use crate::replication::{self, Replication, ReplicationHandles};
+use crate::testing::ReplicaFixture;
+use crate::testing::cluster::{self, PATIENCE, Produce, Running};
 
 pub(super) type Cluster = cluster::Cluster<ReplicaNode>;
 

@@ -13,9 +13,9 @@ use chronik_state::ids::LogId;
 use chronik_state::partition::stream::{Ack, Frame, Replicate, SessionId, Verdict};
 
 use super::node::{Cluster, Producer};
-use crate::replica::partition::bounds;
-use crate::replica::replication::frame::{self, HEADER_BYTES, Hello, Message, Speaker};
-use crate::replica::testing::cluster::{ALL, CLUSTER_ID, ONE};
+use crate::partition::bounds;
+use crate::replication::frame::{self, HEADER_BYTES, Hello, Message, Speaker};
+use crate::testing::cluster::{ALL, CLUSTER_ID, ONE};
 
 /// A connection to a node, by hand.
 struct Peer {

@@ -2,7 +2,7 @@
 
 use tonic_build::manual::{Builder, Method, Service};
 
-const MESSAGES: &str = "crate::controller::messages";
+const MESSAGES: &str = "crate::messages";
 const CODEC: &str = "tonic_prost::ProstCodec";
 
 fn main() {
