@@ -20,7 +20,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::node::Node;
-use crate::start;
+use crate::prepare::Prepared;
 
 /// Where everybody comes from, and goes to.
 const ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9092);
@@ -50,9 +50,11 @@ pub fn converse(disk: Arc<dyn Disk>, life: u64, config: Config, connections: &[&
 
 async fn live(disk: Arc<dyn Disk>, config: Config, connections: &[&[u8]]) -> Result<Vec<Vec<u8>>, String> {
     let config = Config { listen: Vec::new(), reactors: 1, ..config };
-    let (node, _, _) = start::bring_up_on(disk, config).map_err(|error| error.to_string())?;
+    let (node, _, _) = Prepared::of(disk, config)
+        .and_then(|prepared| Node::open(prepared, None))
+        .map_err(|error| error.to_string())?;
     let (dealt, accepted) = mpsc::unbounded_channel();
-    let running = tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&node), 0, accepted));
+    let running = tokio::task::spawn_local(node.serve_clients(0, accepted));
     let mut answers = Vec::new();
     for (index, requests) in connections.iter().enumerate() {
         if index > 0 {
@@ -63,9 +65,9 @@ async fn live(disk: Arc<dyn Disk>, config: Config, connections: &[&[u8]]) -> Res
     }
     drop(dealt);
     running.await.map_err(|error| error.to_string())?;
-    node.shutdown.stop();
-    node.storage.close(chronik_runtime::clock::now_ms()).map_err(|error| error.to_string())?;
-    match node.shutdown.failure() {
+    node.runtime.shutdown.stop();
+    node.runtime.storage.close(chronik_runtime::clock::now_ms()).map_err(|error| error.to_string())?;
+    match node.runtime.shutdown.failure() {
         Some(why) => Err(why.to_owned()),
         None => Ok(answers),
     }
@@ -78,7 +80,7 @@ async fn talk(node: &Node, dealt: &UnboundedSender<AcceptedConnection>, requests
     ours.set_nonblocking(true).expect("sockets can be told not to block");
     // What the reactor does with a stream it does with any.
     let stream = TcpStream::from(OwnedFd::from(theirs));
-    assert!(node.socket_server.try_add_connection(), "every connection before it has ended");
+    assert!(node.kafka.socket_server.try_add_connection(), "every connection before it has ended");
     let address = SocketAddr::from(ADDRESS);
     assert!(
         dealt.send(AcceptedConnection { stream, peer: address, local: address, listener: 0, permit: None }).is_ok(),
@@ -100,6 +102,6 @@ async fn talk(node: &Node, dealt: &UnboundedSender<AcceptedConnection>, requests
 /// What upkeep does from time to time.
 fn tidy_up(node: &Node) -> Result<(), String> {
     let now_ms = chronik_runtime::clock::now_ms();
-    node.log_maintenance.apply_retention(now_ms).map_err(|error| error.to_string())?;
-    node.storage.upkeep(now_ms, true).map_err(|error| error.to_string())
+    node.replica.log_maintenance.apply_retention(now_ms).map_err(|error| error.to_string())?;
+    node.runtime.storage.upkeep(now_ms, true).map_err(|error| error.to_string())
 }

@@ -21,7 +21,6 @@ use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc::{self, UnboundedSender};
 
 use crate::node::Node;
-use crate::start;
 
 const TOPIC: &str = "counted";
 const RECORDS: usize = 100;
@@ -50,11 +49,11 @@ impl Bench {
             reactors: 1,
             ..Config::default()
         };
-        let (node, _listeners, _ready) = start::bring_up(config).unwrap();
+        let (node, _listeners, _ready) = crate::testing::open(config).unwrap();
         let runtime = chronik_runtime::thread::event_loop().unwrap();
         let (dealt, accepted) = mpsc::unbounded_channel();
         let client = runtime.block_on(async {
-            tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&node), 0, accepted));
+            tokio::task::spawn_local(node.serve_clients(0, accepted));
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
             client.set_nodelay(true).unwrap();
@@ -111,7 +110,7 @@ impl Bench {
     fn end(self) {
         let Bench { runtime, node, dealt, client, .. } = self;
         drop((client, dealt));
-        node.shutdown.stop();
+        node.runtime.shutdown.stop();
         drop(runtime);
     }
 }

@@ -1,14 +1,32 @@
-//! A node without sockets, for tests of what its threads do.
+//! Whole nodes for tests.
 
 use std::sync::Arc;
 
 use chronik_coordinator::thread::ThreadContext;
-use chronik_replica::partition::appender::Appender;
-use chronik_runtime::config::Config;
+use chronik_log::disk::RealDisk;
+use chronik_replica::replication::Replication;
+use chronik_runtime::config::{ClusterConfig, Config};
 use tokio::sync::mpsc;
 
-use crate::node::Node;
-use crate::{start, wiring};
+use crate::error::StartError;
+use crate::node::{Node, Ready};
+use crate::prepare::{Listeners, Prepared};
+
+/// Opens a single node. No thread runs yet.
+pub(crate) fn open(config: Config) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+    Node::open(Prepared::of(Arc::new(RealDisk), config)?, None)
+}
+
+/// Creates a node that replicates, and is told by its test what it holds. Its own metadata is that of a single node, and unused.
+pub(crate) fn assemble_replicating(
+    config: Config,
+    cluster: &ClusterConfig,
+) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+    let mut prepared = Prepared::of(Arc::new(RealDisk), config)?;
+    prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() })
+        .expect("the system gives a port");
+    Node::assemble(prepared, None)
+}
 
 /// Runs `test` on the first thread of a node that is brought up on `data_dir`, and takes the node down again.
 pub(crate) fn on_node(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&Arc<Node>, &ThreadContext)) {
@@ -18,14 +36,14 @@ pub(crate) fn on_node(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&Arc<
         reactors: 1,
         ..Config::default()
     };
-    let (node, _listeners, _ready) = start::bring_up(config).unwrap();
+    let (node, _listeners, _ready) = open(config).unwrap();
     chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let apis = wiring::apis::create(&node, Appender::new(Arc::clone(&node.commit), 0));
+        let apis = node.start_apis(0);
         let thread = apis.thread.clone();
         let (dealt, accepted) = mpsc::unbounded_channel();
-        let running = tokio::task::spawn_local(wiring::reactors::run_with(Arc::clone(&node), apis, accepted));
+        let running = tokio::task::spawn_local(node.serve_with(apis, accepted));
         test(&node, &thread).await;
-        node.shutdown.stop();
+        node.runtime.shutdown.stop();
         drop(dealt);
         running.await.unwrap();
     });

@@ -36,10 +36,10 @@ pub fn spawn_event_loop(
     shutdown: &Arc<Shutdown>,
     run: impl AsyncFnOnce() + Send + 'static,
 ) -> io::Result<JoinHandle<()>> {
-    let failing = Arc::clone(shutdown);
+    let (failing, named) = (Arc::clone(shutdown), subject.to_owned());
     let run = move || match event_loop() {
         Ok(event_loop) => event_loop.block_on(crate::task::boxed(run())),
-        Err(error) => failing.fail(&format_args!("a thread could not create its event queue: {error}")),
+        Err(error) => failing.fail(&format_args!("{named} could not create its event queue: {error}")),
     };
     spawn(name, subject, shutdown, Box::new(run))
 }

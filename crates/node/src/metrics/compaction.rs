@@ -1,13 +1,14 @@
 //! Metrics of log compaction.
 
+use chronik_replica::cleaner::LogCleaner;
+
 use super::catalogue::{
     COMPACTION_BYTES, COMPACTION_FAILING, COMPACTION_PASSES, COMPACTION_REMOVED_BYTES, COMPACTION_SECONDS,
 };
 use super::text::Text;
-use crate::node::Node;
 
-pub(super) fn compaction(text: &mut Text, node: &Node) {
-    let status = node.cleaner.status();
+pub(super) fn compaction(text: &mut Text, cleaner: &LogCleaner) {
+    let status = cleaner.status();
     let partitions = || status.partitions.values();
     let mut bytes = text.family(&COMPACTION_BYTES);
     bytes.sample(&["clean"], partitions().map(|partition| partition.clean_bytes).sum::<u64>() as f64);

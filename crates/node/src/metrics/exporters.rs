@@ -4,10 +4,10 @@
 use chronik_state::ids::LogId;
 use chronik_state::metadata::{Image, Partition as Agreed};
 
+use super::Exporter;
 use super::catalogue::*;
 use super::text::Text;
-use crate::node::Node;
-use crate::observe::report;
+use crate::report;
 
 /// A partition that this node leads.
 struct Led<'a> {
@@ -21,17 +21,17 @@ struct Led<'a> {
 /// What a metric says of it.
 type Told = (&'static Metric, fn(&Led<'_>) -> f64);
 
-pub(super) fn cluster(text: &mut Text, node: &Node, image: &Image) {
-    let own_id = node.config.node_id;
+pub(super) fn cluster(text: &mut Text, exporter: &Exporter, image: &Image) {
+    let own_id = exporter.config.node_id;
     let mut brokers = text.family(&EXPORTED_BROKERS);
-    if report::metadata_leader(node) == Some(own_id) {
+    if report::metadata_leader(&exporter.reporter) == Some(own_id) {
         brokers.sample(&[], image.brokers().filter(|broker| !broker.fenced).count() as f64);
     }
     let mut partitions = text.family(&EXPORTED_PARTITIONS);
     for topic in image.topics().filter(|topic| topic.partitions.get(&0).is_some_and(|first| first.leader == own_id)) {
         partitions.sample(&[&topic.name], topic.partitions.len() as f64);
     }
-    let led = led(node, image);
+    let led = led(exporter, image);
     let values: [Told; 6] = [
         (&EXPORTED_END, |led| led.high_watermark),
         (&EXPORTED_START, |led| led.log_start),
@@ -46,11 +46,13 @@ pub(super) fn cluster(text: &mut Text, node: &Node, image: &Image) {
     }
 }
 
-fn led<'a>(node: &Node, image: &'a Image) -> Vec<Led<'a>> {
+fn led<'a>(exporter: &Exporter, image: &'a Image) -> Vec<Led<'a>> {
     let mut led = Vec::new();
     for topic in image.topics() {
-        for (index, agreed) in topic.partitions.iter().filter(|(_, agreed)| agreed.leader == node.config.node_id) {
-            let Some(held) = node.partitions.partition(LogId { topic: topic.id, partition: *index }) else { continue };
+        for (index, agreed) in topic.partitions.iter().filter(|(_, agreed)| agreed.leader == exporter.config.node_id) {
+            let Some(held) = exporter.partitions.partition(LogId { topic: topic.id, partition: *index }) else {
+                continue;
+            };
             led.push(Led {
                 topic: &topic.name,
                 partition: index.to_string(),

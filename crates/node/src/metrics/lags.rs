@@ -12,9 +12,9 @@ use chronik_state::metadata::{Image, Topic};
 use chronik_state::share::store::Entry;
 use tokio::time::{Instant, timeout_at};
 
+use super::Exporter;
 use super::catalogue::*;
 use super::text::Text;
-use crate::node::Node;
 
 /// How long a scrape waits for the leaders of other partitions. What they have not answered by then is left out.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
@@ -35,8 +35,8 @@ struct Behind {
 /// What a metric says of it.
 type Told = (&'static Metric, fn(&Behind) -> f64);
 
-pub(super) async fn groups(text: &mut Text, node: &Node, image: &Image) {
-    let groups = node.group_coordinator.stats(text.tells(Detail::Partition));
+pub(super) async fn groups(text: &mut Text, exporter: &Exporter, image: &Image) {
+    let groups = exporter.group_coordinator.stats(text.tells(Detail::Partition));
     let mut kinds: Vec<_> = groups.iter().map(|group| group.type_and_state).collect();
     kinds.sort_unstable();
     let mut counts = text.family(&GROUPS);
@@ -48,24 +48,24 @@ pub(super) async fn groups(text: &mut Text, node: &Node, image: &Image) {
     if !text.tells(Detail::Partition) {
         return;
     }
-    let mut behind: Vec<Behind> = groups.iter().flat_map(|group| behind(node, image, group)).collect();
-    behind.extend(of_share_groups(node, image));
-    ask_leaders(node, &mut behind, text.series_max()).await;
+    let mut behind: Vec<Behind> = groups.iter().flat_map(|group| behind(exporter, image, group)).collect();
+    behind.extend(of_share_groups(exporter, image));
+    ask_leaders(exporter, &mut behind, text.series_max()).await;
     let values: [Told; 3] = [(&GROUP_LAG, records), (&GROUP_LAG_SECONDS, seconds), (&GROUP_LAG_BYTES, |behind| behind.lag.bytes as f64)];
     lines(text, &values, &behind);
-    if node.live.load().metrics.of_exporters {
+    if exporter.live.load().metrics.of_exporters {
         of_exporters(text, &behind);
     }
 }
 
 /// All that a group has committed, with the lag where this node leads the partition.
-fn behind(node: &Node, image: &Image, group: &GroupStats) -> Vec<Behind> {
+fn behind(exporter: &Exporter, image: &Image, group: &GroupStats) -> Vec<Behind> {
     let name: Arc<str> = group.group_id.as_str().into();
     let mut all = Vec::new();
     for (topic, committed) in &group.committed {
         let Some(topic) = image.topic(topic) else { continue };
         all.extend(committed.iter().map(|committed| {
-            let held = node.partitions.partition(LogId { topic: topic.id, partition: committed.partition });
+            let held = exporter.partitions.partition(LogId { topic: topic.id, partition: committed.partition });
             Behind {
                 group: Arc::clone(&name),
                 topic: Arc::clone(topic),
@@ -81,9 +81,9 @@ fn behind(node: &Node, image: &Image, group: &GroupStats) -> Vec<Behind> {
 }
 
 /// The same for the start offsets of the share groups whose share coordinator is this node.
-fn of_share_groups(node: &Node, image: &Image) -> Vec<Behind> {
+fn of_share_groups(exporter: &Exporter, image: &Image) -> Vec<Behind> {
     let behind = |(group, id, entry): (&str, LogId, &Entry)| {
-        let (committed, held) = (entry.progress.start_offset(), node.partitions.partition(id));
+        let (committed, held) = (entry.progress.start_offset(), exporter.partitions.partition(id));
         Some(Behind {
             group: group.into(),
             topic: Arc::clone(image.topic_by_id(id.topic)?),
@@ -94,14 +94,14 @@ fn of_share_groups(node: &Node, image: &Image) -> Vec<Behind> {
             lag: held.map_or_else(OffsetLag::default, |held| held.group_lag_as_leader(committed)),
         })
     };
-    node.share_coordinator.filter_map_entries(behind)
+    exporter.share_coordinator.filter_map_entries(behind)
 }
 
 /// Completes what is unknown: by the leaders, or where one does not answer by an in-sync replica of this node. `offsets_max`: more lines than
 /// that are not shown.
-async fn ask_leaders(node: &Node, behind: &mut [Behind], offsets_max: usize) {
-    let Some(cluster) = &node.cluster else { return };
-    let own = node.config.node_id;
+async fn ask_leaders(exporter: &Exporter, behind: &mut [Behind], offsets_max: usize) {
+    let Some(cluster) = &exporter.cluster else { return };
+    let own = exporter.config.node_id;
     let mut by_leader: BTreeMap<BrokerId, Vec<usize>> = BTreeMap::new();
     for (place, behind) in behind.iter().enumerate().filter(|(_, behind)| !behind.lag.is_known).take(offsets_max) {
         let leader = behind.topic.partitions.get(&behind.index).map_or(NO_LEADER, |partition| partition.leader);
@@ -119,7 +119,7 @@ async fn ask_leaders(node: &Node, behind: &mut [Behind], offsets_max: usize) {
     }
     for behind in behind.iter_mut().filter(|behind| !behind.lag.is_known) {
         let is_in_sync = behind.topic.partitions.get(&behind.index).is_some_and(|partition| partition.in_sync.contains(&own));
-        let held = node.partitions.partition(LogId { topic: behind.topic.id, partition: behind.index });
+        let held = exporter.partitions.partition(LogId { topic: behind.topic.id, partition: behind.index });
         if let Some(held) = held.filter(|held| is_in_sync && held.epoch_as_leader().is_none()) {
             behind.lag = held.group_lag(behind.committed);
         }
@@ -172,6 +172,3 @@ fn of_exporters(text: &mut Text, behind: &[Behind]) {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -8,15 +8,62 @@ mod lags;
 mod members;
 mod nodes;
 mod process;
-pub(crate) mod quotas;
+mod quotas;
 mod scrape;
 mod security;
 mod shares;
 mod store;
 mod text;
 mod tier;
-pub(crate) mod transactions;
+mod transactions;
+
+use std::sync::Arc;
+
+use chronik_controller::cluster::Cluster;
+use chronik_controller::metadata::Metadata;
+use chronik_coordinator::groups::GroupCoordinator;
+use chronik_coordinator::share::{ShareCoordinator, SharePartitionManager};
+use chronik_kafka::authentication::Authenticator;
+use chronik_kafka::authorizer::Authorizer;
+use chronik_kafka::listeners::ClientListeners;
+use chronik_kafka::net::server::SocketServer;
+use chronik_kafka::quota::QuotaManager;
+use chronik_log::Storage;
+use chronik_replica::cleaner::LogCleaner;
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_replica::replication::Replication;
+use chronik_replica::tier::TierManager;
+use chronik_runtime::config::Config;
+use chronik_runtime::live::Live;
+use chronik_runtime::metrics::Metrics;
+use chronik_security::nodes::Transport;
+
+use crate::report::ClusterReporter;
 
 pub use catalogue::{Detail, Kind, METRICS, Metric, Stability};
 pub use process::ProcessUsage;
 pub(crate) use scrape::scrape;
+
+/// The parts that a scrape reads.
+pub(crate) struct Exporter {
+    pub(crate) config: Arc<Config>,
+    pub(crate) live: Arc<Live>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) replication: Arc<Replication>,
+    pub(crate) cleaner: Arc<LogCleaner>,
+    pub(crate) tier: Arc<TierManager>,
+    pub(crate) group_coordinator: Arc<GroupCoordinator>,
+    pub(crate) share_coordinator: Arc<ShareCoordinator>,
+    pub(crate) share_partitions: Arc<SharePartitionManager>,
+    pub(crate) listeners: Arc<ClientListeners>,
+    pub(crate) authenticator: Arc<Authenticator>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) quotas: Arc<QuotaManager>,
+    pub(crate) socket_server: Arc<SocketServer>,
+    pub(crate) reporter: Arc<ClusterReporter>,
+}

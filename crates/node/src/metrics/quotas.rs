@@ -1,16 +1,15 @@
 //! Metrics of quotas and connection limits.
 
-use chronik_kafka::quota::QuotaMetrics;
+use chronik_kafka::quota::{QuotaManager, QuotaMetrics};
 use chronik_state::access::quota::{AddressRefusal, QuotaKind};
 
 use super::catalogue::{QUOTA_BUCKETS, QUOTA_REFUSED_CONNECTIONS, QUOTA_THROTTLE_TIME, QUOTA_THROTTLES};
 use super::text::Text;
-use crate::node::Node;
 
 const REFUSALS: [AddressRefusal; 2] = [AddressRefusal::Count, AddressRefusal::Rate];
 
-pub(super) fn quotas(text: &mut Text, node: &Node) {
-    let QuotaMetrics { throttles, throttle_ms, refusals } = node.quotas.metrics();
+pub(super) fn quotas(text: &mut Text, quotas: &QuotaManager) {
+    let QuotaMetrics { throttles, throttle_ms, refusals } = quotas.metrics();
     for (metric, counters, divisor) in [(&QUOTA_THROTTLES, throttles, 1.0), (&QUOTA_THROTTLE_TIME, throttle_ms, 1000.0)]
     {
         let mut family = text.family(metric);
@@ -22,5 +21,5 @@ pub(super) fn quotas(text: &mut Text, node: &Node) {
     for refusal in REFUSALS {
         family.sample(&[refusal.name()], refusals[refusal as usize].value() as f64);
     }
-    text.one(&QUOTA_BUCKETS, node.quotas.bucket_count() as f64);
+    text.one(&QUOTA_BUCKETS, quotas.bucket_count() as f64);
 }

@@ -16,9 +16,8 @@ use tonic::Code;
 use super::catalogue::*;
 use super::process::{ProcessUsage, process};
 use super::text::Text;
-use super::{exporters, lags, members};
-use crate::node::Node;
-use crate::observe::report;
+use super::{Exporter, exporters, lags, members};
+use crate::report;
 
 /// The listener that clients come in by.
 const LISTENER: &str = "PLAINTEXT";
@@ -35,34 +34,34 @@ const SEEN_FROM_INSIDE: [NodeState; 7] = [
 ];
 
 /// All metrics of the node as text. `restart_required`: the configuration has changed since the node was started.
-pub(crate) async fn scrape(node: &Node, restart_required: bool, usage: Option<&ProcessUsage>) -> String {
-    let mut text = Text::new(node.live.load().metrics);
-    let image = node.metadata.image();
-    health(&mut text, node, &image);
-    kafka(&mut text, node);
-    super::quotas::quotas(&mut text, node);
-    super::store::write(&mut text, node);
-    super::acls::write(&mut text, node);
-    super::shares::shares(&mut text, node);
-    replication(&mut text, node);
-    raft(&mut text, node, &image);
-    rpcs(&mut text, &node.metrics);
-    own(&mut text, node);
+pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: Option<&ProcessUsage>) -> String {
+    let mut text = Text::new(exporter.live.load().metrics);
+    let image = exporter.metadata.image();
+    health(&mut text, exporter, &image);
+    kafka(&mut text, exporter);
+    super::quotas::quotas(&mut text, &exporter.quotas);
+    super::store::write(&mut text, &exporter.config);
+    super::acls::write(&mut text, &exporter.metadata, &exporter.authorizer);
+    super::shares::shares(&mut text, &exporter.share_partitions);
+    replication(&mut text, exporter);
+    raft(&mut text, exporter, &image);
+    rpcs(&mut text, &exporter.metrics);
+    own(&mut text, exporter);
     if let Some(usage) = usage {
         process(&mut text, usage);
     }
     text.one(&RESTART_REQUIRED, f64::from(restart_required));
     if text.tells(Detail::Topic) {
-        topics(&mut text, node, &image);
-        lags::groups(&mut text, node, &image).await;
+        topics(&mut text, exporter, &image);
+        lags::groups(&mut text, exporter, &image).await;
     }
     if text.tells(Detail::Partition) {
-        partitions(&mut text, node, &image);
+        partitions(&mut text, exporter, &image);
     }
-    super::tier::write(&mut text, node);
-    super::transactions::write(&mut text, node, &image);
-    if node.live.load().metrics.of_exporters {
-        exporters::cluster(&mut text, node, &image);
+    super::tier::write(&mut text, &exporter.tier);
+    super::transactions::write(&mut text, &exporter.partitions, &image);
+    if exporter.live.load().metrics.of_exporters {
+        exporters::cluster(&mut text, exporter, &image);
     }
     let (series, dropped) = (text.series(), text.dropped());
     text.one(&SERIES, series as f64);
@@ -70,8 +69,8 @@ pub(crate) async fn scrape(node: &Node, restart_required: bool, usage: Option<&P
     text.finish()
 }
 
-fn health(text: &mut Text, node: &Node, image: &Image) {
-    let health = report::health(node, image);
+fn health(text: &mut Text, exporter: &Exporter, image: &Image) {
+    let health = report::health(&exporter.reporter, image);
     text.one(&HEALTH_STATUS, f64::from(health.verdict.level()));
     let mut nodes = text.family(&NODES);
     for state in SEEN_FROM_INSIDE {
@@ -83,13 +82,13 @@ fn health(text: &mut Text, node: &Node, image: &Image) {
     text.one(&OFFLINE_PARTITIONS, health.counts.offline as f64);
     text.one(&UNDER_REPLICATED, health.counts.under_replicated as f64);
     text.one(&UNDER_MIN_ISR, health.counts.under_min_in_sync as f64);
-    super::nodes::nodes(text, node);
-    members::members(text, node, image, &health);
-    super::compaction::compaction(text, node);
+    super::nodes::nodes(text, &exporter.transport, &exporter.authenticator);
+    members::members(text, &exporter.config, &exporter.partitions, image, &health);
+    super::compaction::compaction(text, &exporter.cleaner);
 }
 
-fn kafka(text: &mut Text, node: &Node) {
-    let metrics = &node.metrics;
+fn kafka(text: &mut Text, exporter: &Exporter) {
+    let metrics = &exporter.metrics;
     let mut requests = text.family(&REQUEST_DURATION);
     for api in ApiKey::ALL {
         for outcome in Outcome::ALL {
@@ -102,49 +101,49 @@ fn kafka(text: &mut Text, node: &Node) {
     bytes.sample(&["in"], metrics.sum(|thread| &thread.bytes_in) as f64);
     bytes.sample(&["out"], metrics.sum(|thread| &thread.bytes_out) as f64);
     text.one(&NODE_RECORDS, metrics.sum(|thread| &thread.records_in) as f64);
-    super::security::security(text, node);
-    text.family(&DANGLING_CLIENTS).sample(&[LISTENER], node.socket_server.dangling_clients() as f64);
+    super::security::security(text, &exporter.config, &exporter.listeners);
+    text.family(&DANGLING_CLIENTS).sample(&[LISTENER], exporter.socket_server.dangling_clients() as f64);
     text.family(&FSYNC_DURATION).histogram(&[], &metrics.wal_sync.snapshot());
 }
 
-fn replication(text: &mut Text, node: &Node) {
-    let metrics = &node.metrics;
+fn replication(text: &mut Text, exporter: &Exporter) {
+    let metrics = &exporter.metrics;
     text.one(&ISR_SHRINKS, metrics.isr_shrinks.value() as f64);
     text.one(&ISR_EXPANDS, metrics.isr_expands.value() as f64);
     text.one(&LEADER_CHANGES, metrics.leader_changes.value() as f64);
-    let discovery = node.replication.leader_discovery_times().snapshot();
+    let discovery = exporter.replication.leader_discovery_times().snapshot();
     text.family(&DISCOVERY_DURATION).histogram(&[], &discovery);
     text.family(&DISCOVERY_TIME).quantiles(&[], &discovery, 1.0);
 }
 
-fn raft(text: &mut Text, node: &Node, image: &Image) {
+fn raft(text: &mut Text, exporter: &Exporter, image: &Image) {
     let (mut leads, mut follows) = (0, 0);
-    for id in node.partitions.ids() {
+    for id in exporter.partitions.ids() {
         match image.partition(id.topic, id.partition) {
-            Some(partition) if partition.leader == node.config.node_id => leads += 1,
+            Some(partition) if partition.leader == exporter.config.node_id => leads += 1,
             Some(partition) if partition.leader >= 0 => follows += 1,
             _ => {}
         }
     }
-    let node_id = node.config.node_id.to_string();
+    let node_id = exporter.config.node_id.to_string();
     text.family(&LEADER_COUNT).sample(&[&node_id], f64::from(leads));
     text.family(&FOLLOWER_COUNT).sample(&[&node_id], f64::from(follows));
     text.one(&PARTITIONS_LED, f64::from(leads));
     text.one(&PARTITIONS_FOLLOWED, f64::from(follows));
-    text.one(&LEADER_ID, f64::from(report::metadata_leader(node).unwrap_or(-1)));
-    text.one(&TERM, f64::from(node.metadata.log_progress().term));
-    text.one(&APPLIED_INDEX, node.metadata.applied_index() as f64);
-    let (elections, without) = match &node.cluster {
+    text.one(&LEADER_ID, f64::from(report::metadata_leader(&exporter.reporter).unwrap_or(-1)));
+    text.one(&TERM, f64::from(exporter.metadata.log_progress().term));
+    text.one(&APPLIED_INDEX, exporter.metadata.applied_index() as f64);
+    let (elections, without) = match &exporter.cluster {
         Some(cluster) => (cluster.elections.leaders.value(), cluster.elections.without.snapshot()),
         None => (0, Snapshot::default()),
     };
     text.one(&ELECTIONS, elections as f64);
     text.family(&ELECTION_DURATION).histogram(&[], &without);
     text.family(&ELECTION_LATENCY).quantiles(&[], &without, 1e3);
-    let committed = node.metrics.metadata_commit.snapshot();
+    let committed = exporter.metrics.metadata_commit.snapshot();
     text.family(&COMMIT_DURATION).histogram(&[], &committed);
     text.family(&COMMIT_LATENCY).quantiles(&[], &committed, 1e3);
-    let snapshots = &node.metrics.snapshots;
+    let snapshots = &exporter.metrics.snapshots;
     let mut count = text.family(&SNAPSHOT_COUNT);
     count.sample(&["own"], snapshots.taken.value() as f64);
     count.sample(&["leader"], snapshots.installed.value() as f64);
@@ -173,23 +172,23 @@ fn rpcs(text: &mut Text, metrics: &Metrics) {
     }
 }
 
-fn own(text: &mut Text, node: &Node) {
+fn own(text: &mut Text, exporter: &Exporter) {
     // A file system that does not tell is no reason to tell nothing else.
-    if let Ok(space) = node.storage.disk_space() {
+    if let Ok(space) = exporter.storage.disk_space() {
         text.one(&DISK_FREE, space.usable_bytes as f64);
         text.one(&DISK_TOTAL, space.total_bytes as f64);
-        let left = space.usable_bytes.saturating_sub(node.config.disk_reserve_bytes);
-        text.one(&DISK_FULL_ETA, node.metrics.disk.full_in_s(Instant::now(), left));
+        let left = space.usable_bytes.saturating_sub(exporter.config.disk_reserve_bytes);
+        text.one(&DISK_FULL_ETA, exporter.metrics.disk.full_in_s(Instant::now(), left));
     }
-    text.one(&DAMAGED_SEGMENTS, node.storage.damaged_segments().len() as f64);
+    text.one(&DAMAGED_SEGMENTS, exporter.storage.damaged_segments().len() as f64);
     text.family(&BUILD_INFO).sample(&[env!("CARGO_PKG_VERSION")], 1.0);
-    text.one(&UPTIME, node.metrics.began.elapsed().as_secs_f64());
+    text.one(&UPTIME, exporter.metrics.began.elapsed().as_secs_f64());
 }
 
-fn topics(text: &mut Text, node: &Node, image: &Image) {
+fn topics(text: &mut Text, exporter: &Exporter, image: &Image) {
     let (mut rows, mut sizes) = (Vec::new(), Vec::new());
     for topic in image.topics() {
-        let held = topic.partitions.iter().filter_map(|(index, _)| node.partitions.partition(LogId { topic: topic.id, partition: *index }));
+        let held = topic.partitions.iter().filter_map(|(index, _)| exporter.partitions.partition(LogId { topic: topic.id, partition: *index }));
         let held: Vec<_> = held.collect();
         if !held.is_empty() {
             sizes.push((Arc::clone(&topic.name), held.iter().map(|partition| partition.log.size_bytes()).sum::<u64>()));
@@ -226,8 +225,8 @@ struct Led {
     followers: Vec<(String, Lag, u64)>,
 }
 
-fn partitions(text: &mut Text, node: &Node, image: &Image) {
-    let led = led(node, image);
+fn partitions(text: &mut Text, exporter: &Exporter, image: &Image) {
+    let led = led(exporter, image);
     let mut sizes = text.family(&ISR_SIZE);
     led.iter().for_each(|led| sizes.sample(&[&led.topic, &led.partition], led.in_sync as f64));
     for metric in [&ELECTION_COUNT, &LEADER_EPOCH] {
@@ -252,11 +251,11 @@ fn lag_lines(text: &mut Text, metric: &'static Metric, led: &[Led], value: impl 
     }
 }
 
-fn led(node: &Node, image: &Image) -> Vec<Led> {
+fn led(exporter: &Exporter, image: &Image) -> Vec<Led> {
     let mut led = Vec::new();
     for topic in image.topics() {
-        for (index, agreed) in topic.partitions.iter().filter(|(_, agreed)| agreed.leader == node.config.node_id) {
-            let held = node.partitions.partition(LogId { topic: topic.id, partition: *index });
+        for (index, agreed) in topic.partitions.iter().filter(|(_, agreed)| agreed.leader == exporter.config.node_id) {
+            let held = exporter.partitions.partition(LogId { topic: topic.id, partition: *index });
             led.push(Led {
                 topic: Arc::clone(&topic.name),
                 partition: index.to_string(),

@@ -2,12 +2,14 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use chronik_kafka::listeners::ClientListeners;
+use chronik_runtime::config::Config;
+
 use super::catalogue::{AUTHENTICATIONS, CERTIFICATE_EXPIRY, CONNECTIONS, OPEN_PORTS};
 use super::text::Text;
-use crate::node::Node;
 
-pub(super) fn security(text: &mut Text, node: &Node) {
-    let listeners: &[_] = &node.listeners;
+pub(super) fn security(text: &mut Text, config: &Config, listeners: &ClientListeners) {
+    let listeners: &[_] = listeners;
     let mut connections = text.family(&CONNECTIONS);
     for listener in listeners {
         connections.sample(&[&listener.config.name], listener.connections.load(Relaxed) as f64);
@@ -23,6 +25,6 @@ pub(super) fn security(text: &mut Text, node: &Node) {
             expiry.sample(&[&listener.config.name], certificates.expiry_unix_seconds() as f64);
         }
     }
-    let state = if node.config.security.is_insecure { "acknowledged" } else { "unacknowledged" };
-    text.family(&OPEN_PORTS).sample(&[state], node.config.open_ports().len() as f64);
+    let state = if config.security.is_insecure { "acknowledged" } else { "unacknowledged" };
+    text.family(&OPEN_PORTS).sample(&[state], config.open_ports().len() as f64);
 }

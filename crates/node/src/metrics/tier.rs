@@ -1,11 +1,12 @@
 //! Tiered storage. A node without a store and without tiered topics declares these metrics, and has no series of them.
 
+use chronik_replica::tier::TierManager;
+
 use super::catalogue::*;
 use super::text::Text;
-use crate::node::Node;
 
-pub(super) fn write(text: &mut Text, node: &Node) {
-    let (replicas, counters) = (node.tier.replicas(), node.tier.counters());
+pub(super) fn write(text: &mut Text, tier: &TierManager) {
+    let (replicas, counters) = (tier.replicas(), tier.counters());
     let is_used = counters.is_some() || !replicas.is_empty();
     let mut one = |metric, value: f64| {
         let mut family = text.family(metric);
@@ -13,11 +14,11 @@ pub(super) fn write(text: &mut Text, node: &Node) {
             family.sample(&[], value);
         }
     };
-    let statuses: Vec<_> = replicas.iter().filter_map(|partition| node.tier.status(partition)).collect();
+    let statuses: Vec<_> = replicas.iter().filter_map(|partition| tier.status(partition)).collect();
     one(&TIER_LAG_BYTES, statuses.iter().map(|status| status.lag_bytes).sum::<u64>() as f64);
     one(&TIER_LAG_SECONDS, statuses.iter().map(|status| status.lag_ms).max().unwrap_or(0) as f64 / 1e3);
     let failing = statuses.iter().filter(|status| status.error.is_some()).count();
-    one(&TIER_FAILING, failing.max(node.tier.topic_deletion_failure().is_some().into()) as f64);
+    one(&TIER_FAILING, failing.max(tier.topic_deletion_failure().is_some().into()) as f64);
     one(&TIER_OWNER_MISSING, counters.as_ref().is_some_and(|tier| tier.is_owner_missing).into());
     let led = || {
         replicas

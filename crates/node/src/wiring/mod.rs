@@ -1,7 +1,5 @@
 //! Implements the traits through which a lower layer calls a higher one.
 
-pub(crate) mod apis;
 pub(crate) mod control;
 pub(crate) mod publisher;
-pub(crate) mod reactors;
 pub(crate) mod replica_requests;

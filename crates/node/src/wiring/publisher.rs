@@ -1,17 +1,52 @@
 //! Applies committed metadata to the replicas, coordinators, quotas and ACLs, in a fixed order.
 
-use chronik_controller::metadata::{LoadError, MetadataPublisher};
+use std::sync::Arc;
+
+use chronik_controller::metadata::{LoadError, Metadata, MetadataPublisher};
+use chronik_coordinator::lifecycle::CoordinatorLifecycle;
+use chronik_kafka::authorizer::Authorizer;
+use chronik_kafka::quota::QuotaManager;
+use chronik_replica::cleaner::LogCleaner;
+use chronik_replica::roles::ReplicaManager;
 use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
 use chronik_runtime::ids::format_id;
+use chronik_runtime::live::Live;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::{ConfigResourceKind, Record};
 use futures_util::future::LocalBoxFuture;
 use tracing::info;
 
-use crate::node::Node;
+/// The parts that follow the metadata.
+pub(crate) struct Publisher {
+    pub(crate) config: Arc<Config>,
+    pub(crate) live: Arc<Live>,
+    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) replicas: Arc<ReplicaManager>,
+    pub(crate) cleaner: Arc<LogCleaner>,
+    pub(crate) coordinators: Arc<CoordinatorLifecycle>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) quotas: Arc<QuotaManager>,
+}
 
-impl MetadataPublisher for Node {
+impl Publisher {
+    /// Takes over the defaults of topics from a changed configuration file, while no change of the metadata is under way.
+    pub(crate) async fn reconfigure(&self, config: &Config) {
+        let _no_change = self.metadata.lock_raft().await;
+        if self.live.replace(config) {
+            self.replicas.configure_all(&self.metadata.image());
+            self.cleaner.on_metadata_change();
+        }
+    }
+
+    fn apply_broker_configs(&self, image: &Image) {
+        self.dynamic.replace(self.live.load().layers(image, &self.config.node_id.to_string()));
+    }
+}
+
+impl MetadataPublisher for Publisher {
     fn before_delta<'a>(
         &'a self,
         image: &'a Image,
@@ -23,7 +58,7 @@ impl MetadataPublisher for Node {
             self.quotas.on_records(image, records);
             self.authorizer.follow_stored_acls(image);
             if records.iter().any(is_broker_config) {
-                apply_broker_configs(self, image);
+                self.apply_broker_configs(image);
             }
             Ok(())
         })
@@ -56,7 +91,7 @@ impl MetadataPublisher for Node {
     fn load(&self, image: &Image) -> Result<(), LoadError> {
         self.replicas.load_brokers(image);
         self.quotas.on_image(image);
-        apply_broker_configs(self, image);
+        self.apply_broker_configs(image);
         self.replicas.load(image, &|id| self.coordinators.on_role(id))?;
         self.cleaner.on_metadata_change();
         Ok(())
@@ -68,19 +103,6 @@ impl MetadataPublisher for Node {
     }
 }
 
-/// Takes over the defaults of topics from a changed configuration file, while no change of the metadata is under way.
-pub(crate) async fn reconfigure(node: &Node, config: &Config) {
-    let _no_change = node.metadata.lock_raft().await;
-    if node.live.replace(config) {
-        node.replicas.configure_all(&node.metadata.image());
-        node.cleaner.on_metadata_change();
-    }
-}
-
 fn is_broker_config(record: &Record) -> bool {
     matches!(record, Record::Config(config) if config.resource.kind == ConfigResourceKind::Broker)
-}
-
-fn apply_broker_configs(node: &Node, image: &Image) {
-    node.dynamic.replace(node.live.load().layers(image, &node.config.node_id.to_string()));
 }

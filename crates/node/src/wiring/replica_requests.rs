@@ -1,30 +1,20 @@
 //! Serves the Kafka requests that other nodes send to the port for records.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use chronik_controller::messages::Origin;
 use chronik_kafka::context::{Caller, ConnectionContext};
 use chronik_kafka::dispatch::{self, group_forwarding};
 use chronik_kafka::request::apis::KafkaApis;
-use chronik_replica::replication::requests::{CreateRequestHandler, PendingResponse, RequestHandler};
+use chronik_replica::replication::requests::{PendingResponse, RequestHandler};
 use chronik_wire::ApiKey;
 
-use super::apis;
-use crate::node::Node;
-
 /// Passes the fetches of repairs, and the group requests that followers forward, to the handlers of the Kafka APIs.
-struct ReplicaRequests {
-    apis: Rc<KafkaApis>,
+pub(crate) struct ReplicaRequests {
+    pub(crate) apis: Rc<KafkaApis>,
     /// This node is a configured leader.
-    is_leader: bool,
-}
-
-/// Returns the function with which the replication thread creates its handler.
-pub(crate) fn handler(node: &Arc<Node>) -> CreateRequestHandler {
-    let (node, is_leader) = (Arc::clone(node), !node.config.followers().is_empty());
-    Box::new(move |appender| Box::new(ReplicaRequests { apis: apis::create(&node, Rc::clone(appender)), is_leader }))
+    pub(crate) is_leader: bool,
 }
 
 impl RequestHandler for ReplicaRequests {

@@ -13,7 +13,6 @@ use chronik_wire::messages::{KafkaRequest, ProduceRequest, RequestResponsePair};
 use chronik_wire::{Uuid, message};
 
 use crate::node::Node;
-use crate::start;
 pub(super) use chronik_replica::testing::cluster::{ALL, LAG_MAX, ONE, PATIENCE, Produce};
 
 pub(super) type Cluster = cluster::Cluster<Arc<Node>>;
@@ -82,24 +81,24 @@ pub(super) fn send_only<R: KafkaRequest>(address: SocketAddr, request: &R, versi
 }
 
 fn start_node(config: Config, cluster: &ClusterConfig) -> Running<Arc<Node>> {
-    let (node, mut listeners, ready) = start::bring_up_told(config, cluster).unwrap();
-    let (mut threads, dealt) = start::spawn_reactors(&node).unwrap();
-    threads.push(node.log_maintenance.spawn().unwrap());
-    threads.extend(start::spawn_replication(&node).unwrap());
-    threads.push(start::spawn_repair(&node).unwrap());
+    let (node, mut listeners, ready) = crate::testing::assemble_replicating(config, cluster).unwrap();
+    let (mut threads, dealt) = node.spawn_reactors().unwrap();
+    threads.push(node.replica.log_maintenance.spawn().unwrap());
+    threads.extend(node.spawn_replication().unwrap());
+    threads.push(node.spawn_repair().unwrap());
     let (serving, listener) = (Arc::clone(&node), listeners.remove(0));
     threads.push(std::thread::spawn(move || {
         chronik_runtime::thread::event_loop()
             .unwrap()
-            .block_on(Arc::clone(&serving.socket_server).accept(listener, dealt))
+            .block_on(Arc::clone(&serving.kafka.socket_server).accept(listener, dealt))
     }));
     Running {
-        storage: Arc::clone(&node.storage),
-        shutdown: Arc::clone(&node.shutdown),
-        metadata: Arc::clone(&node.metadata),
-        partitions: Arc::clone(&node.partitions),
-        replication: Arc::clone(&node.replication),
-        proposals: node.replication.take_proposals().unwrap(),
+        storage: Arc::clone(&node.runtime.storage),
+        shutdown: Arc::clone(&node.runtime.shutdown),
+        metadata: Arc::clone(&node.controller.metadata),
+        partitions: Arc::clone(&node.replica.partitions),
+        replication: Arc::clone(&node.replica.replication),
+        proposals: node.replica.replication.take_proposals().unwrap(),
         threads,
         kafka: Some(ready.listening[0]),
         node,

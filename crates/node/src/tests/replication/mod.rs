@@ -24,7 +24,7 @@ fn a_node_that_does_not_know_where_another_is_looks_again() {
     let log = cluster.create("t", &[1, 2], &[("min.insync.replicas", "2")]);
     assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
     let node = Arc::clone(cluster.node(1));
-    node.replication.forget_peers();
+    node.replica.replication.forget_peers();
     let impatient = Produce { timeout_ms: 200, ..ALL };
     // It may have been sent before the connection was closed.
     cluster.wait("nobody is fed any more", |cluster| {
@@ -32,10 +32,10 @@ fn a_node_that_does_not_know_where_another_is_looks_again() {
     });
     chronik_runtime::thread::event_loop().unwrap().block_on(async {
         let looking = look_for_what_was_missed(
-            &node.metadata,
+            &node.controller.metadata,
             Duration::from_millis(10),
             || {},
-            |image| node.replication.on_brokers(1, image),
+            |image| node.replica.replication.on_brokers(1, image),
         );
         assert!(
             tokio::time::timeout(Duration::from_millis(100), looking).await.is_err(),

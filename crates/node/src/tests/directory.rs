@@ -1,3 +1,4 @@
+#![cfg(test)]
 //! A node does not start on a data directory that has lost a part.
 
 use std::path::Path;
@@ -7,11 +8,11 @@ use chronik_controller::testing::config;
 use chronik_log::StorageError;
 use chronik_runtime::clock::now_ms;
 
-use super::StartError;
+use crate::error::StartError;
 use crate::node::Node;
 
 fn bring_up(data_dir: &Path) -> Result<Arc<Node>, StartError> {
-    super::bring_up(config(data_dir)).map(|(node, ..)| node)
+    crate::testing::open(config(data_dir)).map(|(node, ..)| node)
 }
 
 fn start_and_stop(data_dir: &Path) {
@@ -39,7 +40,7 @@ fn a_node_whose_log_is_gone_does_not_start_empty() {
 fn a_topics_directory_that_is_gone_is_noticed_at_the_start() {
     let data_dir = tempfile::tempdir().unwrap();
     let node = bring_up(data_dir.path()).unwrap();
-    node.storage.close(now_ms()).unwrap();
+    node.runtime.storage.close(now_ms()).unwrap();
     drop(node);
     let topics = data_dir.path().join("topics");
     let moved = data_dir.path().join("elsewhere");
@@ -55,7 +56,7 @@ fn a_topics_directory_that_is_gone_is_noticed_at_the_start() {
 fn a_log_without_the_file_that_says_whose_it_is_is_not_taken_over() {
     let data_dir = tempfile::tempdir().unwrap();
     let node = bring_up(data_dir.path()).unwrap();
-    node.storage.close(now_ms()).unwrap();
+    node.runtime.storage.close(now_ms()).unwrap();
     drop(node);
     std::fs::remove_file(data_dir.path().join("node.properties")).unwrap();
     let error = bring_up(data_dir.path()).err().expect("it is somebody's").to_string();

@@ -9,16 +9,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use chronik_replica::cleaner::TopicsCompacted;
+use chronik_controller::metadata::Metadata;
+use chronik_log::Storage;
+use chronik_replica::cleaner::{LogCleaner, TopicsCompacted};
+use chronik_replica::upkeep::LogMaintenance;
 use chronik_replica::upkeep::compact::{Compaction, WalUse};
+use chronik_runtime::config::Config;
+use chronik_runtime::shutdown::Shutdown;
 use rustix::process::geteuid;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::compact::CompactError;
-use crate::node::Node;
+use crate::error::CompactError;
 
 /// The socket's name within the data directory.
 const FILE_NAME: &str = "node.sock";
@@ -39,69 +43,85 @@ fn path_in(data_dir: &Path) -> PathBuf {
     data_dir.join(FILE_NAME)
 }
 
-/// Answers, one after the other, until the node stops. A node whose socket cannot be had runs without.
-pub(crate) async fn serve(node: Arc<Node>) {
-    let path = path_in(&node.config.data_dir);
-    // Left by a process that was killed: the directory's lock says that it is gone.
-    let _ = node.storage.disk().remove(&path);
-    let listener = match UnixListener::bind(&path) {
-        Ok(listener) => listener,
-        Err(error) => return warn!("`compact` cannot reach this node while it runs: {}: {error}", path.display()),
-    };
-    let mut stopping = node.shutdown.stopping();
-    tokio::select! {
-        () = answer_all(&node, &listener) => {}
-        _ = stopping.wait_for(|stopping| *stopping) => {}
-    }
-    let _ = node.storage.disk().remove(&path);
+/// Serves the socket of a running node.
+pub(crate) struct ControlSocket {
+    pub(crate) config: Arc<Config>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) log_maintenance: Arc<LogMaintenance>,
+    pub(crate) cleaner: Arc<LogCleaner>,
 }
 
-async fn answer_all(node: &Node, listener: &UnixListener) {
-    loop {
-        match listener.accept().await {
-            // Whoever hangs up does not want to know.
-            Ok((stream, _)) => drop(answer(node, stream).await),
-            Err(error) => {
-                warn!(%error, "a connection to {FILE_NAME} could not be accepted");
-                sleep(ACCEPT_PAUSE).await;
+impl ControlSocket {
+    /// Answers, one after the other, until the node stops. A node whose socket cannot be had runs without.
+    pub(crate) async fn serve(self) {
+        let path = path_in(&self.config.data_dir);
+        // Left by a process that was killed: the directory's lock says that it is gone.
+        let _ = self.storage.disk().remove(&path);
+        let listener = match UnixListener::bind(&path) {
+            Ok(listener) => listener,
+            Err(error) => return warn!("`compact` cannot reach this node while it runs: {}: {error}", path.display()),
+        };
+        let mut stopping = self.shutdown.stopping();
+        tokio::select! {
+            () = self.answer_all(&listener) => {}
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+        }
+        let _ = self.storage.disk().remove(&path);
+    }
+
+    async fn answer_all(&self, listener: &UnixListener) {
+        loop {
+            match listener.accept().await {
+                // Whoever hangs up does not want to know.
+                Ok((stream, _)) => drop(self.answer(stream).await),
+                Err(error) => {
+                    warn!(%error, "a connection to {FILE_NAME} could not be accepted");
+                    sleep(ACCEPT_PAUSE).await;
+                }
             }
         }
     }
-}
 
-async fn answer(node: &Node, mut stream: UnixStream) -> io::Result<()> {
-    let asks = stream.peer_cred()?.uid();
-    let mut question = String::new();
-    timeout(PATIENCE, BufReader::new((&mut stream).take(QUESTION_MAX)).read_line(&mut question)).await??;
-    let answer = if asks != geteuid().as_raw() && asks != 0 {
-        format!("error={DENIED}\n")
-    } else if question.trim_end() != COMPACT {
-        "error=the node does not know this command\n".to_owned()
-    } else {
-        match node.log_maintenance.compact_wal().await {
-            Ok(Ok(done)) => {
-                info!(wal_bytes = done.after.file_bytes, wal_bytes_before = done.before.file_bytes, "write-ahead log compacted on request");
-                encode(&compact_topics(node, done, &mut stream).await?)
+    async fn answer(&self, mut stream: UnixStream) -> io::Result<()> {
+        let asks = stream.peer_cred()?.uid();
+        let mut question = String::new();
+        timeout(PATIENCE, BufReader::new((&mut stream).take(QUESTION_MAX)).read_line(&mut question)).await??;
+        let answer = if asks != geteuid().as_raw() && asks != 0 {
+            format!("error={DENIED}\n")
+        } else if question.trim_end() != COMPACT {
+            "error=the node does not know this command\n".to_owned()
+        } else {
+            match self.log_maintenance.compact_wal().await {
+                Ok(Ok(done)) => {
+                    info!(
+                        wal_bytes = done.after.file_bytes,
+                        wal_bytes_before = done.before.file_bytes,
+                        "write-ahead log compacted on request"
+                    );
+                    encode(&self.compact_topics(done, &mut stream).await?)
+                }
+                Ok(Err(error)) => format!("error={}\n", error.to_string().replace('\n', " ")),
+                Err(_) => "error=the node is stopping\n".to_owned(),
             }
-            Ok(Err(error)) => format!("error={}\n", error.to_string().replace('\n', " ")),
-            Err(_) => "error=the node is stopping\n".to_owned(),
-        }
-    };
-    timeout(PATIENCE, stream.write_all(answer.as_bytes())).await?
-}
-
-/// Sends an empty line from time to time, because this can take longer than the command waits for a silent node.
-async fn compact_topics(node: &Node, done: Compaction, stream: &mut UnixStream) -> io::Result<Compaction> {
-    if !node.metadata.image().allows_compaction() {
-        return Ok(done);
+        };
+        timeout(PATIENCE, stream.write_all(answer.as_bytes())).await?
     }
-    let (began, mut result) = (Instant::now(), node.cleaner.compact_now());
-    loop {
-        if let Ok(topics) = timeout(ANSWER_WITHIN / 2, &mut result).await {
-            let topics = Some(topics.map_err(io::Error::other)?);
-            return Ok(Compaction { topics, duration: done.duration + began.elapsed(), ..done });
+
+    /// Sends an empty line from time to time, because this can take longer than the command waits for a silent node.
+    async fn compact_topics(&self, done: Compaction, stream: &mut UnixStream) -> io::Result<Compaction> {
+        if !self.metadata.image().allows_compaction() {
+            return Ok(done);
         }
-        timeout(PATIENCE, stream.write_all(b"\n")).await??;
+        let (began, mut result) = (Instant::now(), self.cleaner.compact_now());
+        loop {
+            if let Ok(topics) = timeout(ANSWER_WITHIN / 2, &mut result).await {
+                let topics = Some(topics.map_err(io::Error::other)?);
+                return Ok(Compaction { topics, duration: done.duration + began.elapsed(), ..done });
+            }
+            timeout(PATIENCE, stream.write_all(b"\n")).await??;
+        }
     }
 }
 
@@ -109,7 +129,9 @@ async fn compact_topics(node: &Node, done: Compaction, stream: &mut UnixStream) 
 pub(crate) fn ask(data_dir: &Path) -> Result<Option<Compaction>, CompactError> {
     let stream = match Connection::connect(path_in(data_dir)) {
         Ok(stream) => stream,
-        Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(CompactError::Denied(data_dir.to_owned())),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            return Err(CompactError::Denied(data_dir.to_owned()));
+        }
         // Whether a node runs all the same, its lock on the directory says.
         Err(_) => return Ok(None),
     };
@@ -119,7 +141,8 @@ pub(crate) fn ask(data_dir: &Path) -> Result<Option<Compaction>, CompactError> {
         // Whose socket it is, only the directory's owner knows: what moves the cursor of a terminal is not passed on.
         Some(why) => Err(CompactError::Failed(why.trim_end().replace(char::is_control, " "))),
         None => {
-            let done = decode(&answer).ok_or_else(|| CompactError::Failed("the node stopped before it had finished".to_owned()))?;
+            let done = decode(&answer)
+                .ok_or_else(|| CompactError::Failed("the node stopped before it had finished".to_owned()))?;
             Ok(Some(done))
         }
     }
@@ -150,7 +173,9 @@ fn encode(done: &Compaction) -> String {
 }
 
 fn decode(answer: &str) -> Option<Compaction> {
-    let value = |name: &str| answer.lines().filter_map(|line| line.split_once('=')).find(|(found, _)| *found == name).map(|(_, value)| value);
+    let value = |name: &str| {
+        answer.lines().filter_map(|line| line.split_once('=')).find(|(found, _)| *found == name).map(|(_, value)| value)
+    };
     let wal_use = |name: &str| {
         let (file_bytes, replay_bytes) = value(name)?.split_once(' ')?;
         Some(WalUse { file_bytes: file_bytes.parse().ok()?, replay_bytes: replay_bytes.parse().ok()? })
@@ -201,8 +226,15 @@ mod tests {
     #[test]
     fn what_a_node_answers_is_understood_and_half_of_it_is_not() {
         let wal_use = |file_bytes, replay_bytes| WalUse { file_bytes, replay_bytes };
-        let topics = Some(TopicsCompacted { partitions: 2, failed_partitions: 1, removed_bytes: 9, bytes: 8, dirty_bytes: 6 });
-        let done = Compaction { node_id: 3, topics, before: wal_use(7, 5), after: wal_use(4, 0), duration: Duration::from_millis(12) };
+        let topics =
+            Some(TopicsCompacted { partitions: 2, failed_partitions: 1, removed_bytes: 9, bytes: 8, dirty_bytes: 6 });
+        let done = Compaction {
+            node_id: 3,
+            topics,
+            before: wal_use(7, 5),
+            after: wal_use(4, 0),
+            duration: Duration::from_millis(12),
+        };
         let text = encode(&done);
         assert_eq!(decode(&text), Some(done));
         let cut = &text[..text.find("duration").unwrap()];

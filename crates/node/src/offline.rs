@@ -1,6 +1,6 @@
 //! The commands that work on a data directory: `chronik-server compact` and `chronik-server repair`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -11,37 +11,16 @@ use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::settings::Settings;
-use thiserror::Error;
 
-use crate::local;
-use crate::start::{self, StartError};
-
-/// Why nothing came of it.
-#[derive(Debug, Error)]
-pub enum CompactError {
-    /// No node has ever been there.
-    #[error("{} is not the data directory of a node", .0.display())]
-    NotFound(PathBuf),
-    /// A node runs, and does not listen to this user.
-    #[error("the node that runs in {} accepts commands only from its own user and from root", .0.display())]
-    Denied(PathBuf),
-    /// A process has the directory, and cannot be asked.
-    #[error("{} is in use by a process that does not accept commands", .0.display())]
-    InUse(PathBuf),
-    /// The node that was asked said no, or nothing.
-    #[error("{0}")]
-    Failed(String),
-    /// The directory could not be opened.
-    #[error("{0}")]
-    Open(#[from] StartError),
-}
+use crate::error::{CompactError, StartError};
+use crate::{control_socket, directory};
 
 /// Has the node that runs in `data_dir` put its write-ahead log away; nothing if none runs there.
 ///
 /// # Errors
 /// [`CompactError`]; what had been acknowledged is there in any case.
 pub fn compact_running(data_dir: &Path) -> Result<Option<Compaction>, CompactError> {
-    local::ask(data_dir)
+    control_socket::ask(data_dir)
 }
 
 /// Puts away the write-ahead log of a node that does not run. Its partitions' own sizes and ages of segments are not looked at, as the
@@ -84,7 +63,7 @@ fn open_stopped(config: &Config) -> Result<(Arc<Storage>, Recovered), CompactErr
     Settings::parse(&config.kafka).map_err(StartError::Settings)?;
     let found = Identity::read_any(&RealDisk, &config.data_dir).map_err(StartError::Identity)?;
     found.ok_or_else(|| CompactError::NotFound(config.data_dir.clone()))?;
-    let options = StorageOptions { must_exist: true, ..start::storage_options(config) };
+    let options = StorageOptions { must_exist: true, ..directory::storage_options(config) };
     match Storage::open(Arc::new(RealDisk), options, now_ms()) {
         Err(StorageError::Locked { .. }) => Err(CompactError::InUse(config.data_dir.clone())),
         opened => Ok(opened.map_err(StartError::Storage)?),

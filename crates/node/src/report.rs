@@ -1,17 +1,42 @@
 //! The cluster as one of its nodes sees it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_controller::cluster::Cluster;
+use chronik_controller::cluster::disk::DiskState;
 use chronik_controller::control::members::report;
+use chronik_controller::metadata::Metadata;
+use chronik_controller::versions::Versions;
+use chronik_log::Storage;
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_replica::replication::Replication;
+use chronik_replica::tier::TierManager;
+use chronik_runtime::config::{Config, HostPort};
+use chronik_runtime::metrics::Metrics;
 use chronik_state::health::{Examination, Health, NodeFacts, NodeHealth, NodeState, PartitionFacts, RaftRole, Stage};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::{BrokerRecord, NO_LEADER};
 use chronik_wire::members;
 
-use crate::node::Node;
+
+/// The parts that a node's view of its cluster is read from.
+pub(crate) struct ClusterReporter {
+    pub(crate) config: Arc<Config>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) cluster_id: String,
+    pub(crate) directory_id: [u8; 16],
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) cluster: Option<Arc<Cluster>>,
+    pub(crate) versions: Arc<Versions>,
+    pub(crate) disk: Arc<DiskState>,
+    pub(crate) partitions: Arc<PartitionRegistry>,
+    pub(crate) replication: Arc<Replication>,
+    pub(crate) tier: Arc<TierManager>,
+}
 
 /// What a node knows of its cluster.
 #[derive(Clone, Debug)]
@@ -63,23 +88,23 @@ pub struct OwnReport {
 }
 
 /// Who leads the metadata, as far as the node knows.
-pub(crate) fn metadata_leader(node: &Node) -> Option<BrokerId> {
-    match &node.cluster {
-        None if node.config.follows() => match node.replication.leader_silence() {
-            None => node.replication.configured_leader_id(&node.metadata.image()),
+pub(crate) fn metadata_leader(reporter: &ClusterReporter) -> Option<BrokerId> {
+    match &reporter.cluster {
+        None if reporter.config.follows() => match reporter.replication.leader_silence() {
+            None => reporter.replication.configured_leader_id(&reporter.metadata.image()),
             Some(_) => None,
         },
-        None => Some(node.config.node_id),
-        Some(cluster) => cluster.metadata_leader(node.config.node_id).filter(|_| lost_leader_silence(node, cluster).is_none()),
+        None => Some(reporter.config.node_id),
+        Some(cluster) => cluster.metadata_leader(reporter.config.node_id).filter(|_| lost_leader_silence(reporter, cluster).is_none()),
     }
 }
 
 /// Returns for how long the metadata leader has been silent, if this node has no vote and has lost it. Such a node starts no election,
 /// so its Raft state keeps naming the last leader.
-fn lost_leader_silence(node: &Node, cluster: &Cluster) -> Option<Duration> {
-    let own = node.config.node_id;
-    let leader = cluster.metadata_leader(own).filter(|id| *id != own && !votes(cluster, node.directory_id))?;
-    let contact = cluster.contact(node.metadata.image().broker(leader)?.directory_id, patience(node));
+fn lost_leader_silence(reporter: &ClusterReporter, cluster: &Cluster) -> Option<Duration> {
+    let own = reporter.config.node_id;
+    let leader = cluster.metadata_leader(own).filter(|id| *id != own && !votes(cluster, reporter.directory_id))?;
+    let contact = cluster.contact(reporter.metadata.image().broker(leader)?.directory_id, patience(reporter));
     contact.silent.filter(|_| !contact.is_heard)
 }
 
@@ -87,8 +112,8 @@ fn votes(cluster: &Cluster, directory_id: [u8; 16]) -> bool {
     cluster.quorum().voters.contains(&chronik_controller::metadata::raft_id(directory_id))
 }
 
-fn raft_role(node: &Node, broker: &BrokerRecord) -> Option<RaftRole> {
-    Some(match report::raft_role(broker, &node.cluster.as_ref()?.quorum(), node.config.cluster.as_ref()?.voters_max) {
+fn raft_role(reporter: &ClusterReporter, broker: &BrokerRecord) -> Option<RaftRole> {
+    Some(match report::raft_role(broker, &reporter.cluster.as_ref()?.quorum(), reporter.config.cluster.as_ref()?.voters_max) {
         members::RaftRole::Absent => RaftRole::Absent,
         members::RaftRole::Voter => RaftRole::Voter,
         members::RaftRole::Learner => RaftRole::Learner,
@@ -97,19 +122,19 @@ fn raft_role(node: &Node, broker: &BrokerRecord) -> Option<RaftRole> {
 }
 
 /// For how long no metadata leader has been known; none while one is.
-pub(crate) fn leaderless_ms(node: &Node) -> Option<u64> {
-    let leaderless = match &node.cluster {
-        Some(cluster) => cluster.leaderless().or_else(|| lost_leader_silence(node, cluster)),
-        None if node.config.follows() => node.replication.leader_silence(),
+pub(crate) fn leaderless_ms(reporter: &ClusterReporter) -> Option<u64> {
+    let leaderless = match &reporter.cluster {
+        Some(cluster) => cluster.leaderless().or_else(|| lost_leader_silence(reporter, cluster)),
+        None if reporter.config.follows() => reporter.replication.leader_silence(),
         None => None,
     };
     leaderless.map(whole_ms)
 }
 
 /// The verdict upon what the node knows.
-pub(crate) fn health(node: &Node, image: &Image) -> Health {
-    let mut examination = Examination::new(metadata_leader(node), nodes(node, image)).leaderless_for(leaderless_ms(node));
-    if node.config.follows() {
+pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
+    let mut examination = Examination::new(metadata_leader(reporter), nodes(reporter, image)).leaderless_for(leaderless_ms(reporter));
+    if reporter.config.follows() {
         examination = examination.with_configured_leader();
     }
     for topic in image.topics() {
@@ -127,27 +152,27 @@ pub(crate) fn health(node: &Node, image: &Image) -> Health {
         }
     }
     // Of other nodes' disks this one knows nothing.
-    for segment in node.storage.damaged_segments() {
+    for segment in reporter.storage.damaged_segments() {
         if let Some(topic) = image.topics().find(|topic| topic.id == segment.log.topic) {
-            examination.damaged(&topic.name, segment.log.partition, node.config.node_id);
+            examination.damaged(&topic.name, segment.log.partition, reporter.config.node_id);
         }
     }
-    for partition in node.tier.replicas() {
-        if let Some((topic, status)) = image.topic_by_id(partition.id.topic).zip(node.tier.status(&partition)) {
+    for partition in reporter.tier.replicas() {
+        if let Some((topic, status)) = image.topic_by_id(partition.id.topic).zip(reporter.tier.status(&partition)) {
             examination.tiered(&topic.name, partition.id.partition, &status);
         }
     }
-    node.tier.topic_deletion_failure().iter().for_each(|error| examination.tier_deletion_fails(error));
-    for held in crate::metrics::transactions::held_back(node, image) {
+    reporter.tier.topic_deletion_failure().iter().for_each(|error| examination.tier_deletion_fails(error));
+    for held in held_back(&reporter.partitions, image) {
         examination.open_transaction(held.topic, held.partition, held.age_ms);
     }
-    add_observations(&mut examination, node, image);
+    add_observations(&mut examination, reporter, image);
     examination.finish()
 }
 
 /// A node knows only its own connections.
-fn add_observations(examination: &mut Examination, node: &Node, image: &Image) {
-    let (own, observations) = (node.config.node_id, node.replication.observations());
+fn add_observations(examination: &mut Examination, reporter: &ClusterReporter, image: &Image) {
+    let (own, observations) = (reporter.config.node_id, reporter.replication.observations());
     for peer in observations.unreachable(image) {
         examination.wal_unreachable(own, peer.id, &peer.address, &peer.reason);
     }
@@ -159,31 +184,31 @@ fn add_observations(examination: &mut Examination, node: &Node, image: &Image) {
 }
 
 /// Returns the nodes of the image. `[[peers]]` may still list removed ones.
-fn nodes(node: &Node, image: &Image) -> Vec<NodeFacts> {
-    let leads = node.cluster.as_ref().filter(|cluster| cluster.leads());
+fn nodes(reporter: &ClusterReporter, image: &Image) -> Vec<NodeFacts> {
+    let leads = reporter.cluster.as_ref().filter(|cluster| cluster.leads());
     let heard_ms = |id| match leads {
-        Some(_) if id == node.config.node_id => Some(0),
+        Some(_) if id == reporter.config.node_id => Some(0),
         Some(cluster) => cluster.heard_ms_ago(id).map(i64::unsigned_abs),
         None => None,
     };
-    let disk_silent_ms = |id| match &node.cluster {
-        Some(_) if id == node.config.node_id => node.disk.silent_ms(),
+    let disk_silent_ms = |id| match &reporter.cluster {
+        Some(_) if id == reporter.config.node_id => reporter.disk.silent_ms(),
         Some(cluster) => cluster.disk_silent_ms(id),
         None => None,
     };
-    let is_leader_lost = node.config.follows() && metadata_leader(node).is_none();
-    let lost_leader = node.replication.configured_leader_id(&node.metadata.image()).filter(|_| is_leader_lost);
+    let is_leader_lost = reporter.config.follows() && metadata_leader(reporter).is_none();
+    let lost_leader = reporter.replication.configured_leader_id(&reporter.metadata.image()).filter(|_| is_leader_lost);
     let registered = image.brokers().map(|broker| {
         let mut facts = NodeFacts { silent_ms: heard_ms(broker.id), ..NodeFacts::new(broker.id, state(broker)) };
-        (facts.stage, facts.raft_role) = (Stage::of(broker.transition), raft_role(node, broker));
-        if broker.id == node.config.node_id {
-            (facts.runs, facts.shortage) = (Some(true), chronik_runtime::commit::disk_shortage(&node.storage, node.config.disk_reserve_bytes));
+        (facts.stage, facts.raft_role) = (Stage::of(broker.transition), raft_role(reporter, broker));
+        if broker.id == reporter.config.node_id {
+            (facts.runs, facts.shortage) = (Some(true), chronik_runtime::commit::disk_shortage(&reporter.storage, reporter.config.disk_reserve_bytes));
             facts.state = if facts.state == NodeState::Down { NodeState::Fenced } else { facts.state };
-        } else if let Some(cluster) = &node.cluster {
+        } else if let Some(cluster) = &reporter.cluster {
             facts.shortage = cluster.shortage(broker.id);
-            see(&mut facts, cluster, broker, node);
+            see(&mut facts, cluster, broker, reporter);
         } else if lost_leader == Some(broker.id) {
-            (facts.state, facts.silent_ms) = (NodeState::Unreachable, leaderless_ms(node));
+            (facts.state, facts.silent_ms) = (NodeState::Unreachable, leaderless_ms(reporter));
         }
         if let Some(silent_ms) = disk_silent_ms(broker.id) {
             (facts.state, facts.silent_ms) = (NodeState::DiskHangs, Some(silent_ms));
@@ -195,18 +220,18 @@ fn nodes(node: &Node, image: &Image) -> Vec<NodeFacts> {
 
 /// Corrects what the metadata says of another node by what this one hears itself. Followers do not hear each other while a node leads the metadata:
 /// then its word holds, and it alone can tell whether a node that was fenced runs.
-fn see(facts: &mut NodeFacts, cluster: &Cluster, broker: &BrokerRecord, node: &Node) {
-    let is_led = metadata_leader(node).is_some();
+fn see(facts: &mut NodeFacts, cluster: &Cluster, broker: &BrokerRecord, reporter: &ClusterReporter) {
+    let is_led = metadata_leader(reporter).is_some();
     if is_led && !cluster.leads() {
         return;
     }
-    let patience = patience(node);
+    let patience = patience(reporter);
     let contact = cluster.contact(broker.directory_id, patience);
     facts.runs = contact.has_ended.then_some(false);
     let speaks = !contact.has_ended && contact.silent.is_some_and(|silent| silent < patience);
     // In an election only voters talk to each other, so the silence of other nodes means nothing.
-    let should_speak = (votes(cluster, node.directory_id) && votes(cluster, broker.directory_id))
-        || cluster.metadata_leader(node.config.node_id) == Some(broker.id);
+    let should_speak = (votes(cluster, reporter.directory_id) && votes(cluster, broker.directory_id))
+        || cluster.metadata_leader(reporter.config.node_id) == Some(broker.id);
     let is_lost = contact.has_ended || (should_speak && !contact.is_heard);
     if facts.state == NodeState::Down && speaks {
         facts.state = NodeState::Fenced;
@@ -216,8 +241,8 @@ fn see(facts: &mut NodeFacts, cluster: &Cluster, broker: &BrokerRecord, node: &N
 }
 
 /// For how long a member may be silent. Without a leader each stands for election within two election timeouts, and asks all others.
-fn patience(node: &Node) -> Duration {
-    let ms = node.config.cluster.as_ref().map_or(0, |config| config.session_timeout_ms.max(3 * config.election_timeout_ms));
+fn patience(reporter: &ClusterReporter) -> Duration {
+    let ms = reporter.config.cluster.as_ref().map_or(0, |config| config.session_timeout_ms.max(3 * config.election_timeout_ms));
     Duration::from_millis(ms)
 }
 
@@ -234,52 +259,52 @@ fn state(broker: &BrokerRecord) -> NodeState {
 }
 
 /// All that the node knows.
-pub(crate) fn report(node: &Node) -> ClusterReport {
-    let image = node.metadata.image();
-    let health = health(node, &image);
-    let lags = lags(node);
+pub(crate) fn report(reporter: &ClusterReporter) -> ClusterReport {
+    let image = reporter.metadata.image();
+    let health = health(reporter, &image);
+    let lags = lags(reporter);
     let nodes = health.nodes.iter().map(|health| {
         let broker = image.broker(health.id);
         let endpoint = |name: &str| {
             let endpoint = broker?.endpoints.iter().find(|endpoint| endpoint.name == name)?;
-            Some(host_port(&endpoint.host, endpoint.port))
+            Some(HostPort { host: endpoint.host.clone(), port: endpoint.port }.to_string())
         };
         NodeReport {
             health: *health,
             rack: broker.and_then(|broker| broker.rack.clone()),
-            version: match health.id == node.config.node_id {
-                true => Some(node.config.program.clone()),
-                false => broker.and_then(|broker| node.versions.program(broker.id, broker.epoch)),
+            version: match health.id == reporter.config.node_id {
+                true => Some(reporter.config.program.clone()),
+                false => broker.and_then(|broker| reporter.versions.program(broker.id, broker.epoch)),
             },
             kafka: endpoint("PLAINTEXT"),
             wal: endpoint(chronik_controller::endpoints::WAL_ENDPOINT),
             raft: endpoint(chronik_controller::endpoints::RAFT_ENDPOINT),
             lag_records: lags.get(&health.id).copied(),
-            own: (health.id == node.config.node_id).then(|| own(node)),
+            own: (health.id == reporter.config.node_id).then(|| own(reporter)),
         }
     });
     ClusterReport {
-        cluster_id: node.cluster_id.clone(),
-        answered_by: node.config.node_id,
-        term: node.metadata.log_progress().term,
+        cluster_id: reporter.cluster_id.clone(),
+        answered_by: reporter.config.node_id,
+        term: reporter.metadata.log_progress().term,
         chronik_version: image.chronik_version(),
-        leaderless_ms: leaderless_ms(node),
+        leaderless_ms: leaderless_ms(reporter),
         nodes: nodes.collect(),
         health,
     }
 }
 
-fn own(node: &Node) -> OwnReport {
+fn own(reporter: &ClusterReporter) -> OwnReport {
     OwnReport {
-        uptime_ms: whole_ms(node.metrics.began.elapsed()),
-        disk: node.storage.disk_space().ok().map(|space| (space.total_bytes, space.usable_bytes)),
+        uptime_ms: whole_ms(reporter.metrics.began.elapsed()),
+        disk: reporter.storage.disk_space().ok().map(|space| (space.total_bytes, space.usable_bytes)),
     }
 }
 
 /// What followers lack of the partitions that this node leads.
-fn lags(node: &Node) -> BTreeMap<BrokerId, i64> {
+fn lags(reporter: &ClusterReporter) -> BTreeMap<BrokerId, i64> {
     let mut lags = BTreeMap::new();
-    for partition in node.partitions.ids().into_iter().filter_map(|id| node.partitions.partition(id)) {
+    for partition in reporter.partitions.ids().into_iter().filter_map(|id| reporter.partitions.partition(id)) {
         for (follower, lag) in partition.lags() {
             *lags.entry(follower).or_default() += lag.records;
         }
@@ -287,6 +312,23 @@ fn lags(node: &Node) -> BTreeMap<BrokerId, i64> {
     lags
 }
 
-pub(crate) fn host_port(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+/// A partition with an open transaction.
+pub(crate) struct HeldBack<'a> {
+    pub(crate) topic: &'a str,
+    pub(crate) partition: i32,
+    pub(crate) age_ms: u64,
+    /// Between the last stable offset and the high watermark.
+    pub(crate) records: i64,
 }
+
+pub(crate) fn held_back<'a>(partitions: &PartitionRegistry, image: &'a Image) -> Vec<HeldBack<'a>> {
+    let found = partitions.ids().into_iter().filter_map(|id| {
+        let partition = partitions.partition(id)?;
+        let age_ms = partition.transaction_age_ms()?;
+        let high_watermark = partition.high_watermark();
+        let records = high_watermark - partition.log.last_stable_offset(high_watermark);
+        Some(HeldBack { topic: &image.topic_by_id(id.topic)?.name, partition: id.partition, age_ms, records })
+    });
+    found.collect()
+}
+

@@ -1,18 +1,24 @@
 //! A node as it is seen from outside, from before it is up until it has ended: does it live, is it ready, how is its cluster.
 
-pub(crate) mod report;
-
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use chronik_controller::metadata::Metadata;
+use chronik_kafka::audit::Audit;
+use chronik_kafka::authentication::Authenticator;
 use chronik_kafka::authentication::http::{HttpClient, HttpRefusal};
+use chronik_kafka::authorizer::Authorizer;
+use chronik_kafka::protections::ProtectionMonitor;
+use chronik_replica::replication::Replication;
+use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
+use chronik_runtime::shutdown::Shutdown;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
-use crate::metrics::{self, ProcessUsage};
-use crate::node::Node;
-pub use report::{ClusterReport, NodeReport, OwnReport};
+use crate::metrics::{self, Exporter, ProcessUsage};
+use crate::report::{self, ClusterReport, ClusterReporter};
+use crate::wiring::publisher::Publisher;
 
 /// How often it is looked whether threads have answered.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
@@ -26,9 +32,27 @@ pub struct Observer {
 #[derive(Default)]
 struct Shared {
     phase: Mutex<Phase>,
-    node: OnceLock<Weak<Node>>,
+    node: OnceLock<Weak<Observed>>,
     config_changed: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     process_usage: OnceLock<fn() -> Option<ProcessUsage>>,
+}
+
+/// The parts of a running node that an [`Observer`] reaches.
+pub(crate) struct Observed {
+    pub(crate) config: Arc<Config>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) replication: Arc<Replication>,
+    pub(crate) audit: Arc<Audit>,
+    pub(crate) authenticator: Arc<Authenticator>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) protections: Arc<ProtectionMonitor>,
+    pub(crate) publisher: Arc<Publisher>,
+    pub(crate) reporter: Arc<ClusterReporter>,
+    pub(crate) exporter: Exporter,
+    /// By the indexes of the reactors.
+    pub(crate) thread_names: Vec<String>,
 }
 
 /// How far a node has come.
@@ -61,12 +85,12 @@ impl Observer {
         *self.shared.phase.lock() = phase;
     }
 
-    pub(crate) fn watch(&self, node: &Arc<Node>) {
+    pub(crate) fn watch(&self, node: &Arc<Observed>) {
         // One node for each observer.
         let _ = self.shared.node.set(Arc::downgrade(node));
     }
 
-    fn node(&self) -> Option<Arc<Node>> {
+    fn node(&self) -> Option<Arc<Observed>> {
         self.shared.node.get()?.upgrade()
     }
 
@@ -100,7 +124,10 @@ impl Observer {
         let silence = follower.and_then(|node| node.replication.leader_silence());
         let warning = |silence: Duration| Reason {
             code: "LEADER_UNREACHABLE",
-            detail: format!("no contact with the leader for {} s: reads work, writes and consumer groups fail", silence.as_secs()),
+            detail: format!(
+                "no contact with the leader for {} s: reads work, writes and consumer groups fail",
+                silence.as_secs()
+            ),
         };
         silence.map(warning).into_iter().collect()
     }
@@ -109,14 +136,17 @@ impl Observer {
     /// live, or there are none yet.
     pub async fn silent_threads(&self, patience: Duration) -> Vec<String> {
         let phase = *self.shared.phase.lock();
-        let Some(node) = self.node().filter(|node| phase >= Phase::Joining && !node.shutdown.is_stopping()) else { return Vec::new() };
+        let Some(node) = self.node().filter(|node| phase >= Phase::Joining && !node.shutdown.is_stopping()) else {
+            return Vec::new();
+        };
         let deadline = Instant::now() + patience;
         let asked: Vec<u64> = node.commit.signals().iter().map(|signal| signal.ask_for_life()).collect();
         loop {
             let answered = |(index, number): (usize, &u64)| node.commit.signals()[index].has_answered(*number);
-            let silent: Vec<usize> = asked.iter().enumerate().filter(|found| !answered(*found)).map(|(index, _)| index).collect();
+            let silent: Vec<usize> =
+                asked.iter().enumerate().filter(|found| !answered(*found)).map(|(index, _)| index).collect();
             if silent.is_empty() || Instant::now() >= deadline {
-                return silent.into_iter().map(|index| thread_name(&node, index)).collect();
+                return silent.into_iter().map(|index| node.thread_names[index].clone()).collect();
             }
             sleep(LOOK_EVERY).await;
         }
@@ -124,7 +154,7 @@ impl Observer {
 
     /// What this node knows of its cluster; nothing while it knows nothing.
     pub fn cluster(&self) -> Option<ClusterReport> {
-        self.node().map(|node| report::report(&node))
+        self.node().map(|node| report::report(&node.reporter))
     }
 
     /// All metrics, in the text that scrapers read; nothing while there are none.
@@ -132,13 +162,17 @@ impl Observer {
         let restart_required = self.shared.config_changed.get().is_some_and(|changed| changed());
         let usage = self.shared.process_usage.get().and_then(|usage| usage());
         let node = self.node()?;
-        Some(metrics::scrape(&node, restart_required, usage.as_ref()).await)
+        Some(metrics::scrape(&node.exporter, restart_required, usage.as_ref()).await)
     }
 
     /// Records a TLS handshake that has failed on an HTTP port, for example because of the client's certificate.
     pub fn audit_failed_handshake(&self, peer: std::net::SocketAddr, why: &dyn std::fmt::Display) {
         if let Some(node) = self.node() {
-            node.audit.failed_login(&chronik_kafka::audit::Login { peer, listener: "HTTP", mechanism: None }, None, why);
+            node.audit.failed_login(
+                &chronik_kafka::audit::Login { peer, listener: "HTTP", mechanism: None },
+                None,
+                why,
+            );
         }
     }
 
@@ -154,7 +188,7 @@ impl Observer {
     pub async fn reconfigure(&self, config: &Config) -> bool {
         let Some(node) = self.node() else { return false };
         node.authenticator.reconfigure(config);
-        crate::wiring::publisher::reconfigure(&node, config).await;
+        node.publisher.reconfigure(config).await;
         // Before that, the node may not have its ACLs, and its start is about to review the protections.
         if *self.shared.phase.lock() == Phase::Serving {
             node.protections.review();
@@ -168,13 +202,13 @@ impl Observer {
     }
 }
 
-fn unready(node: &Node, phase: Phase) -> Vec<Reason> {
+fn unready(node: &Observed, phase: Phase) -> Vec<Reason> {
     let mut reasons = Vec::new();
     if node.shutdown.is_stopping() {
         reasons.push(reason("STOPPING", "the node is stopping"));
     }
     if phase == Phase::Joining {
-        let known = report::metadata_leader(node);
+        let known = report::metadata_leader(&node.reporter);
         reasons.push(match known {
             None => reason("NO_METADATA_LEADER", "waiting for a majority of the voters to elect a metadata leader"),
             Some(_) => reason("NOT_REGISTERED", "waiting for the metadata leader to register this node"),
@@ -184,7 +218,10 @@ fn unready(node: &Node, phase: Phase) -> Vec<Reason> {
         let has_copied = !node.metadata.image().succession().is_empty();
         reasons.extend((!has_copied).then(|| reason("WAITING_FOR_LEADER", AWAITS_LEADER)));
     } else if node.metadata.image().broker(node.config.node_id).is_none_or(|broker| broker.fenced) {
-        reasons.push(reason("FENCED", "the node is fenced: the metadata leader has not unfenced it yet, or did not receive its heartbeats"));
+        reasons.push(reason(
+            "FENCED",
+            "the node is fenced: the metadata leader has not unfenced it yet, or did not receive its heartbeats",
+        ));
     }
     reasons
 }
@@ -193,15 +230,6 @@ const AWAITS_LEADER: &str = "waiting for a leader that lists this node among its
 
 fn reason(code: &'static str, detail: &str) -> Reason {
     Reason { code, detail: detail.to_owned() }
-}
-
-fn thread_name(node: &Node, index: usize) -> String {
-    let reactors = node.config.reactor_count();
-    match index {
-        index if index < reactors => format!("reactor-{index}"),
-        index if index == reactors => "replication".to_owned(),
-        _ => "control".to_owned(),
-    }
 }
 
 impl Phase {
@@ -214,88 +242,5 @@ impl Phase {
             Phase::Joining => reason("NOT_REGISTERED", "waiting for the metadata leader to register this node"),
             Phase::Serving => reason("STOPPED", "the node has stopped"),
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-
-    use tokio::sync::mpsc;
-
-    use super::*;
-    use chronik_runtime::config::Config;
-
-    const PATIENCE: Duration = Duration::from_millis(50);
-
-    fn metrics(observer: &Observer) -> Option<String> {
-        chronik_runtime::thread::event_loop().unwrap().block_on(observer.metrics())
-    }
-
-    fn codes(observer: &Observer) -> Vec<&'static str> {
-        observer.unready().iter().map(|reason| reason.code).collect()
-    }
-
-    #[test]
-    fn a_thread_that_does_not_answer_is_named() {
-        let data_dir = tempfile::tempdir().unwrap();
-        let listen = vec![([127, 0, 0, 1], 0).into()];
-        let config = Config { data_dir: data_dir.path().to_owned(), listen, reactors: 1, ..Config::default() };
-        let (node, _listeners, _ready) = crate::start::bring_up(config).unwrap();
-        let observer = Observer::default();
-        observer.watch(&node);
-        chronik_runtime::thread::event_loop().unwrap().block_on(async {
-            assert!(observer.silent_threads(PATIENCE).await.is_empty(), "none is there yet");
-            observer.enter(Phase::Serving);
-            assert_eq!(observer.silent_threads(PATIENCE).await, ["reactor-0"], "nobody runs it");
-            let (dealt, accepted) = mpsc::unbounded_channel();
-            let running = tokio::task::spawn_local(crate::wiring::reactors::run(Arc::clone(&node), 0, accepted));
-            assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());
-            // Again, as the answer before is not one to this question.
-            assert!(observer.silent_threads(Duration::from_secs(20)).await.is_empty());
-            node.shutdown.stop();
-            drop(dealt);
-            running.await.unwrap();
-        });
-    }
-
-    /// Opening the log may take long, and nobody is to end a node for it.
-    #[test]
-    fn a_node_that_opens_its_log_says_so() {
-        let data_dir = tempfile::tempdir().unwrap();
-        let listen = vec![([127, 0, 0, 1], 0).into()];
-        let config = Config { data_dir: data_dir.path().to_owned(), listen, reactors: 1, ..Config::default() };
-        drop(crate::start::bring_up(config.clone()).unwrap());
-        std::fs::remove_dir_all(data_dir.path().join("wal")).unwrap();
-        let observer = Observer::default();
-        crate::start::run(config, &observer, |_| unreachable!("its log is gone")).unwrap_err();
-        assert_eq!(codes(&observer), ["RECOVERING"], "where it came to its end");
-    }
-
-    #[test]
-    fn a_node_says_from_the_beginning_to_the_end_why_it_is_not_ready() {
-        let observer = Observer::default();
-        assert_eq!(codes(&observer), ["BEGINNING"]);
-        observer.enter(Phase::Founding);
-        assert_eq!(codes(&observer), ["WAITING_FOR_NODES"]);
-        observer.enter(Phase::Recovering);
-        assert_eq!(codes(&observer), ["RECOVERING"]);
-        assert!(observer.cluster().is_none() && metrics(&observer).is_none());
-        let data_dir = tempfile::tempdir().unwrap();
-        let config = Config { data_dir: data_dir.path().to_owned(), listen: Vec::new(), ..Config::default() };
-        let (node, listeners, ready) = crate::start::bring_up(config).unwrap();
-        observer.watch(&node);
-        assert_eq!(codes(&observer), ["RECOVERING"], "it knows itself, and does not serve");
-        observer.enter(Phase::Joining);
-        assert_eq!(codes(&observer), ["NOT_REGISTERED"]);
-        observer.enter(Phase::Serving);
-        assert!(codes(&observer).is_empty());
-        let report = observer.cluster().unwrap();
-        assert_eq!((report.answered_by, report.health.metadata_leader, report.nodes.len()), (1, Some(1), 1));
-        assert!(metrics(&observer).unwrap().contains("\nchronik_cluster_health_status 0\n"));
-        node.shutdown.stop();
-        assert_eq!(codes(&observer), ["STOPPING"]);
-        drop((node, listeners, ready));
-        assert_eq!(codes(&observer), ["STOPPED"]);
-        assert!(observer.cluster().is_none(), "it does not keep the node");
     }
 }

@@ -1,0 +1,73 @@
+//! Opens the data directory, and gives a new one its identity.
+
+use std::sync::Arc;
+
+use chronik_controller::metadata;
+use chronik_log::disk::Disk;
+use chronik_log::{Identity, Recovered, Storage, StorageOptions, mark};
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+use chronik_runtime::ids::{random_id, readable_id};
+
+use crate::error::StartError;
+
+/// Whose directory it is, and its log. In a new one the log comes first: where it says whose it is, there must be a log.
+pub(crate) fn open_directory(
+    disk: Arc<dyn Disk>,
+    config: &Config,
+) -> Result<(Identity, Arc<Storage>, Recovered), StartError> {
+    let found = Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?;
+    let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
+    let (storage, recovered) = Storage::open(disk, options, now_ms())?;
+    if found.is_some() && mark::RECOVERS.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)?.is_some() {
+        return Err(StartError::InterruptedRecovery);
+    }
+    storage.load_damaged_segments();
+    // A cluster of several gets its id when it is founded, a follower from its leader.
+    let is_alone = config.cluster.is_none() && !config.follows();
+    let identity = match found {
+        Some(found) if is_alone && found.cluster_id.is_empty() => {
+            // A follower that never heard of a leader, and is to be one.
+            let cluster_id = readable_id();
+            found.join(storage.disk(), &config.data_dir, &cluster_id)?;
+            Identity { cluster_id, ..found }
+        }
+        Some(found) => found,
+        None => {
+            let cluster_id = if is_alone { readable_id() } else { String::new() };
+            let fresh = Identity {
+                cluster_id,
+                node_id: config.node_id,
+                directory_id: readable_id(),
+                founded_alone: config.cluster.is_none(),
+            };
+            let is_empty = storage.log_ids().is_empty() && metadata::is_untouched(storage.disk(), &config.data_dir)?;
+            fresh.format(storage.disk(), &config.data_dir, is_empty)?;
+            fresh
+        }
+    };
+    Ok((identity, storage, recovered))
+}
+
+/// The number of a follower that was not given one, above those that people give: no two nodes of one leader may have the same. It stays
+/// with the data directory.
+pub(crate) fn drawn_node_id() -> i32 {
+    const FIRST: u32 = 1001;
+    const COUNT: u32 = 1_000_000;
+    let chance = u32::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes"));
+    (FIRST + chance % COUNT) as i32
+}
+
+pub(crate) fn storage_options(config: &Config) -> StorageOptions {
+    let defaults = StorageOptions::new(&config.data_dir);
+    StorageOptions {
+        // Appends must not wait for a checkpoint that is not due yet.
+        wal_bytes_max: defaults.wal_bytes_max.max(config.checkpoint_distance_bytes.saturating_mul(2)),
+        wal_file_bytes: config.wal_file_bytes,
+        checkpoint_distance_bytes: config.checkpoint_distance_bytes,
+        disk_reserve_bytes: config.disk_reserve_bytes,
+        open_files_max: config.segment_descriptors_max,
+        seed: u64::from_le_bytes(*random_id().first_chunk().expect("an id has 16 bytes")),
+        ..defaults
+    }
+}

@@ -1,0 +1,158 @@
+//! Creates the parts of a node, layer by layer, and hands each the parts that it uses.
+//!
+//! Only this module and `run` see the whole node. A new part gets a field in its layer; a new thread is started in `threads.rs`.
+
+mod apis;
+mod controller;
+mod coordinator;
+mod kafka;
+mod replica;
+mod runtime;
+mod threads;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use chronik_controller::bootstrap::Bootstrapped;
+
+use self::controller::ControllerLayer;
+use self::coordinator::CoordinatorLayer;
+use self::kafka::KafkaLayer;
+use self::replica::ReplicaLayer;
+use self::runtime::RuntimeLayer;
+use self::threads::ReactorIndexes;
+use crate::broker_configs;
+use crate::error::StartError;
+use crate::metrics::Exporter;
+use crate::observe::Observed;
+use crate::prepare::{Listeners, Prepared};
+use crate::report::ClusterReporter;
+use crate::wiring::publisher::Publisher;
+
+/// Owns all parts of a running node.
+pub(crate) struct Node {
+    pub(crate) runtime: RuntimeLayer,
+    pub(crate) controller: ControllerLayer,
+    pub(crate) replica: ReplicaLayer,
+    pub(crate) coordinator: CoordinatorLayer,
+    pub(crate) kafka: KafkaLayer,
+    /// Also keeps the [`Publisher`] alive, which the metadata holds weakly.
+    pub(crate) observed: Arc<Observed>,
+    reactors: ReactorIndexes,
+}
+
+/// A node that is up: what its user wants to know.
+#[derive(Clone, Debug)]
+pub struct Ready {
+    /// Where it listens, with the ports that the system gave.
+    pub listening: Vec<SocketAddr>,
+    /// The cluster this data directory belongs to.
+    pub cluster_id: String,
+    /// Its number, also where nobody has chosen one.
+    pub node_id: i32,
+    /// Entries that had to be replayed from the write-ahead log.
+    pub recovered_entries: u64,
+    /// A write was cut short by a crash; nothing of it had been acknowledged.
+    pub torn_tail: bool,
+}
+
+impl Node {
+    /// Creates the parts, and lets a single node open its partitions. No thread runs yet.
+    pub(crate) fn open(
+        prepared: Prepared,
+        bootstrapped: Option<Bootstrapped>,
+    ) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+        let (node, listeners, ready) = Node::assemble(prepared, bootstrapped)?;
+        node.controller.metadata.start()?;
+        Ok((node, listeners, ready))
+    }
+
+    /// Creates the parts and connects them.
+    pub(crate) fn assemble(
+        prepared: Prepared,
+        bootstrapped: Option<Bootstrapped>,
+    ) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
+        let Prepared { mut config, recovered, listening, .. } = prepared;
+        broker_configs::add_own(&mut config, &listening);
+        let reactors = ReactorIndexes::new(&config, prepared.replication.has_thread());
+        let runtime = RuntimeLayer::new(config, prepared.settings, prepared.storage, reactors.count());
+        let controller =
+            ControllerLayer::new(&runtime, &prepared.identity, bootstrapped, prepared.transport, prepared.peers)?;
+        let replica = ReplicaLayer::new(&runtime, &controller, prepared.replication);
+        let coordinator = CoordinatorLayer::new(&runtime, &controller, &replica);
+        let kafka = KafkaLayer::new(&runtime, &controller, prepared.client_listeners, prepared.credentials);
+        let publisher = Arc::new(Publisher {
+            config: Arc::clone(&runtime.config),
+            live: Arc::clone(&runtime.live),
+            dynamic: Arc::clone(&runtime.dynamic),
+            metadata: Arc::clone(&controller.metadata),
+            replicas: Arc::clone(&replica.replicas),
+            cleaner: Arc::clone(&replica.cleaner),
+            coordinators: Arc::clone(&coordinator.coordinators),
+            authorizer: Arc::clone(&kafka.authorizer),
+            quotas: Arc::clone(&kafka.quotas),
+        });
+        controller.metadata.set_publisher(Arc::<Publisher>::downgrade(&publisher));
+        kafka.authorizer.follow_stored_acls(&controller.metadata.image());
+        let reporter = Arc::new(ClusterReporter {
+            config: Arc::clone(&runtime.config),
+            storage: Arc::clone(&runtime.storage),
+            metrics: Arc::clone(&runtime.metrics),
+            cluster_id: controller.cluster_id.clone(),
+            directory_id: controller.directory_id,
+            metadata: Arc::clone(&controller.metadata),
+            cluster: controller.cluster.clone(),
+            versions: Arc::clone(&controller.versions),
+            disk: Arc::clone(&controller.disk),
+            partitions: Arc::clone(&replica.partitions),
+            replication: Arc::clone(&replica.replication),
+            tier: Arc::clone(&replica.tier),
+        });
+        let exporter = Exporter {
+            config: Arc::clone(&runtime.config),
+            live: Arc::clone(&runtime.live),
+            storage: Arc::clone(&runtime.storage),
+            metrics: Arc::clone(&runtime.metrics),
+            transport: Arc::clone(&controller.transport),
+            metadata: Arc::clone(&controller.metadata),
+            cluster: controller.cluster.clone(),
+            partitions: Arc::clone(&replica.partitions),
+            replication: Arc::clone(&replica.replication),
+            cleaner: Arc::clone(&replica.cleaner),
+            tier: Arc::clone(&replica.tier),
+            group_coordinator: Arc::clone(&coordinator.group_coordinator),
+            share_coordinator: Arc::clone(&coordinator.share_coordinator),
+            share_partitions: Arc::clone(&coordinator.share_partitions),
+            listeners: Arc::clone(&kafka.listeners),
+            authenticator: Arc::clone(&kafka.authenticator),
+            authorizer: Arc::clone(&kafka.authorizer),
+            quotas: Arc::clone(&kafka.quotas),
+            socket_server: Arc::clone(&kafka.socket_server),
+            reporter: Arc::clone(&reporter),
+        };
+        let observed = Arc::new(Observed {
+            config: Arc::clone(&runtime.config),
+            shutdown: Arc::clone(&runtime.shutdown),
+            commit: Arc::clone(&runtime.commit),
+            metadata: Arc::clone(&controller.metadata),
+            replication: Arc::clone(&replica.replication),
+            audit: Arc::clone(&kafka.audit),
+            authenticator: Arc::clone(&kafka.authenticator),
+            authorizer: Arc::clone(&kafka.authorizer),
+            protections: Arc::clone(&kafka.protections),
+            thread_names: reactors.names(),
+            publisher,
+            reporter,
+            exporter,
+        });
+        let ready = Ready {
+            listening,
+            cluster_id: controller.cluster_id.clone(),
+            node_id: runtime.config.node_id,
+            recovered_entries: recovered.entries,
+            torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
+        };
+        let node = Node { runtime, controller, replica, coordinator, kafka, observed, reactors };
+        Ok((Arc::new(node), prepared.listeners, ready))
+    }
+}

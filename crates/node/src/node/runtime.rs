@@ -1,0 +1,44 @@
+//! Creates the parts of `chronik-runtime`.
+
+use std::sync::Arc;
+
+use chronik_log::Storage;
+use chronik_runtime::blocking::BlockingPool;
+use chronik_runtime::commit::GroupCommit;
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::live::Live;
+use chronik_runtime::maintenance::MaintenanceWaker;
+use chronik_runtime::metrics::Metrics;
+use chronik_runtime::settings::Settings;
+use chronik_runtime::shutdown::Shutdown;
+
+/// The settings, the storage, and the signals that all parts run on.
+pub(crate) struct RuntimeLayer {
+    pub(crate) config: Arc<Config>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) live: Arc<Live>,
+    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) shutdown: Arc<Shutdown>,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) maintenance: Arc<MaintenanceWaker>,
+    pub(crate) commit: Arc<GroupCommit>,
+    pub(crate) blocking: Arc<BlockingPool>,
+}
+
+impl RuntimeLayer {
+    pub(super) fn new(config: Config, settings: Settings, storage: Arc<Storage>, reactors: usize) -> Self {
+        let (live, dynamic) = (Arc::new(Live::new(&config)), Arc::new(Dynamic::new(&config)));
+        let (config, settings, blocking) = (Arc::new(config), Arc::new(settings), Arc::default());
+        let (maintenance, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(reactors)));
+        let shutdown = Arc::new(Shutdown::new(Arc::clone(&maintenance)));
+        let commit = GroupCommit::new(
+            Arc::clone(&storage),
+            Arc::clone(&shutdown),
+            Arc::clone(&metrics),
+            Arc::clone(&maintenance),
+        );
+        RuntimeLayer { config, settings, live, dynamic, storage, shutdown, metrics, maintenance, commit, blocking }
+    }
+}

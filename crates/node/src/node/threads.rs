@@ -1,0 +1,238 @@
+//! Starts the threads of a node, and the background tasks of its main thread.
+
+use std::io;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use chronik_controller::control::{self, ControlHandlers, ControlHandles};
+use chronik_controller::disk_watch::DiskMonitor;
+use chronik_kafka::net::processor::{AcceptedConnection, Processor};
+use chronik_kafka::request::apis::KafkaApis;
+use chronik_replica::partition::appender;
+use chronik_replica::repair::{self, RepairHandles};
+use chronik_replica::replication::requests::CreateRequestHandler;
+use chronik_replica::replication::{self, ReplicationHandles};
+use chronik_runtime::config::Config;
+use chronik_runtime::task::{boxed, spawn_local};
+use chronik_runtime::thread::spawn_event_loop;
+use tokio::runtime::LocalRuntime;
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+
+use super::{Node, apis};
+use crate::control_socket::ControlSocket;
+use crate::wiring::control::{Replicas, ShareState, Snapshots};
+use crate::wiring::replica_requests::ReplicaRequests;
+
+/// Numbers the threads that have a reactor: those that serve clients come first.
+pub(super) struct ReactorIndexes {
+    /// Each is also the number of threads before it. An absent thread has the index of the next.
+    replication: usize,
+    tier: usize,
+    control: usize,
+    count: usize,
+}
+
+impl ReactorIndexes {
+    pub(super) fn new(config: &Config, replicates: bool) -> Self {
+        let replication = config.reactor_count();
+        let tier = replication + usize::from(replicates);
+        let control = tier + usize::from(config.tier.store.is_some());
+        ReactorIndexes { replication, tier, control, count: control + usize::from(config.cluster.is_some()) }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Returns the names of the threads, by index.
+    pub(super) fn names(&self) -> Vec<String> {
+        let name = |index| match index {
+            index if index < self.replication => format!("reactor-{index}"),
+            index if index < self.tier => "replication".to_owned(),
+            index if index < self.control => "tier".to_owned(),
+            _ => "control".to_owned(),
+        };
+        (0..self.count).map(name).collect()
+    }
+}
+
+/// Threads that end when the node stops.
+type Threads = Vec<JoinHandle<()>>;
+
+impl Node {
+    /// Starts the threads that serve clients. Returns them with their queues of accepted connections.
+    pub(crate) fn spawn_reactors(self: &Arc<Self>) -> io::Result<(Threads, Vec<UnboundedSender<AcceptedConnection>>)> {
+        let spawn = |index| {
+            let (node, (sender, accepted)) = (Arc::clone(self), mpsc::unbounded_channel());
+            let serve = async move || node.serve_clients(index, accepted).await;
+            let subject = "a thread that serves connections";
+            Ok((spawn_event_loop(format!("reactor-{index}"), subject, &self.runtime.shutdown, serve)?, sender))
+        };
+        (0..self.reactors.replication).map(spawn).collect()
+    }
+
+    /// Runs the reactor with this index on the calling thread, until `accepted` is closed and the last connection has ended.
+    /// The first reactor runs the coordinators too.
+    pub(crate) fn serve_clients(
+        &self,
+        index: usize,
+        accepted: UnboundedReceiver<AcceptedConnection>,
+    ) -> impl Future<Output = ()> + use<> {
+        self.serve_with(self.start_apis(index), accepted)
+    }
+
+    /// Starts the reactor with this index on the calling thread, and returns the context in which it serves requests.
+    pub(crate) fn start_apis(&self, index: usize) -> Rc<KafkaApis> {
+        apis::create(self, appender::start(Arc::clone(&self.runtime.commit), index))
+    }
+
+    /// As [`Node::serve_clients`], on a reactor that runs already.
+    pub(crate) fn serve_with(
+        &self,
+        apis: Rc<KafkaApis>,
+        accepted: UnboundedReceiver<AcceptedConnection>,
+    ) -> impl Future<Output = ()> + use<> {
+        if apis.thread.index() == 0 {
+            spawn_local(Arc::clone(&self.coordinator.coordinators).run(apis.thread.clone()));
+        }
+        Processor::new(Arc::clone(&self.kafka.socket_server), apis).run(accepted)
+    }
+
+    /// Starts all threads that serve no clients, except the writers of the log.
+    pub(crate) fn spawn_background_threads(self: &Arc<Self>) -> io::Result<Threads> {
+        let mut threads = vec![self.replica.log_maintenance.spawn()?];
+        threads.extend(self.spawn_replication()?);
+        threads.extend(self.replica.tier.spawn(self.reactors.tier)?);
+        threads.extend(self.spawn_control()?);
+        threads.extend([self.spawn_disk_monitor()?, self.spawn_repair()?]);
+        Ok(threads)
+    }
+
+    /// Starts the tasks of the main thread. They end with its event loop.
+    pub(crate) fn spawn_background_tasks(&self, main: &LocalRuntime) {
+        let (authenticator, sockets) = (Arc::clone(&self.kafka.authenticator), Arc::clone(&self.kafka.sockets));
+        let stopping = self.runtime.shutdown.stopping();
+        main.spawn_local(boxed(async move { authenticator.close_revoked_connections(&sockets, stopping).await }));
+        let socket = ControlSocket {
+            config: Arc::clone(&self.runtime.config),
+            storage: Arc::clone(&self.runtime.storage),
+            shutdown: Arc::clone(&self.runtime.shutdown),
+            metadata: Arc::clone(&self.controller.metadata),
+            log_maintenance: Arc::clone(&self.replica.log_maintenance),
+            cleaner: Arc::clone(&self.replica.cleaner),
+        };
+        main.spawn_local(boxed(socket.serve()));
+        let audit = Arc::clone(&self.kafka.audit);
+        main.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
+    }
+
+    /// Starts the replication thread, on a node that has followers or leaders.
+    pub(crate) fn spawn_replication(self: &Arc<Self>) -> io::Result<Option<JoinHandle<()>>> {
+        let handles = ReplicationHandles {
+            config: Arc::clone(&self.runtime.config),
+            settings: Arc::clone(&self.runtime.settings),
+            storage: Arc::clone(&self.runtime.storage),
+            commit: Arc::clone(&self.runtime.commit),
+            shutdown: Arc::clone(&self.runtime.shutdown),
+            transport: Arc::clone(&self.controller.transport),
+            metadata: Arc::clone(&self.controller.metadata),
+            versions: Arc::clone(&self.controller.versions),
+            partitions: Arc::clone(&self.replica.partitions),
+            replication: Arc::clone(&self.replica.replication),
+            cleaner: Arc::clone(&self.replica.cleaner),
+            cluster_id: self.controller.cluster_id.clone(),
+            directory_id: self.controller.directory_id,
+        };
+        let (node, is_leader) = (Arc::clone(self), !self.runtime.config.followers().is_empty());
+        let handler: CreateRequestHandler = Box::new(move |appender| {
+            Box::new(ReplicaRequests { apis: apis::create(&node, Rc::clone(appender)), is_leader })
+        });
+        replication::spawn(handles, self.reactors.replication, handler)
+    }
+
+    /// Starts the thread that repairs damaged records.
+    pub(crate) fn spawn_repair(&self) -> io::Result<JoinHandle<()>> {
+        repair::spawn(RepairHandles {
+            config: Arc::clone(&self.runtime.config),
+            storage: Arc::clone(&self.runtime.storage),
+            shutdown: Arc::clone(&self.runtime.shutdown),
+            transport: Arc::clone(&self.controller.transport),
+            metadata: Arc::clone(&self.controller.metadata),
+            cluster: self.controller.cluster.clone(),
+            cluster_client: Arc::clone(&self.controller.cluster_client),
+            partitions: Arc::clone(&self.replica.partitions),
+            replication: Arc::clone(&self.replica.replication),
+        })
+    }
+
+    /// Starts the control thread, on a member of a cluster.
+    fn spawn_control(self: &Arc<Self>) -> io::Result<Option<JoinHandle<()>>> {
+        let Some(cluster) = self.controller.cluster.clone() else { return Ok(None) };
+        let handles = ControlHandles {
+            config: Arc::clone(&self.runtime.config),
+            live: Arc::clone(&self.runtime.live),
+            storage: Arc::clone(&self.runtime.storage),
+            shutdown: Arc::clone(&self.runtime.shutdown),
+            metrics: Arc::clone(&self.runtime.metrics),
+            transport: Arc::clone(&self.controller.transport),
+            versions: Arc::clone(&self.controller.versions),
+            metadata: Arc::clone(&self.controller.metadata),
+            cluster,
+        };
+        let node = Arc::clone(self);
+        let handlers = move || {
+            let requests = node.start_apis(node.reactors.control);
+            let thread = requests.thread.clone();
+            ControlHandlers {
+                reactor: Rc::clone(thread.appender().reactor()),
+                replicas: Box::new(Replicas {
+                    node_id: node.runtime.config.node_id,
+                    partitions: Arc::clone(&node.replica.partitions),
+                    replication: Arc::clone(&node.replica.replication),
+                }),
+                share_state: Box::new(ShareState {
+                    coordinator: Arc::clone(&node.coordinator.share_coordinator),
+                    thread,
+                }),
+                snapshots: Box::new(Snapshots(Arc::clone(&node.replica.tier))),
+                requests,
+            }
+        };
+        control::spawn(handles, Box::new(handlers)).map(Some)
+    }
+
+    /// Starts the thread that detects a hanging disk.
+    fn spawn_disk_monitor(&self) -> io::Result<JoinHandle<()>> {
+        let sockets = Arc::clone(&self.kafka.sockets);
+        let monitor = DiskMonitor {
+            config: Arc::clone(&self.runtime.config),
+            storage: Arc::clone(&self.runtime.storage),
+            shutdown: Arc::clone(&self.runtime.shutdown),
+            metadata: Arc::clone(&self.controller.metadata),
+            cluster: self.controller.cluster.clone(),
+            transport: Arc::clone(&self.controller.transport),
+            disk: Arc::clone(&self.controller.disk),
+            disconnect_clients: Box::new(move || sockets.shut_down()),
+        };
+        monitor.spawn()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use chronik_runtime::config::ClusterConfig;
+
+    use super::*;
+
+    #[test]
+    fn a_thread_has_its_name_whichever_others_run() {
+        let any = ([127, 0, 0, 1], 0).into();
+        let mut config = Config { reactors: 2, ..Config::default() };
+        assert_eq!(ReactorIndexes::new(&config, false).names(), ["reactor-0", "reactor-1"]);
+        config.cluster = Some(ClusterConfig::new(Vec::new(), any, any));
+        assert_eq!(ReactorIndexes::new(&config, true).names()[2..], ["replication", "control"]);
+        let with_store = ReactorIndexes { replication: 1, tier: 1, control: 2, count: 2 };
+        assert_eq!(with_store.names(), ["reactor-0", "tier"]);
+    }
+}

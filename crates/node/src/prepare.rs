@@ -1,0 +1,112 @@
+//! The first steps of a start: the ports, the data directory, and the wait for a cluster.
+
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+use chronik_controller::bootstrap::{self, Bootstrapped};
+use chronik_controller::metadata;
+use chronik_kafka::authentication::CredentialFiles;
+use chronik_kafka::listeners::ClientListeners;
+use chronik_log::disk::Disk;
+use chronik_log::{Identity, Recovered, Storage};
+use chronik_replica::replication::{ListenError, Replication};
+use chronik_runtime::config::Config;
+use chronik_runtime::settings::Settings;
+use chronik_security::nodes::Transport;
+use tracing::info;
+
+use crate::directory::{drawn_node_id, open_directory};
+use crate::error::{ListenerKind, StartError};
+
+/// The sockets for clients, each with the index of its listener.
+pub(crate) type Listeners = Vec<(usize, TcpListener)>;
+
+/// A node with its ports and its log, which does not know yet of which cluster it is.
+pub(crate) struct Prepared {
+    pub(crate) storage: Arc<Storage>,
+    pub(crate) recovered: Recovered,
+    pub(crate) config: Config,
+    pub(crate) settings: Settings,
+    pub(crate) client_listeners: Arc<ClientListeners>,
+    pub(crate) credentials: CredentialFiles,
+    pub(crate) transport: Arc<Transport>,
+    pub(crate) identity: Identity,
+    pub(crate) listeners: Listeners,
+    pub(crate) listening: Vec<SocketAddr>,
+    /// For other nodes.
+    pub(crate) peers: Option<TcpListener>,
+    pub(crate) replication: Replication,
+}
+
+impl Prepared {
+    pub(crate) fn of(disk: Arc<dyn Disk>, config: Config) -> Result<Self, StartError> {
+        let mut config = config;
+        let settings = Settings::parse(&config.kafka).map_err(StartError::Settings)?;
+        // Ports first: one that is taken must not leave a half-made data directory behind.
+        let bind = |address: SocketAddr, listener| {
+            chronik_runtime::socket::bind(address).map_err(|source| StartError::Listen { address, listener, source })
+        };
+        let client_listeners = Arc::new(ClientListeners::new(&config)?);
+        let credentials = CredentialFiles::open(&config)?;
+        let transport = Arc::new(config.security.nodes.as_ref().map(Transport::open).transpose()?.unwrap_or_default());
+        let mut listeners = Vec::new();
+        for (index, listener) in client_listeners.iter().enumerate() {
+            for address in &listener.config.listen {
+                listeners
+                    .push((index, bind(*address, if index == 0 { ListenerKind::Kafka } else { ListenerKind::Named })?));
+            }
+        }
+        let listening: Vec<_> =
+            listeners.iter().take(config.listen.len()).filter_map(|(_, socket)| socket.local_addr().ok()).collect();
+        let peers = config.cluster.as_ref().map(|cluster| bind(cluster.raft_listen, ListenerKind::Raft)).transpose()?;
+        let replication = Replication::new(&config).map_err(|ListenError { address, source }| {
+            let listener = if config.cluster.is_some() { ListenerKind::Wal } else { ListenerKind::Receiver };
+            StartError::Listen { address, listener, source }
+        })?;
+        if !config.node_id_is_chosen {
+            let found = Identity::read_any(disk.as_ref(), &config.data_dir)?.map(|found| found.node_id);
+            let drawn = config.follows().then(drawn_node_id);
+            config.node_id = found.or(drawn).unwrap_or(config.node_id);
+        }
+        let (identity, storage, recovered) = open_directory(disk, &config)?;
+        Ok(Prepared {
+            storage,
+            recovered,
+            config,
+            settings,
+            client_listeners,
+            credentials,
+            transport,
+            identity,
+            listeners,
+            listening,
+            peers,
+            replication,
+        })
+    }
+
+    /// Waits until there is a cluster to be part of. At once where this was so before, or the node is alone.
+    pub(crate) async fn bootstrap(&self) -> Result<Option<Bootstrapped>, StartError> {
+        if self.config.follows() && self.identity.cluster_id.is_empty() {
+            let address = self.replication.listening().map(tracing::field::display);
+            info!(address, "waiting for the leader to connect");
+            let cluster_id = self.replication.first_leader(&self.transport).await.map_err(StartError::System)?;
+            self.identity.join(self.storage.disk(), &self.config.data_dir, &cluster_id)?;
+            return Ok(Some(Bootstrapped { cluster_id, members: BTreeMap::new() }));
+        }
+        let Some((cluster, listener)) = self.config.cluster.as_ref().zip(self.peers.as_ref()) else { return Ok(None) };
+        let is_single = metadata::is_of_single_node(self.storage.disk(), &self.config.data_dir, &self.identity)?;
+        let founded = bootstrap::bootstrap(
+            &self.storage,
+            &self.config,
+            cluster,
+            &self.identity,
+            is_single,
+            &self.transport,
+            listener,
+        )
+        .await?;
+        Ok(Some(founded))
+    }
+}

@@ -1,0 +1,198 @@
+//! Runs a node: starts it, waits for a signal or a failure, and stops it in order.
+
+use std::io;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use chronik_log::UpkeepError;
+use chronik_log::disk::RealDisk;
+use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+use chronik_runtime::task::boxed;
+use chronik_runtime::thread::event_loop;
+use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::oneshot;
+use tracing::{info, warn};
+
+use crate::error::{RunError, StartError};
+use crate::node::{Node, Ready};
+use crate::observe::{Observer, Phase};
+use crate::prepare::Prepared;
+
+/// Runs a node until SIGTERM, SIGINT or a failure. `on_ready` is called once, when clients can connect; `observer` sees the node from
+/// the first moment on.
+///
+/// # Errors
+/// [`RunError`]: what happened, why, and what to do.
+pub fn run(config: Config, observer: &Observer, on_ready: impl FnOnce(&Ready)) -> Result<(), RunError> {
+    run_node(config, observer, Box::new(on_ready))
+}
+
+/// Has no type parameters: otherwise the calling crate compiles it, with its own copy of the gRPC server.
+fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready) + '_>) -> Result<(), RunError> {
+    let runtime = event_loop().map_err(StartError::System)?;
+    // Before anything is written: a signal that arrives during the start ends it in good order.
+    let (mut terminate, mut interrupt) =
+        runtime.block_on(async { signals(config.stops_on_hangup) }).map_err(StartError::System)?;
+    observer.enter(Phase::Recovering);
+    let prepared = Prepared::of(Arc::new(RealDisk), config)?;
+    observer.enter(if prepared.config.follows() { Phase::AwaitingLeader } else { Phase::Founding });
+    let founded = runtime.block_on(async {
+        tokio::select! {
+            founded = prepared.bootstrap() => founded.map(Some),
+            _ = terminate.recv() => Ok(None),
+            _ = interrupt.recv() => Ok(None),
+        }
+    })?;
+    let Some(founded) = founded else {
+        info!("stopped while waiting for other nodes");
+        return Ok(());
+    };
+    // The metadata is read, which lies in the log too.
+    observer.enter(Phase::Recovering);
+    let (node, listeners, ready) = Node::open(prepared, founded)?;
+    observer.watch(&node.observed);
+    let (mut threads, dealt) = node.spawn_reactors().map_err(StartError::System)?;
+    let writers = node.runtime.commit.spawn_writers().map_err(StartError::System)?;
+    threads.extend(node.spawn_background_threads().map_err(StartError::System)?);
+    node.spawn_background_tasks(&runtime);
+    observer.enter(Phase::Joining);
+    runtime.block_on(async {
+        let mut stopping = node.runtime.shutdown.stopping();
+        tokio::select! {
+            () = joined(&node) => {}
+            _ = terminate.recv() => node.runtime.shutdown.stop(),
+            _ = interrupt.recv() => node.runtime.shutdown.stop(),
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+        }
+    });
+    let accepting: Vec<_> = listeners
+        .into_iter()
+        .map(|listener| {
+            runtime.spawn_local(boxed(Arc::clone(&node.kafka.socket_server).accept(listener, dealt.clone())))
+        })
+        .collect();
+    drop(dealt);
+    observer.enter(Phase::Serving);
+    node.kafka.protections.review();
+    node.coordinator.coordinators.start_loading();
+    // Who has been waiting at the port is served while the rest of the world is told: one turn sees who is there, the next lets them in.
+    runtime.block_on(async {
+        for _ in 0..2 {
+            tokio::task::yield_now().await;
+        }
+    });
+    if !node.runtime.shutdown.is_stopping() {
+        on_ready(&ready);
+    }
+    runtime.block_on(async {
+        let mut stopping = node.runtime.shutdown.stopping();
+        tokio::select! {
+            signal = terminate.recv() => info!("{signal}: stopping"),
+            _ = interrupt.recv() => info!("interrupted: stopping"),
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+        }
+        if let Some(cluster) = &node.controller.cluster {
+            tokio::select! {
+                () = cluster.leave() => {}
+                _ = terminate.recv() => {}
+                _ = interrupt.recv() => {}
+                _ = stopping.wait_for(|stopping| *stopping) => {}
+            }
+        }
+        node.runtime.shutdown.stop();
+        for task in accepting {
+            // A task of ours that panicked has said so; the node goes down either way.
+            let _ = task.await;
+        }
+    });
+    let threads_failed = runtime.block_on(async {
+        tokio::select! {
+            failed = close(&node, threads, writers) => failed,
+            _ = terminate.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
+            _ = interrupt.recv() => Err(RunError::Failed(INTERRUPTED.to_owned())),
+        }
+    })?;
+    node.kafka.audit.report_left_out();
+    match node.runtime.shutdown.failure() {
+        Some(why) => Err(RunError::Failed(why.to_owned())),
+        None if threads_failed => Err(RunError::Failed("a thread of the node panicked; see the log above".to_owned())),
+        None => Ok(()),
+    }
+}
+
+/// What a second signal leaves behind is what a crash does, and the next start puts it right.
+const INTERRUPTED: &str = "the node stopped immediately, because it received a second signal during its shutdown\n\n\
+                           No acknowledged record is lost: the next start replays the write-ahead log.\n\n\
+                           Fix: start the node again";
+
+/// Waits for the threads of a node that stops, then puts its storage in order. True if one of them panicked.
+async fn close(
+    node: &Arc<Node>,
+    threads: Vec<JoinHandle<()>>,
+    committers: [JoinHandle<()>; 3],
+) -> Result<bool, RunError> {
+    let node = Arc::clone(node);
+    let (tell, told) = oneshot::channel();
+    // A thread of its own, so that signals are heard meanwhile.
+    let closer = std::thread::Builder::new().name("stop".to_owned()).spawn(move || {
+        let failed = threads.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0;
+        // Only now: reactors end when nobody waits for a commit any more.
+        node.runtime.commit.stop_writers();
+        let failed = committers.map(JoinHandle::join).iter().any(Result::is_err) || failed;
+        if !failed && !node.runtime.shutdown.has_failed() {
+            node.controller.metadata.snapshot_if_due(&node.runtime.metrics.snapshots);
+            // Nobody appends any more: what is left goes to segments, so that the next start replays nothing.
+            let closed = node.runtime.storage.close(now_ms());
+            if let Err(error @ (UpkeepError::Full | UpkeepError::NoDescriptor)) = &closed {
+                warn!("{error}: the next start replays the rest of the write-ahead log");
+            } else if let Err(error) = closed {
+                node.runtime.shutdown.fail(&error);
+            } else if let Err(error) = node.controller.mark_clean_shutdown(&node.runtime) {
+                warn!("the next start will treat this shutdown as a crash: {error}");
+            }
+        }
+        let _ = tell.send(failed);
+    });
+    closer.map_err(StartError::System)?;
+    // The sender is gone without a word if closing panicked.
+    Ok(told.await.unwrap_or(true))
+}
+
+fn signals(stops_on_hangup: bool) -> io::Result<(Terminate, Signal)> {
+    let hangup = stops_on_hangup.then(|| signal(SignalKind::hangup())).transpose()?;
+    Ok((Terminate { terminate: signal(SignalKind::terminate())?, hangup }, signal(SignalKind::interrupt())?))
+}
+
+/// The signals by which a system ends a process: SIGTERM, and SIGHUP where that means the same.
+struct Terminate {
+    terminate: Signal,
+    hangup: Option<Signal>,
+}
+
+impl Terminate {
+    /// Returns the name of the next one. SIGHUP counts once: a closing terminal sends it to its shell, which sends it on.
+    async fn recv(&mut self) -> &'static str {
+        let Terminate { terminate, hangup } = self;
+        let closed = async {
+            match hangup.as_mut() {
+                Some(hangup) => hangup.recv().await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            _ = terminate.recv() => "SIGTERM",
+            _ = closed => {
+                *hangup = None;
+                "SIGHUP"
+            }
+        }
+    }
+}
+
+/// Returns once the node may serve: at once where it is alone, else when the cluster knows it.
+async fn joined(node: &Node) {
+    let Some(cluster) = &node.controller.cluster else { return };
+    // The sender lives as long as the node.
+    let _ = cluster.joined().wait_for(|joined| *joined).await;
+}
