@@ -354,4 +354,10 @@ mod tests {
             assert_eq!(Failure::from(refused).code, code);
         }
     }
+
+    #[test]
+    fn an_uncommitted_batch_gets_the_code_that_kafka_gives() {
+        assert_eq!(Failure::from(NotCommitted::NotLeader).code, ErrorCode::NotLeaderOrFollower);
+        assert_eq!(Failure::from(NotCommitted::TimedOut).code, ErrorCode::RequestTimedOut);
+    }
 }

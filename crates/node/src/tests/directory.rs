@@ -16,7 +16,7 @@ fn bring_up(data_dir: &Path) -> Result<Arc<Node>, StartError> {
 }
 
 fn start_and_stop(data_dir: &Path) {
-    bring_up(data_dir).unwrap().storage.close(now_ms()).unwrap();
+    bring_up(data_dir).unwrap().runtime.storage.close(now_ms()).unwrap();
 }
 
 /// A file system that is not mounted, an operator who cleans up: the node must not come back as what it was with nothing in it.

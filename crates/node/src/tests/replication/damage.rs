@@ -23,7 +23,7 @@ fn stored(cluster: &mut Cluster, replicas: &[BrokerId]) -> LogId {
     }
     for id in replicas {
         cluster.wait("all is there", |cluster| cluster.ends(*id, log) == (RECORDS, RECORDS));
-        cluster.node(*id).storage.upkeep(now_ms(), true).unwrap();
+        cluster.node(*id).runtime.storage.upkeep(now_ms(), true).unwrap();
         cluster.kill(*id);
         cluster.start(*id);
         cluster.wait("it is in sync", |cluster| cluster.in_sync(log).len() == replicas.len());
@@ -32,18 +32,28 @@ fn stored(cluster: &mut Cluster, replicas: &[BrokerId]) -> LogId {
 }
 
 fn segment(cluster: &Cluster, id: BrokerId, log: LogId) -> PathBuf {
-    cluster.node(id).config.data_dir.join("topics").join(log.topic.to_string()).join("0").join(format!("{:020}.log", 0))
+    cluster
+        .node(id)
+        .runtime
+        .config
+        .data_dir
+        .join("topics")
+        .join(log.topic.to_string())
+        .join("0")
+        .join(format!("{:020}.log", 0))
 }
 
 fn first_batch_bytes(cluster: &Cluster, id: BrokerId, log: LogId) -> u64 {
-    let file = cluster.node(id).storage.shared_disk().open(&segment(cluster, id, log), OpenMode::Existing).unwrap();
+    let file =
+        cluster.node(id).runtime.storage.shared_disk().open(&segment(cluster, id, log), OpenMode::Existing).unwrap();
     let mut header = [0; 61];
     assert_eq!(file.read_at(&mut header, 0).unwrap(), header.len());
     total_bytes(&header).unwrap() as u64
 }
 
 fn turn_a_bit(cluster: &Cluster, id: BrokerId, log: LogId, at: u64) {
-    let file = cluster.node(id).storage.shared_disk().open(&segment(cluster, id, log), OpenMode::Existing).unwrap();
+    let file =
+        cluster.node(id).runtime.storage.shared_disk().open(&segment(cluster, id, log), OpenMode::Existing).unwrap();
     let mut byte = [0];
     assert_eq!(file.read_at(&mut byte, at).unwrap(), 1);
     file.write_at(&[IoSlice::new(&[byte[0] ^ 1])], at).unwrap();
@@ -51,7 +61,7 @@ fn turn_a_bit(cluster: &Cluster, id: BrokerId, log: LogId, at: u64) {
 
 /// Nothing is known to be damaged any more, and all have the same.
 fn is_whole(cluster: &Cluster, ids: &[BrokerId], log: LogId) -> bool {
-    ids.iter().all(|id| cluster.node(*id).storage.damaged_segments().is_empty())
+    ids.iter().all(|id| cluster.node(*id).runtime.storage.damaged_segments().is_empty())
         && ids.windows(2).all(|pair| cluster.bytes(pair[0], log) == cluster.bytes(pair[1], log))
 }
 
@@ -76,8 +86,8 @@ fn two_replicas_that_are_damaged_in_different_places_mend_each_other() {
     let log = stored(&mut cluster, &[1, 2]);
     turn_a_bit(&cluster, 1, log, 70);
     turn_a_bit(&cluster, 2, log, 300);
-    cluster.node(1).storage.note_damaged(log, 0);
-    cluster.node(2).storage.note_damaged(log, 0);
+    cluster.node(1).runtime.storage.note_damaged(log, 0);
+    cluster.node(2).runtime.storage.note_damaged(log, 0);
     cluster.wait("both are mended", |cluster| is_whole(cluster, &[1, 2], log));
     cluster.wait("both are in sync", |cluster| cluster.in_sync(log) == [1, 2]);
 }
@@ -103,7 +113,7 @@ fn what_no_replica_has_is_told_to_readers_and_the_rest_is_served() {
         "all behind it"
     );
     cluster.wait("it is known", |cluster| {
-        cluster.node(1).storage.damaged_segments().iter().any(|segment| segment.is_lost)
+        cluster.node(1).runtime.storage.damaged_segments().iter().any(|segment| segment.is_lost)
     });
     assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
 }
@@ -117,13 +127,13 @@ fn a_follower_of_damaged_records_has_them_once_they_are_put_right() {
     for _ in 0..5 {
         assert_eq!(cluster.produce(1, log, ONE).error_code, 0);
     }
-    cluster.node(1).storage.upkeep(now_ms(), true).unwrap();
+    cluster.node(1).runtime.storage.upkeep(now_ms(), true).unwrap();
     // Nothing of it is in memory any more.
     cluster.kill(1);
     cluster.start(1);
-    let topics = cluster.node(1).config.data_dir.join("topics");
+    let topics = cluster.node(1).runtime.config.data_dir.join("topics");
     let segment = topics.join(log.topic.to_string()).join("0").join(format!("{:020}.log", 0));
-    let file = cluster.node(1).storage.shared_disk().open(&segment, OpenMode::Existing).unwrap();
+    let file = cluster.node(1).runtime.storage.shared_disk().open(&segment, OpenMode::Existing).unwrap();
     let turn_a_bit = || {
         let mut byte = [0];
         assert_eq!(file.read_at(&mut byte, 70).unwrap(), 1);

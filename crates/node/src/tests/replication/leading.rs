@@ -128,3 +128,31 @@ fn a_follower_that_lags_leaves_the_set_and_comes_back() {
     cluster.wait("it comes back", |cluster| cluster.in_sync(log) == [1, 2]);
     assert_eq!(cluster.ends(2, log).0, 2);
 }
+
+/// A leadership ends with every replica that goes. The same node leads on, and knows what it was given; also where it was alone before.
+#[test]
+fn nobody_sends_again_because_a_follower_goes() {
+    for begins_on in [&[1, 2, 3][..], &[1]] {
+        let mut cluster = Cluster::of(3);
+        let log = cluster.create("t", begins_on, &[("min.insync.replicas", "1")]);
+        cluster.reassign("t", &[1, 2, 3]);
+        cluster.wait("there are three copies", |cluster| is_on(cluster, log, &[1, 2, 3]));
+        assert_eq!(cluster.produce(1, log, ALL).error_code, 0);
+        cluster.proxy(2).hold_back(true);
+        let address = cluster.kafka(1);
+        let parked = std::thread::spawn(move || ask(address, &request(ALL, log), PRODUCE_VERSION));
+        cluster.wait("the others have it", |cluster| cluster.ends(1, log).0 == 2 && cluster.ends(3, log).0 == 2);
+        assert!(!parked.is_finished(), "node 2 is waited for");
+        let before = cluster.partition(1, log).leader_epoch();
+        cluster.reassign("t", &[1, 3]);
+        assert_eq!(cluster.partition(1, log).epoch_as_leader(), Some(before + 1));
+        cluster.wait("the write is answered", |_| parked.is_finished());
+        assert_eq!(answer_of(parked.join().unwrap()).error_code, 0, "the partition was on {begins_on:?} first");
+        cluster.proxy(2).hold_back(false);
+    }
+}
+
+fn is_on(cluster: &Cluster, log: LogId, replicas: &[i32]) -> bool {
+    let partition = cluster.image().partition(log.topic, 0).unwrap();
+    partition.moving.is_none() && partition.replicas[..] == *replicas
+}

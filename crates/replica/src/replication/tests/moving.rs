@@ -34,30 +34,6 @@ fn a_single_copy_moves_on() {
     assert_eq!(cluster.bytes(1, log), cluster.bytes(2, log));
 }
 
-/// A leadership ends with every replica that goes. The same node leads on, and knows what it was given; also where it was alone before.
-#[test]
-fn nobody_sends_again_because_a_follower_goes() {
-    for begins_on in [&[1, 2, 3][..], &[1]] {
-        let mut cluster = Cluster::of(3);
-        let log = cluster.create("t", begins_on, &[("min.insync.replicas", "1")]);
-        cluster.reassign("t", &[1, 2, 3]);
-        cluster.wait("there are three copies", |cluster| is_on(cluster, log, &[1, 2, 3]));
-        cluster.produce(1, log, ALL).unwrap();
-        cluster.proxy(2).hold_back(true);
-        let producer = cluster.node(1).producer.clone();
-        let parked = std::thread::spawn(move || producer.produce(log, ALL));
-        cluster.wait("the others have it", |cluster| cluster.ends(1, log).0 == 2 && cluster.ends(3, log).0 == 2);
-        assert!(!parked.is_finished(), "node 2 is waited for");
-        let before = cluster.partition(1, log).leader_epoch();
-        cluster.reassign("t", &[1, 3]);
-        assert_eq!(cluster.partition(1, log).epoch_as_leader(), Some(before + 1));
-        cluster.wait("the write is answered", |_| parked.is_finished());
-        let answer = parked.join().unwrap();
-        assert!(answer.is_ok(), "{answer:?}: the partition was on {begins_on:?} first");
-        cluster.proxy(2).hold_back(false);
-    }
-}
-
 /// What a replica was being sent when it went is never confirmed, and must not count as on its way for ever: the connection has room for so much.
 #[test]
 fn what_went_to_replicas_that_are_gone_takes_no_room() {
