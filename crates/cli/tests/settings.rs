@@ -1,5 +1,5 @@
 //! Every config of topics and brokers that is accepted has its effect, shown by a test that is named here, or its documentation says that it has
-//! none. The other keys of the file have their tests in `src/config/proofs.rs`.
+//! none. The other keys of the file have their tests in `crates/config/src/proofs.rs`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,7 +9,7 @@ use chronik_state::metadata::configs::{BROKER_CONFIGS, GROUP_CONFIGS, TOPIC_CONF
 /// A test, and the configs whose effect it shows.
 #[rustfmt::skip]
 const SHOWN: &[(&str, &[&str])] = &[
-    ("crates/node/src/metadata/tests.rs::what_is_set_on_a_broker_holds_at_once_for_its_topics", &["max.message.bytes", "message.max.bytes", "min.insync.replicas"]),
+    ("crates/replica/src/roles/tests.rs::what_is_set_on_a_broker_holds_at_once_for_its_topics", &["max.message.bytes", "message.max.bytes", "min.insync.replicas"]),
     ("crates/replica/src/partition/validate/tests.rs::a_compacted_topic_names_the_records_without_key", &["cleanup.policy", "log.cleanup.policy"]),
     ("crates/replica/src/partition/validate/tests.rs::bounds_are_the_topics", &["log.message.timestamp.after.max.ms", "log.message.timestamp.before.max.ms", "max.decompressed.message.bytes", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms"]),
     ("crates/replica/src/partition/validate/tests.rs::the_topic_says_how_hard_records_are_compressed", &["compression.gzip.level", "compression.zstd.level"]),

@@ -1,4 +1,4 @@
-"""The page's table of APIs, read from the sources: the versions from `wire`, and the handlers from `broker`."""
+"""The page's table of APIs, read from the sources: the versions from `wire`, and the handlers from `kafka`."""
 
 import re
 

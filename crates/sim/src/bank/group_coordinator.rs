@@ -1,4 +1,4 @@
-//! Drives the group coordinator on the leader of its partition, as `broker/src/coordinator` does.
+//! Drives the group coordinator on the leader of its partition, as `coordinator/src/runtime` does.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

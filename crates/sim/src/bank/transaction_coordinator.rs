@@ -1,4 +1,4 @@
-//! Drives the transaction coordinator on the leader of its partition, as `broker/src/transaction` does.
+//! Drives the transaction coordinator on the leader of its partition, as `coordinator/src/transaction` does.
 
 use std::cell::Cell;
 use std::rc::Rc;

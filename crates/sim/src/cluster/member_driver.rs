@@ -1,4 +1,4 @@
-//! Drives the membership machines of one process, as `crates/node/src/cluster/members` does in the server.
+//! Drives the membership machines of one process, as `crates/controller/src/control/members` does in the server.
 
 use std::collections::BTreeMap;
 
