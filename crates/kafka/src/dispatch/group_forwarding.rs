@@ -10,7 +10,7 @@ use chronik_wire::ApiKey;
 use tokio::time::timeout;
 
 use super::origin::origin_of;
-use crate::api::brokers;
+use crate::api::common::brokers;
 use crate::context::ConnectionContext;
 use crate::request::apis::KafkaApis;
 

@@ -35,7 +35,7 @@ use super::output::Output;
 use super::processor::{AcceptedConnection, Processor};
 use super::server::SocketServer;
 use super::tls::{self, NonBlocking};
-use crate::api::committing::Committing;
+use crate::api::produce::committing::Committing;
 use crate::api::produce::{self, PartialProduce, Produced};
 use crate::context::ConnectionContext;
 use crate::dispatch;

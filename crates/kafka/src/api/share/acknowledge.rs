@@ -16,7 +16,7 @@ use super::{
     Outcomes, acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key, take_denied,
     with_failures,
 };
-use crate::api::leaders::Leaders;
+use crate::api::common::leaders::Leaders;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;

@@ -23,7 +23,7 @@ use super::{
     Outcomes, acknowledgement, by_topic, check_enabled, check_read, current_leader, error_fields, failure, log_id,
     session_key, take_denied, with_failures,
 };
-use crate::api::leaders::Leaders;
+use crate::api::common::leaders::Leaders;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;

@@ -18,7 +18,7 @@ use chronik_state::share::{AcknowledgeType, Acknowledgement};
 use chronik_wire::produce::TopicKey;
 use chronik_wire::{ErrorCode, StrBytes, Uuid};
 
-use super::leaders::Leaders;
+use crate::api::common::leaders::Leaders;
 use crate::authorizer::Operation;
 use crate::errors::Failure;
 use crate::request::Request;

@@ -15,7 +15,7 @@ use chronik_wire::messages::find_coordinator_response::Coordinator;
 use chronik_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use super::brokers;
+use crate::api::common::brokers;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest, Failure};
 use crate::reply::Reply;

@@ -13,8 +13,8 @@ use chronik_wire::messages::alter_configs_response::AlterConfigsResourceResponse
 use chronik_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use chronik_wire::{StrBytes, message};
 
-use super::configs::{alterable, merge, tell_without_effect};
 use super::store_reload::Stores;
+use crate::api::configs::resources::{alterable, merge, tell_without_effect};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};

@@ -20,7 +20,7 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use super::create_topics::hide_collision;
+use crate::api::topics::create_topics::hide_collision;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
@@ -95,7 +95,7 @@ async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), 
         configs: topic.configs.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
     });
     let command = CreateTopics { topics: topics.collect(), validate_only: false };
-    let results = super::create_topics::create_missing(request, &command).await;
+    let results = crate::api::topics::create_topics::create_missing(request, &command).await;
     request.audit_automatic_creation(&command, &results);
     let results = results?;
     // The heartbeat of another member may have been faster.

@@ -8,7 +8,7 @@ use chronik_wire::messages::list_config_resources_response::ConfigResource;
 use chronik_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use super::configs::resource::{self, KINDS};
+use crate::api::configs::resources::resource::{self, KINDS};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};

@@ -29,7 +29,7 @@ use chronik_wire::messages::FetchRequest;
 use chronik_wire::{ErrorCode, StrBytes};
 use tokio::time::Instant;
 
-use crate::api::leaders::Leaders;
+use crate::api::common::leaders::Leaders;
 use crate::errors::{self, BadRequest};
 use crate::reply::{Reply, Run};
 use crate::request::apis::KafkaApis;

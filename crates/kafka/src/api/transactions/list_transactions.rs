@@ -12,7 +12,7 @@ use chronik_wire::messages::list_transactions_response::TransactionState;
 use chronik_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
-use super::matching::on_pattern_thread;
+use crate::api::common::matching::on_pattern_thread;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;

@@ -10,7 +10,7 @@ use chronik_state::metadata::{Image, MetadataError, topic_name};
 use chronik_wire::{ErrorCode, StrBytes};
 use tracing::warn;
 
-use super::matching::on_pattern_thread;
+use crate::api::common::matching::on_pattern_thread;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::Failure;
 use crate::request::Request;

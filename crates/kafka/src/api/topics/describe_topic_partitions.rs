@@ -18,7 +18,7 @@ use chronik_wire::messages::describe_topic_partitions_response::{
 use chronik_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use super::brokers;
+use crate::api::common::brokers;
 use crate::authorizer::{Access, NOT_ASKED, Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;

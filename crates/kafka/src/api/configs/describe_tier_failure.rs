@@ -5,7 +5,7 @@ use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigTy
 use chronik_state::tier::FAILURE_CONFIG;
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
-use super::configs::resource;
+use crate::api::configs::resources::resource;
 
 pub(super) fn config(tier: &TierManager, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();

@@ -14,8 +14,8 @@ use chronik_wire::messages::incremental_alter_configs_response::AlterConfigsReso
 use chronik_wire::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use super::configs::{alterable, merge, tell_without_effect};
 use super::store_reload::Stores;
+use crate::api::configs::resources::{alterable, merge, tell_without_effect};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};

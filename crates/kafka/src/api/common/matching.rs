@@ -10,7 +10,7 @@ const TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Runs `work` on the pool that also checks large batches, and uses at most one of its threads. `work` gets a deadline to check
 /// between two matches.
-pub(super) async fn on_pattern_thread<T: Send + 'static>(work: impl FnOnce(Instant) -> T + Send + 'static) -> T {
+pub(crate) async fn on_pattern_thread<T: Send + 'static>(work: impl FnOnce(Instant) -> T + Send + 'static) -> T {
     static THREAD: Semaphore = Semaphore::const_new(1);
     let deadline = Instant::now() + TIME_MAX;
     let permit = THREAD.acquire().await;

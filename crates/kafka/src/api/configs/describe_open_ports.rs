@@ -3,7 +3,7 @@
 use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigType};
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
-use super::configs::resource;
+use crate::api::configs::resources::resource;
 use crate::request::apis::KafkaApis;
 
 pub(super) fn configs(apis: &KafkaApis, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {

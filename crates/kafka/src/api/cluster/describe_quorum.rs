@@ -18,7 +18,7 @@ use chronik_wire::messages::describe_quorum_response::{Listener, Node, Partition
 use chronik_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message, of_disk_silence, of_leader_silence};
 
-use super::brokers::{leader_of_all, own, reachable};
+use crate::api::common::brokers::{leader_of_all, own, reachable};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};

@@ -22,7 +22,7 @@ use chronik_wire::messages::metadata_response::{
 use chronik_wire::messages::{MetadataRequest, MetadataResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use super::brokers;
+use crate::api::common::brokers;
 use crate::authorizer::{Access, NOT_ASKED, Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;

@@ -12,6 +12,7 @@
 //! KIP-98 (idempotence), KIP-467 (record errors, messages), KIP-516 (topic ids, v13), KIP-951 (current leader, v10),
 //! KIP-890 (transactions: `produce/verify.rs`).
 
+pub(crate) mod committing;
 mod verify;
 
 use std::cell::Cell;
@@ -38,7 +39,7 @@ use chronik_wire::produce::{PartitionResponse, ProduceRequest, RecordError, Topi
 use chronik_wire::{ErrorCode, Request, RequestHeader};
 use tokio::time::Instant;
 
-use super::committing::{self, Committing, Open, Waits};
+use self::committing::{Committing, Open, Waits};
 use crate::authorizer::{Access, Operation, Resource};
 use crate::context::ConnectionContext;
 use crate::errors::{self, BadRequest};

@@ -18,7 +18,7 @@ use chronik_wire::messages::{
 use chronik_wire::{ApiKey, ErrorCode, StrBytes, Uuid, message};
 use tracing::debug;
 
-use super::matching::on_pattern_thread;
+use crate::api::common::matching::on_pattern_thread;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Api, Request, Rule};

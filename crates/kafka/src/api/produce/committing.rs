@@ -16,7 +16,7 @@ use chronik_wire::produce::{PartitionResponse, ProduceResponse};
 use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
 use tokio::time::Instant;
 
-use super::leaders::Leaders;
+use crate::api::common::leaders::Leaders;
 use crate::context::ConnectionContext;
 use crate::errors::Failure;
 use crate::request::apis::KafkaApis;

@@ -25,7 +25,7 @@ use chronik_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
-use super::configs::{acl_resource, resource, topic_configs};
+use crate::api::configs::resources::{acl_resource, resource, topic_configs};
 use crate::authorizer::Operation;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;

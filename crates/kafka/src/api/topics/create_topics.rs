@@ -21,7 +21,7 @@ use chronik_wire::messages::create_topics_response::{CreatableTopicConfigs, Crea
 use chronik_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use super::configs::topic_configs;
+use crate::api::configs::resources::topic_configs;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::quota::mutations::Mutations;
@@ -141,7 +141,7 @@ fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> Cre
 }
 
 /// Removes the name of a colliding topic from the message if the client may not describe that topic.
-pub(super) fn hide_collision(request: &Request<'_>, name: &str, mut failure: Failure) -> Failure {
+pub(crate) fn hide_collision(request: &Request<'_>, name: &str, mut failure: Failure) -> Failure {
     let collision = failure.message.as_deref().and_then(|message| message.split_once(topic_name::COLLIDES_WITH));
     if failure.code == ErrorCode::InvalidTopicException
         && collision.is_some_and(|(_, other)| !request.access().sees_topic(other))
@@ -161,7 +161,7 @@ fn refused(name: &StrBytes, failure: Failure) -> CreatableTopicResult {
 }
 
 /// Creates topics that a request needs, on the metadata leader. The caller has checked the client's rights.
-pub(super) async fn create_missing(
+pub(crate) async fn create_missing(
     request: &Request<'_>,
     command: &CreateTopics,
 ) -> Result<Vec<Result<(), Failure>>, Failure> {

@@ -16,8 +16,8 @@ use chronik_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use super::brokers::{self, Reachable};
-use crate::api::hidden_topics;
+use crate::api::cluster::hidden_topics;
+use crate::api::common::brokers::{self, Reachable};
 use crate::authorizer::{NOT_ASKED, Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;

@@ -1,0 +1,5 @@
+//! Functions that several families use. Each takes the handles that it needs, and no family's context.
+
+pub(crate) mod brokers;
+pub(crate) mod leaders;
+pub(crate) mod matching;
