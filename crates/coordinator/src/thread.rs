@@ -29,7 +29,7 @@ impl ThreadContext {
     }
 
     /// Sends a Kafka request to node `to`, which may be this node. Returns `None` if no response arrived.
-    pub(crate) async fn ask_node<Q>(
+    pub async fn ask_node<Q>(
         &self,
         client: &ClusterClient,
         to: BrokerId,

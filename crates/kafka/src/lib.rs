@@ -1,6 +1,6 @@
 //! Accepts client connections and answers Kafka requests.
 //!
-//! A request passes through `net` (the socket), `dispatch` (which handler, on which node) and `api` (one file per Kafka API).
+//! A request passes through `net` (the socket), `dispatch` (which handler, on which node) and `api` (the handlers, by family).
 //! `dispatch` and the modules before it need no socket to serve a request.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:

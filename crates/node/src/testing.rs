@@ -38,10 +38,10 @@ pub(crate) fn on_node(data_dir: &tempfile::TempDir, test: impl AsyncFnOnce(&Arc<
     };
     let (node, _listeners, _ready) = open(config).unwrap();
     chronik_runtime::thread::event_loop().unwrap().block_on(async {
-        let apis = node.start_apis(0);
-        let thread = apis.thread.clone();
+        let dispatcher = node.start_dispatcher(0);
+        let thread = dispatcher.thread().clone();
         let (dealt, accepted) = mpsc::unbounded_channel();
-        let running = tokio::task::spawn_local(node.serve_with(apis, accepted));
+        let running = tokio::task::spawn_local(node.serve_with(dispatcher, accepted));
         test(&node, &thread).await;
         node.runtime.shutdown.stop();
         drop(dealt);

@@ -1,17 +1,20 @@
-//! One file per Kafka API: decode, ask, encode. Each opens with its contract.
+//! The handlers of the Kafka APIs: one folder per family, and in it one file per API, which opens with its contract.
+//!
+//! A family's `mod.rs` has its context: the handles to the parts that its handlers use. A handler receives no other
+//! context. Families do not import each other; they share `common`. `table` says which family serves an API.
 
-pub(crate) mod cluster;
+pub mod cluster;
 pub(crate) mod common;
-pub(crate) mod configs;
-pub(crate) mod consume;
-pub(crate) mod groups;
-pub(crate) mod partitions;
-pub(crate) mod produce;
-pub(crate) mod security;
-pub(crate) mod share;
+pub mod configs;
+pub mod consume;
+pub mod groups;
+pub mod partitions;
+pub mod produce;
+pub mod security;
+pub mod share;
 pub mod table;
-pub(crate) mod topics;
-pub(crate) mod transactions;
+pub mod topics;
+pub mod transactions;
 
 #[cfg(test)]
 mod tests;

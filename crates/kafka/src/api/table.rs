@@ -2,86 +2,157 @@
 
 use chronik_wire::ApiKey;
 
-use crate::api;
-use crate::request::Api;
+use crate::api::cluster::{self, ClusterApis};
+use crate::api::configs::{self, ConfigApis};
+use crate::api::consume::{self, ConsumeApis};
+use crate::api::groups::{self, GroupApis};
+use crate::api::partitions::{self, PartitionApis};
+use crate::api::produce::ProduceApis;
+use crate::api::security::{self, SecurityApis};
+use crate::api::share::{self, ShareApis};
+use crate::api::topics::{self, TopicApis};
+use crate::api::transactions::{self, TransactionApis};
+use crate::request::{Request, Serving};
+
+/// The contexts of all families. Only the dispatcher holds them, and it passes one of them to a handler.
+pub struct ApiFamilies {
+    /// For the cluster APIs.
+    pub cluster: ClusterApis,
+    /// For the config and quota APIs.
+    pub configs: ConfigApis,
+    /// For Fetch, ListOffsets and OffsetForLeaderEpoch.
+    pub consume: ConsumeApis,
+    /// For the group APIs.
+    pub groups: GroupApis,
+    /// For the partition APIs.
+    pub partitions: PartitionApis,
+    /// For Produce.
+    pub produce: ProduceApis,
+    /// For the security APIs.
+    pub security: SecurityApis,
+    /// For the share group APIs.
+    pub share: ShareApis,
+    /// For the topic APIs.
+    pub topics: TopicApis,
+    /// For the transaction APIs.
+    pub transactions: TransactionApis,
+}
+
+/// An API, joined to the family that serves it.
+pub(crate) struct Route {
+    key: ApiKey,
+    /// The API needs no rights.
+    pub(crate) is_open: bool,
+    /// Passes the request to the handler, with the context of its family.
+    pub(crate) serve: for<'a> fn(&'a ApiFamilies, Request<'a, ()>) -> Serving<'a>,
+}
+
+/// Makes the routes from `family: [module::API, …]`. An API that is declared for another family does not compile.
+macro_rules! routes {
+    ($($family:ident: [$($($api:ident)::+,)+],)+) => {
+        &[$($(Route {
+            key: $family::$($api)::+.key,
+            is_open: $family::$($api)::+.is_open(),
+            serve: |families, request| $family::$($api)::+.serve(request.with(&families.$family)),
+        },)+)+]
+    };
+}
 
 /// All that is served, Produce apart: its requests never become messages (`api/produce/mod.rs`).
-const TABLE: &[&Api] = &[
-    &api::security::acls::create::API,
-    &api::security::acls::delete::API,
-    &api::security::acls::describe::API,
-    &api::transactions::add_offsets_to_txn::API,
-    &api::transactions::add_partitions_to_txn::API,
-    &api::configs::alter_client_quotas::API,
-    &api::configs::alter_configs::API,
-    &api::partitions::alter_partition_reassignments::API,
-    &api::partitions::alter_replica_log_dirs::API,
-    &api::security::alter_user_scram_credentials::API,
-    &api::cluster::api_versions::API,
-    &api::groups::consumer_group_describe::API,
-    &api::groups::consumer_group_heartbeat::API,
-    &api::topics::create_partitions::API,
-    &api::topics::create_topics::API,
-    &api::groups::delete_groups::API,
-    &api::partitions::delete_records::API,
-    &api::topics::delete_topics::API,
-    &api::configs::describe_client_quotas::API,
-    &api::cluster::describe_cluster::API,
-    &api::configs::describe_configs::API,
-    &api::groups::describe_groups::API,
-    &api::partitions::describe_log_dirs::API,
-    &api::partitions::describe_producers::API,
-    &api::cluster::describe_quorum::API,
-    &api::topics::describe_topic_partitions::API,
-    &api::transactions::describe_transactions::API,
-    &api::security::describe_user_scram_credentials::API,
-    &api::partitions::elect_leaders::API,
-    &api::transactions::end_txn::API,
-    &api::consume::fetch::API,
-    &api::groups::find_coordinator::API,
-    &api::groups::heartbeat::API,
-    &api::configs::incremental_alter_configs::API,
-    &api::transactions::init_producer_id::API,
-    &api::groups::join_group::API,
-    &api::groups::leave_group::API,
-    &api::configs::list_config_resources::API,
-    &api::groups::list_groups::API,
-    &api::consume::list_offsets::API,
-    &api::partitions::list_partition_reassignments::API,
-    &api::transactions::list_transactions::API,
-    &api::topics::metadata::API,
-    &api::groups::offset_commit::API,
-    &api::groups::offset_delete::API,
-    &api::groups::offset_fetch::API,
-    &api::consume::offset_for_leader_epoch::API,
-    &api::security::sasl::authenticate::API,
-    &api::security::sasl::handshake::API,
-    &api::share::acknowledge::API,
-    &api::share::alter_offsets::API,
-    &api::share::delete_offsets::API,
-    &api::share::describe::API,
-    &api::share::describe_offsets::API,
-    &api::share::fetch::API,
-    &api::share::heartbeat::API,
-    &api::groups::streams_group_describe::API,
-    &api::groups::streams_group_heartbeat::API,
-    &api::groups::sync_group::API,
-    &api::transactions::txn_offset_commit::API,
-    &api::cluster::telemetry::PUSH,
-    &api::cluster::telemetry::SUBSCRIBE,
-    &api::cluster::unregister_broker::API,
-    &api::cluster::update_features::API,
-    &api::transactions::write_txn_markers::API,
-];
+static TABLE: &[Route] = routes! {
+    consume: [
+        fetch::API,
+        list_offsets::API,
+        offset_for_leader_epoch::API,
+    ],
+    cluster: [
+        api_versions::API,
+        describe_cluster::API,
+        describe_quorum::API,
+        telemetry::PUSH,
+        telemetry::SUBSCRIBE,
+        unregister_broker::API,
+        update_features::API,
+    ],
+    configs: [
+        alter_client_quotas::API,
+        alter_configs::API,
+        describe_client_quotas::API,
+        describe_configs::API,
+        incremental_alter_configs::API,
+        list_config_resources::API,
+    ],
+    groups: [
+        consumer_group_describe::API,
+        consumer_group_heartbeat::API,
+        delete_groups::API,
+        describe_groups::API,
+        find_coordinator::API,
+        heartbeat::API,
+        join_group::API,
+        leave_group::API,
+        list_groups::API,
+        offset_commit::API,
+        offset_delete::API,
+        offset_fetch::API,
+        streams_group_describe::API,
+        streams_group_heartbeat::API,
+        sync_group::API,
+    ],
+    partitions: [
+        alter_partition_reassignments::API,
+        alter_replica_log_dirs::API,
+        delete_records::API,
+        describe_log_dirs::API,
+        describe_producers::API,
+        elect_leaders::API,
+        list_partition_reassignments::API,
+    ],
+    security: [
+        acls::create::API,
+        acls::delete::API,
+        acls::describe::API,
+        alter_user_scram_credentials::API,
+        describe_user_scram_credentials::API,
+        sasl::authenticate::API,
+        sasl::handshake::API,
+    ],
+    share: [
+        acknowledge::API,
+        alter_offsets::API,
+        delete_offsets::API,
+        describe::API,
+        describe_offsets::API,
+        fetch::API,
+        heartbeat::API,
+    ],
+    topics: [
+        create_partitions::API,
+        create_topics::API,
+        delete_topics::API,
+        describe_topic_partitions::API,
+        metadata::API,
+    ],
+    transactions: [
+        add_offsets_to_txn::API,
+        add_partitions_to_txn::API,
+        describe_transactions::API,
+        end_txn::API,
+        init_producer_id::API,
+        list_transactions::API,
+        txn_offset_commit::API,
+        write_txn_markers::API,
+    ],
+};
 
-/// The API with this key, if it is served by a handler.
-pub fn api(key: ApiKey) -> Option<&'static Api> {
-    TABLE.iter().copied().find(|api| api.key == key)
+/// Returns the route of the API with this key, if a handler serves it.
+pub(crate) fn route(key: ApiKey) -> Option<&'static Route> {
+    TABLE.iter().find(|route| route.key == key)
 }
 
 /// Returns the keys of all APIs that this program serves.
 pub fn served_keys() -> impl Iterator<Item = ApiKey> {
-    std::iter::once(ApiKey::Produce).chain(TABLE.iter().map(|api| api.key))
+    std::iter::once(ApiKey::Produce).chain(TABLE.iter().map(|route| route.key))
 }
 
 /// Returns the `chronik.version` below which an API is neither advertised nor served, because other nodes may lack it.

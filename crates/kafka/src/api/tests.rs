@@ -20,8 +20,7 @@ use chronik_wire::{encode_request, message};
 
 use crate::api::produce::{self, Produced};
 use crate::dispatch;
-use crate::request::apis::KafkaApis;
-use crate::testing::{connection, create_topic, on_apis};
+use crate::testing::{KafkaFixture, connection, create_topic, on_fixture};
 
 const TOPIC: &str = "t";
 const TURNS: usize = 3;
@@ -30,28 +29,38 @@ const PARTITIONS: i32 = (TURNS * STEPS_MAX) as i32;
 #[test]
 fn others_are_served_during_a_request_over_many_partitions() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_apis(&data_dir, async |apis| {
-        create_topic(apis, TOPIC, PARTITIONS).await;
+    on_fixture(&data_dir, async |fixture| {
+        create_topic(fixture, TOPIC, PARTITIONS).await;
         let mut position = None;
         let turns = turns_of_others(async {
             let (mut answers, mut waiter) = (BytesMut::new(), None);
             let frame = frame(&produce_request(), 9);
-            match produce::serve(apis, &mut connection(), &frame, &mut answers, &mut waiter, None).await {
+            match produce::serve(
+                fixture.dispatcher.produce(),
+                &fixture.thread,
+                &mut connection(),
+                &frame,
+                &mut answers,
+                &mut waiter,
+                None,
+            )
+            .await
+            {
                 Ok(Produced::Answered { position: furthest }) => position = furthest,
                 _ => panic!("the records are not taken"),
             }
         });
         assert!(turns.await >= TURNS, "Produce");
         // No request after this one waits for a commit: others would have their turns by that.
-        assert!(apis.thread.until(position.unwrap()).await.is_ok());
-        let image = apis.metadata.image();
-        let turns = turns_of_others(apis.metadata.publish((*image).clone(), &image.to_records())).await;
+        assert!(fixture.thread.until(position.unwrap()).await.is_ok());
+        let image = fixture.metadata.image();
+        let turns = turns_of_others(fixture.metadata.publish((*image).clone(), &image.to_records())).await;
         assert!(turns >= TURNS, "CreateTopics");
-        apis.internal_topics.ensure(&apis.thread, &OFFSETS).await.unwrap();
+        fixture.internal_topics.ensure(&fixture.thread, &OFFSETS).await.unwrap();
         // Reads the groups, which also gives way to others.
-        apis.group_coordinator.look(&apis.thread, "g", |_| ()).await.unwrap();
+        fixture.group_coordinator.look(&fixture.thread, "g", |_| ()).await.unwrap();
         for (what, frame) in requests().into_iter().chain(requests_in_parts()) {
-            let turns = turns_of_others(serve(apis, frame)).await;
+            let turns = turns_of_others(serve(fixture, frame)).await;
             assert!(turns >= TURNS, "{what}: others had {turns} turns");
         }
     });
@@ -60,10 +69,10 @@ fn others_are_served_during_a_request_over_many_partitions() {
 #[test]
 fn the_partitions_of_a_new_fetch_session_are_taken_in_steps() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_apis(&data_dir, async |apis| {
-        create_topic(apis, TOPIC, PARTITIONS).await;
+    on_fixture(&data_dir, async |fixture| {
+        create_topic(fixture, TOPIC, PARTITIONS).await;
         let before = STEPS.get();
-        serve(apis, frame(&fetch_request(0), 12)).await;
+        serve(fixture, frame(&fetch_request(0), 12)).await;
         // Into the session, to their logs, to their records, and into the response.
         assert!(STEPS.get() - before >= 4 * PARTITIONS as usize);
     });
@@ -72,11 +81,11 @@ fn the_partitions_of_a_new_fetch_session_are_taken_in_steps() {
 #[test]
 fn large_requests_and_responses_are_decoded_and_encoded_on_another_thread() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_apis(&data_dir, async |apis| {
-        create_topic(apis, TOPIC, PARTITIONS).await;
+    on_fixture(&data_dir, async |fixture| {
+        create_topic(fixture, TOPIC, PARTITIONS).await;
         let handed_over = async |frame| {
             let before = HANDED_OVER.get();
-            serve(apis, frame).await;
+            serve(fixture, frame).await;
             HANDED_OVER.get() - before
         };
         let list = |partitions: i32| {
@@ -92,8 +101,8 @@ fn large_requests_and_responses_are_decoded_and_encoded_on_another_thread() {
     });
 }
 
-async fn serve(apis: &Rc<KafkaApis>, frame: Bytes) {
-    dispatch::serve_locally(apis, &mut connection(), frame).await.unwrap();
+async fn serve(fixture: &KafkaFixture<'_>, frame: Bytes) {
+    dispatch::serve_locally(&fixture.dispatcher, &mut connection(), frame).await.unwrap();
 }
 
 /// How often another task of the thread runs while `request` is served.

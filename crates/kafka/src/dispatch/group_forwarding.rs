@@ -9,10 +9,10 @@ use chronik_controller::messages::Origin;
 use chronik_wire::ApiKey;
 use tokio::time::timeout;
 
+use super::DispatcherHandles;
 use super::origin::origin_of;
 use crate::api::common::brokers;
 use crate::context::ConnectionContext;
-use crate::request::apis::KafkaApis;
 
 /// Members may wait for a rebalance for as long as they like; but a leader that is gone without a word must not hold them for ever.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(600);
@@ -45,10 +45,14 @@ pub fn is_for_coordinator(api: ApiKey) -> bool {
 }
 
 /// The leader's answer to a request; nothing if it is away, or the client is gone.
-pub(super) async fn ask_leader(apis: &KafkaApis, connection: &ConnectionContext, frame: &Bytes) -> Option<Bytes> {
-    let (gone, mut stopping) = (connection.disconnect_signal(), apis.shutdown.stopping());
+pub(super) async fn ask_leader(
+    handles: &DispatcherHandles,
+    connection: &ConnectionContext,
+    frame: &Bytes,
+) -> Option<Bytes> {
+    let (gone, mut stopping) = (connection.disconnect_signal(), handles.shutdown.stopping());
     tokio::select! {
-        answer = timeout(ANSWERED_WITHIN, ask(apis, origin_of(apis, connection), frame)) => answer.ok()?,
+        answer = timeout(ANSWERED_WITHIN, ask(handles, origin_of(handles, connection), frame)) => answer.ok()?,
         // This cancels the request on the leader, too.
         () = gone.wait() => None,
         // A rebalance may take minutes.
@@ -56,16 +60,16 @@ pub(super) async fn ask_leader(apis: &KafkaApis, connection: &ConnectionContext,
     }
 }
 
-async fn ask(apis: &KafkaApis, origin: Origin, frame: &Bytes) -> Option<Bytes> {
-    if let Some(link) = apis.replication.leader_link() {
+async fn ask(handles: &DispatcherHandles, origin: Origin, frame: &Bytes) -> Option<Bytes> {
+    if let Some(link) = handles.replication.leader_link() {
         return link.ask(frame.clone(), origin).await;
     }
     // On its client port the leader would not learn the principal.
-    if !apis.cluster_client.may_use_client_port() || origin.needs_acls(&apis.metadata.image()) {
+    if !handles.cluster_client.may_use_client_port() || origin.needs_acls(&handles.metadata.image()) {
         return None;
     }
-    let (host, port) = brokers::leader_of_all(apis)?;
-    let answer = client_port::ask(&host, port, frame, apis.settings.request_bytes_max).await;
+    let (host, port) = brokers::leader_of_all(&handles.replication, &handles.metadata)?;
+    let answer = client_port::ask(&host, port, frame, handles.settings.request_bytes_max).await;
     answer
         .map_err(|error| tracing::debug!(%host, port, "the leader did not answer a forwarded group request: {error}"))
         .ok()

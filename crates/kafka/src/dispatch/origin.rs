@@ -10,12 +10,11 @@ use chronik_state::access::Principal;
 use chronik_state::access::acl::AclSettings;
 use futures_util::future::LocalBoxFuture;
 
-use super::serve_locally;
+use super::{Dispatcher, DispatcherHandles, serve_locally};
 use crate::context::{Caller, ConnectionContext};
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 
-impl RequestHandler for KafkaApis {
+impl RequestHandler for Dispatcher {
     fn serve(self: Rc<Self>, origin: Origin, frame: Bytes) -> LocalBoxFuture<'static, Option<Bytes>> {
         Box::pin(async move {
             match serve_locally(&self, &mut connection_of(&origin), frame).await {
@@ -27,14 +26,15 @@ impl RequestHandler for KafkaApis {
 }
 
 /// Returns the origin with which a request of `connection` is forwarded.
-pub(crate) fn origin_of(apis: &KafkaApis, connection: &ConnectionContext) -> Origin {
+pub(crate) fn origin_of(handles: &DispatcherHandles, connection: &ConnectionContext) -> Origin {
     let Caller::Client(principal) = &connection.caller else { return Origin::of_node() };
     Origin {
         is_node: false,
         user: Some(principal.name().to_owned()),
         address: connection.peer.to_string(),
-        enforces_acls: apis.authorizer.is_enforced() && !apis.authorizer.is_super_user(principal),
-        allow_everyone_if_no_acl_found: apis.live.load().acl.allow_everyone_if_no_acl_found,
+        enforces_acls: handles.policies.authorizer.is_enforced()
+            && !handles.policies.authorizer.is_super_user(principal),
+        allow_everyone_if_no_acl_found: handles.live.load().acl.allow_everyone_if_no_acl_found,
     }
 }
 

@@ -38,13 +38,12 @@ use super::tls::{self, NonBlocking};
 use crate::api::produce::committing::Committing;
 use crate::api::produce::{self, PartialProduce, Produced};
 use crate::context::ConnectionContext;
-use crate::dispatch;
+use crate::dispatch::{self, Dispatcher};
 use crate::errors::BadRequest;
 use crate::log_limiter::Event;
 use crate::net::advertised_check::ConnectionUse;
 use crate::quota::connections::AddressPermit;
 use crate::reply::{Reply, Run};
-use crate::request::apis::KafkaApis;
 use crate::sockets::Listed;
 
 /// Produce requests that one connection may have waiting for their sync.
@@ -144,7 +143,7 @@ pub(crate) async fn serve(processor: &Processor, accepted: AcceptedConnection) {
 
 struct Connection<'a> {
     server: &'a SocketServer,
-    apis: &'a Rc<KafkaApis>,
+    dispatcher: &'a Dispatcher,
     buffers: &'a BufferPool,
     /// Before the socket, which must not be closed while it is listed.
     _listed: Listed<'a>,
@@ -212,7 +211,7 @@ enum Blocked {
 
 impl<'a> Connection<'a> {
     fn new(processor: &'a Processor, accepted: AcceptedConnection) -> io::Result<Self> {
-        let Processor { server, apis, buffers, .. } = processor;
+        let Processor { server, dispatcher, buffers, .. } = processor;
         let stream = TcpStream::from_std(accepted.stream)?;
         let mut context = ConnectionContext::new(accepted.peer, accepted.local);
         context.listener = accepted.listener;
@@ -242,7 +241,7 @@ impl<'a> Connection<'a> {
             disconnect_epoch: server.disconnect_epoch(),
             idle_max: server.settings.connection_idle_max,
             server,
-            apis,
+            dispatcher,
             buffers,
         })
     }
@@ -302,7 +301,7 @@ impl<'a> Connection<'a> {
     async fn run_until_closed(&mut self) -> Result<std::convert::Infallible, Closed> {
         let _admission;
         if self.protocol() != Protocol::Plaintext {
-            let login = Login { server: self.server, apis: self.apis, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
+            let login = Login { server: self.server, dispatcher: self.dispatcher, stream: &self.stream, tls: &mut self.tls, context: &mut self.context };
             _admission = Box::pin(login.run()).await?;
         }
         loop {
@@ -412,7 +411,7 @@ impl<'a> Connection<'a> {
         }
         let taken = partial.as_ref().map_or(self.now, |partial| partial.since);
         let before = self.parked_bytes.len();
-        let produced = produce::serve(self.apis, &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, partial).await;
+        let produced = produce::serve(self.dispatcher.produce(), self.dispatcher.thread(), &mut self.context, frame, &mut self.parked_bytes, &mut self.committed, partial).await;
         let outcome = outcome(&self.context, &produced);
         match produced {
             Ok(Produced::TakesLong(partial)) => {
@@ -423,22 +422,22 @@ impl<'a> Connection<'a> {
                 let bytes = self.parked_bytes.len() - before;
                 self.parked.push_back(Parked::Encoded { position, bytes, outcome, taken });
                 if let Some(position) = position {
-                    self.apis.thread.wake_at(position, &self.released);
+                    self.dispatcher.thread().wake_at(position, &self.released);
                 }
             }
             Ok(Produced::Committing(committing)) => {
                 if let Some(position) = committing.position() {
-                    self.apis.thread.wake_at(position, &self.released);
+                    self.dispatcher.thread().wake_at(position, &self.released);
                 }
                 self.parked.push_back(Parked::Committing { committing, taken });
             }
-            Ok(Produced::NoAnswer) => self.apis.thread.metrics().served(ApiKey::Produce, outcome, taken.elapsed()),
+            Ok(Produced::NoAnswer) => self.dispatcher.thread().metrics().served(ApiKey::Produce, outcome, taken.elapsed()),
             Ok(Produced::NoRoom(partial)) => {
                 self.partial = partial;
                 return Ok(Step::Blocked(Blocked::Room { bytes: length }));
             }
             Err(error) => {
-                self.apis.thread.metrics().served(ApiKey::Produce, outcome, taken.elapsed());
+                self.dispatcher.thread().metrics().served(ApiKey::Produce, outcome, taken.elapsed());
                 return Err(error.into());
             }
         }
@@ -449,7 +448,7 @@ impl<'a> Connection<'a> {
     /// Has another thread look into the produce request at the front, of so many bytes. Answers to those before it may leave meanwhile.
     async fn examine(&mut self, mut partial: Box<PartialProduce>, length: usize) -> Result<(), Closed> {
         let loan = self.buffer.as_mut().expect("the request lies there").lend(length);
-        let mut examining = pin!(examiner::examine(self.apis, loan, partial.answered()));
+        let mut examining = pin!(examiner::examine(self.dispatcher.produce(), loan, partial.answered()));
         let loan = loop {
             let commit_deadline = self.commit_deadline();
             tokio::select! {
@@ -473,7 +472,7 @@ impl<'a> Connection<'a> {
     /// A request that was taken at that time has been served.
     fn count(&self, api_key: Option<ApiKey>, outcome: Outcome, taken: Instant) {
         if let Some(api_key) = api_key {
-            self.apis.thread.metrics().served(api_key, outcome, self.now.duration_since(taken));
+            self.dispatcher.thread().metrics().served(api_key, outcome, self.now.duration_since(taken));
         }
     }
 
@@ -491,7 +490,7 @@ impl<'a> Connection<'a> {
         }
         self.take_memory_to_serve(&body).await?;
         let gone = self.context.disconnect_signal();
-        let mut serving = pin!(dispatch::serve(self.apis, &mut self.context, body));
+        let mut serving = pin!(dispatch::serve(self.dispatcher, &mut self.context, body));
         if let Poll::Ready(reply) = std::future::poll_fn(|context| Poll::Ready(serving.as_mut().poll(context))).await {
             return Ok(reply?);
         }
@@ -524,21 +523,21 @@ impl<'a> Connection<'a> {
                 Parked::Encoded { position, .. } => (true, *position),
                 Parked::Committing { committing, .. } => (committing.is_decided(), committing.position()),
             };
-            if !is_decided || !position.is_none_or(|position| self.apis.thread.reached(position)) {
+            if !is_decided || !position.is_none_or(|position| self.dispatcher.thread().reached(position)) {
                 break;
             }
             let now = *now.get_or_insert_with(Instant::now);
             match self.parked.pop_front().expect("just seen") {
                 Parked::Encoded { bytes, outcome, taken, .. } => {
                     answer_bytes += bytes;
-                    self.apis.thread.metrics().served(ApiKey::Produce, outcome, now.duration_since(taken));
+                    self.dispatcher.thread().metrics().served(ApiKey::Produce, outcome, now.duration_since(taken));
                 }
                 Parked::Committing { committing, taken } => {
                     self.push_parked(std::mem::take(&mut answer_bytes));
                     let mut answer = BytesMut::new();
-                    committing.encode(self.apis, &self.context, &mut answer).map_err(BadRequest::from)?;
+                    committing.encode(self.dispatcher.produce(), &self.context, &mut answer).map_err(BadRequest::from)?;
                     self.output.push(Run::Bytes(answer.freeze()));
-                    self.apis.thread.metrics().served(ApiKey::Produce, self.context.outcome(), now.duration_since(taken));
+                    self.dispatcher.thread().metrics().served(ApiKey::Produce, self.context.outcome(), now.duration_since(taken));
                 }
             }
         }
@@ -705,7 +704,7 @@ impl<'a> Connection<'a> {
                 }
             };
             if let Some(position) = position
-                && self.apis.thread.until(position).await.is_err()
+                && self.dispatcher.thread().until(position).await.is_err()
             {
                 return Closed::NodeStops;
             }

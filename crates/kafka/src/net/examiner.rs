@@ -10,12 +10,11 @@ use chronik_replica::partition::append::ProduceError;
 use chronik_replica::partition::validate::Validated;
 
 use super::buffer::Loan;
-use crate::api::produce;
-use crate::request::apis::KafkaApis;
+use crate::api::produce::{self, ProduceApis};
 
 /// Looks into the batches of the lent request, from the one behind the first `answered` on. Given up, it ends after the next batch.
 pub(crate) async fn examine(
-    apis: &KafkaApis,
+    apis: &ProduceApis,
     loan: Loan,
     answered: usize,
 ) -> (Loan, VecDeque<Result<Validated, ProduceError>>) {

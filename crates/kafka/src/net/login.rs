@@ -3,7 +3,6 @@
 
 use std::io::ErrorKind;
 use std::os::fd::AsRawFd;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -22,10 +21,9 @@ use super::tls::{self, unless_blocked};
 use crate::authentication::admitted::{Admission, Certified, Grounds};
 use crate::authentication::sasl;
 use crate::context::{Caller, ConnectionContext};
-use crate::dispatch;
+use crate::dispatch::{self, Dispatcher};
 use crate::listeners::Listener;
 use crate::reply::{Reply, Run};
-use crate::request::apis::KafkaApis;
 
 /// For the TLS handshake and the SASL exchange together.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -38,7 +36,7 @@ const READ_BYTES: usize = 4 << 10;
 /// The parts of a connection that a login uses.
 pub(super) struct Login<'a, 'c> {
     pub(super) server: &'a SocketServer,
-    pub(super) apis: &'a Rc<KafkaApis>,
+    pub(super) dispatcher: &'a Dispatcher,
     pub(super) stream: &'c TcpStream,
     pub(super) tls: &'c mut Option<Box<TlsSession>>,
     pub(super) context: &'c mut ConnectionContext,
@@ -137,7 +135,7 @@ impl<'a> Login<'a, '_> {
             return Ok([&(message.len() as u32).to_be_bytes(), message.as_bytes()].concat().into());
         }
         state.admit(&frame)?;
-        match dispatch::serve_locally(self.apis, self.context, frame).await? {
+        match dispatch::serve_locally(self.dispatcher, self.context, frame).await? {
             Reply::Bytes(response) => Ok(response),
             Reply::Runs(_) => unreachable!("a session admits no fetch before its login"),
         }

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use chronik_runtime::task::{contained, spawn_local};
+use futures_util::future::LocalBoxFuture;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tracing::error;
@@ -14,13 +15,13 @@ use tracing::error;
 use super::buffer::BufferPool;
 use super::connection;
 use super::server::SocketServer;
+use crate::dispatch::Dispatcher;
 use crate::quota::connections::AddressPermit;
-use crate::request::apis::KafkaApis;
 
 /// Serves the connections of one thread: reads their requests, has the handlers answer them, and writes the responses.
 pub struct Processor {
     pub(super) server: Arc<SocketServer>,
-    pub(super) apis: Rc<KafkaApis>,
+    pub(super) dispatcher: Rc<Dispatcher>,
     pub(super) buffers: BufferPool,
     connections: Cell<usize>,
 }
@@ -41,12 +42,18 @@ pub struct AcceptedConnection {
 
 impl Processor {
     /// Creates the processor of the calling thread.
-    pub fn new(server: Arc<SocketServer>, apis: Rc<KafkaApis>) -> Rc<Self> {
-        Rc::new(Processor { server, apis, buffers: BufferPool::default(), connections: Cell::new(0) })
+    pub fn new(server: Arc<SocketServer>, dispatcher: Rc<Dispatcher>) -> Rc<Self> {
+        Rc::new(Processor { server, dispatcher, buffers: BufferPool::default(), connections: Cell::new(0) })
     }
 
     /// Serves the connections from `accepted`, until that is closed and the last connection has ended.
-    pub async fn run(self: Rc<Self>, mut accepted: UnboundedReceiver<AcceptedConnection>) {
+    // Boxed here, so that the path of a record is compiled in this crate and with its optimisation, not in the caller's.
+    #[inline(never)]
+    pub fn run(self: Rc<Self>, accepted: UnboundedReceiver<AcceptedConnection>) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.serve(accepted))
+    }
+
+    async fn serve(self: Rc<Self>, mut accepted: UnboundedReceiver<AcceptedConnection>) {
         let ended = Rc::new(Notify::new());
         while let Some(accepted) = accepted.recv().await {
             self.spawn_connection(accepted, &ended);

@@ -20,15 +20,15 @@ fn sender(audit: &Arc<Audit>, connection: &ConnectionContext) -> Option<Sender> 
     Some(Sender { audit, principal, peer: connection.peer, is_forwarded: connection.local.port() == 0 })
 }
 
-impl Request<'_> {
+impl<A> Request<'_, A> {
     /// Prepares the line for a change that the client asks for. The response completes it.
     pub(crate) fn begin_audit(&self) {
-        self.change.set(PendingChange::of(&self.inner, || sender(&self.apis.audit, self.connection)));
+        self.change.set(PendingChange::of(&self.inner, || sender(&self.policies.audit, self.connection)));
     }
 
     /// Records an action that the request and its response do not show.
-    pub fn audit(&self, action: &'static str, target: (&'static str, &str), result: ErrorCode, details: &str) {
-        if let Some(sender) = sender(&self.apis.audit, self.connection) {
+    pub(crate) fn audit(&self, action: &'static str, target: (&'static str, &str), result: ErrorCode, details: &str) {
+        if let Some(sender) = sender(&self.policies.audit, self.connection) {
             sender.record(self.header().client_id.as_deref(), action, target, Some(result.code()), &|| details.into());
         }
     }
@@ -44,7 +44,7 @@ impl Request<'_> {
         let all =
             topics.flat_map(|((topic, asked), (_, codes))| asked.iter().zip(codes).map(move |pair| (topic, pair)));
         let mut stored = all.filter(|(_, (_, (_, code)))| *code == ErrorCode::None).peekable();
-        let (audit, address) = (&self.apis.audit, self.connection.peer.ip());
+        let (audit, address) = (&self.policies.audit, self.connection.peer.ip());
         if stored.peek().is_none()
             || !audit.admits_commit(principal.as_str(), address, self.client_id(), &commit.group_id)
         {

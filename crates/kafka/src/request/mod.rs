@@ -1,25 +1,26 @@
 //! One request as its handler sees it, and the declaration of a handler.
 
-pub mod apis;
 mod audited;
 
 use std::cell::Cell;
 use std::pin::Pin;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use chronik_coordinator::thread::ThreadContext;
 use chronik_runtime::blocking::on_another_thread;
+use chronik_runtime::settings::Settings;
 use chronik_wire::messages::{KafkaDecode, KafkaEncode, KafkaMessage, KafkaRequest, KafkaResponse};
 use chronik_wire::{ApiKey, ErrorCode, RequestHeader};
 
+use crate::audit::Audit;
 use crate::audit::changes::PendingChange;
-use crate::authorizer::{Access, Operation, Resource};
+use crate::authorizer::{Access, Authorizer, Operation, Resource};
 use crate::context::ConnectionContext;
 use crate::errors::BadRequest;
+use crate::quota::QuotaManager;
 use crate::quota::mutations::Mutations;
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 
 /// A request is decoded elsewhere from this size on: that takes about as long as the hand-over.
 const LARGE_BYTES: usize = 16 << 10;
@@ -29,62 +30,106 @@ const LARGE_ITEMS: usize = 1000;
 /// What a handler gives: its work, to be awaited on the thread of its connection.
 pub(crate) type Serving<'a> = Pin<Box<dyn Future<Output = Result<Reply, BadRequest>> + 'a>>;
 
-/// One Kafka API.
-pub struct Api {
+/// One Kafka API of the family with the context `A`.
+pub(crate) struct Api<A> {
     pub(crate) key: ApiKey,
-    pub(crate) rule: Rule,
-    pub serve: for<'a> fn(Request<'a>) -> Serving<'a>,
+    pub(crate) rule: Rule<A>,
+    pub(crate) handle: for<'a> fn(Request<'a, A>) -> Serving<'a>,
+}
+
+impl<A> Api<A> {
+    /// Tells whether the API needs no rights.
+    pub(crate) const fn is_open(&self) -> bool {
+        matches!(self.rule, Rule::Open)
+    }
+
+    /// Passes `request` to the handler, unless the client lacks the right on the cluster that the rule names.
+    // Inlined into its route, where `self` is a constant and the handler is called directly.
+    #[inline]
+    pub(crate) fn serve<'a>(&self, request: Request<'a, A>) -> Serving<'a> {
+        if let Rule::Cluster { operation, denied } = self.rule
+            && !request.policies.authorizer.may(request.connection, operation, Resource::Cluster)
+        {
+            return Box::pin(std::future::ready(denied(&request)));
+        }
+        (self.handle)(request)
+    }
 }
 
 /// The rights that an API needs. `tests/e2e/harness/acl_steps.py` must have a step for every API that is not open.
-#[derive(Clone, Copy)]
-pub(crate) enum Rule {
+pub(crate) enum Rule<A> {
     Open,
     /// Without this right on the cluster, `denied` answers instead of the handler.
     Cluster {
         operation: Operation,
-        denied: fn(&Request<'_>) -> Result<Reply, BadRequest>,
+        denied: fn(&Request<'_, A>) -> Result<Reply, BadRequest>,
     },
     /// The handler checks each resource of the request.
     InHandler,
 }
 
-/// Declares the [`Api`] of a file from its [`Rule`] and its functions `handle` and, for `Cluster(…)`, `denied`.
+/// Declares the [`Api`] of a file from its key, its family, its [`Rule`] and its functions `handle` and, for `Cluster(…)`, `denied`.
 macro_rules! serves {
-    ($key:ident, $rule:ident $(($operation:ident))?) => {
-        pub(crate) const API: $crate::request::Api = $crate::request::Api {
+    ($key:ident, $family:ty, $rule:ident $(($operation:ident))?) => {
+        pub(crate) const API: $crate::request::Api<$family> = $crate::request::Api {
             key: chronik_wire::ApiKey::$key,
             rule: $crate::request::Rule::$rule $({ operation: $crate::authorizer::Operation::$operation, denied })?,
-            serve: |request| Box::pin(handle(request)),
+            handle: |request| Box::pin(handle(request)),
         };
     };
 }
 pub(crate) use serves;
 
-/// One request, with all that a handler may ask for.
-pub struct Request<'a> {
-    pub apis: &'a Rc<KafkaApis>,
-    pub connection: &'a mut ConnectionContext,
+/// The parts that apply to the requests of all families. A handler reaches them only through the methods of [`Request`].
+pub struct RequestPolicies {
+    /// Checks the ACLs.
+    pub authorizer: Arc<Authorizer>,
+    /// Charges bytes and mutations to the quotas.
+    pub quotas: Arc<QuotaManager>,
+    /// Records the changes that clients make.
+    pub audit: Arc<Audit>,
+}
+
+/// One request, with all that its handler may ask for. `A` is the context of the handler's family.
+pub(crate) struct Request<'a, A> {
+    pub(crate) apis: &'a A,
+    pub(crate) connection: &'a mut ConnectionContext,
+    thread: &'a ThreadContext,
+    policies: &'a RequestPolicies,
     inner: chronik_wire::Request,
     /// Present until the response, if a client asks for a change.
     change: Cell<Option<Box<PendingChange>>>,
 }
 
-impl<'a> Request<'a> {
-    pub fn new(apis: &'a Rc<KafkaApis>, connection: &'a mut ConnectionContext, inner: chronik_wire::Request) -> Self {
-        Request { apis, connection, inner, change: Cell::new(None) }
+impl<'a> Request<'a, ()> {
+    /// Creates a request that has no family yet.
+    pub(crate) fn new(
+        thread: &'a ThreadContext,
+        policies: &'a RequestPolicies,
+        connection: &'a mut ConnectionContext,
+        inner: chronik_wire::Request,
+    ) -> Self {
+        Request { apis: &(), connection, thread, policies, inner, change: Cell::new(None) }
     }
 
+    /// Adds the context of the family that serves the request.
+    pub(crate) fn with<A>(self, apis: &'a A) -> Request<'a, A> {
+        let Request { apis: (), connection, thread, policies, inner, change } = self;
+        Request { apis, connection, thread, policies, inner, change }
+    }
+}
+
+impl<'a, A> Request<'a, A> {
     /// Returns the context with which this thread appends and waits for commits.
-    pub fn thread(&self) -> &'a ThreadContext {
-        &self.apis.thread
+    pub(crate) fn thread(&self) -> &'a ThreadContext {
+        self.thread
     }
 
     pub(crate) fn header(&self) -> &RequestHeader {
         &self.inner.header
     }
 
-    pub fn version(&self) -> i16 {
+    pub(crate) fn version(&self) -> i16 {
         self.inner.header.api_version
     }
 
@@ -93,8 +138,8 @@ impl<'a> Request<'a> {
         self.inner.header.client_id.as_deref().unwrap_or("")
     }
 
-    pub fn access(&self) -> Access<'_> {
-        self.apis.authorizer.access(self.connection)
+    pub(crate) fn access(&self) -> Access<'_> {
+        self.policies.authorizer.access(self.connection)
     }
 
     /// See [`Access::check`].
@@ -104,13 +149,13 @@ impl<'a> Request<'a> {
 
     /// Returns the account of the partitions that this request creates or deletes.
     pub(crate) fn mutation_quota(&self) -> Mutations<'_> {
-        Mutations::new(&self.apis.quotas, self.connection, self.header())
+        Mutations::new(&self.policies.quotas, self.connection, self.header())
     }
 
     /// Returns the most bytes of a fetch or share fetch: `fetch.max.bytes`, or less if the client is near its quota.
-    pub(crate) fn fetch_bytes_max(&self) -> usize {
-        let allowance = self.apis.quotas.fetch_allowance(self.connection, self.header());
-        self.apis.settings.fetch_bytes_max.min(allowance.unwrap_or(usize::MAX))
+    pub(crate) fn fetch_bytes_max(&self, settings: &Settings) -> usize {
+        let allowance = self.policies.quotas.fetch_allowance(self.connection, self.header());
+        settings.fetch_bytes_max.min(allowance.unwrap_or(usize::MAX))
     }
 
     /// The body as `M`, the request of this API.

@@ -1,46 +1,159 @@
-//! Gives the handlers of the Kafka APIs the parts that they use.
+//! Gives the dispatcher and each family of handlers the parts that they use.
 
-use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-use chronik_coordinator::thread::ThreadContext;
-use chronik_kafka::request::apis::KafkaApis;
-use chronik_replica::partition::appender::Appender;
+use chronik_kafka::api::cluster::ClusterApis;
+use chronik_kafka::api::configs::ConfigApis;
+use chronik_kafka::api::consume::ConsumeApis;
+use chronik_kafka::api::groups::GroupApis;
+use chronik_kafka::api::partitions::PartitionApis;
+use chronik_kafka::api::produce::ProduceApis;
+use chronik_kafka::api::security::SecurityApis;
+use chronik_kafka::api::share::ShareApis;
+use chronik_kafka::api::table::ApiFamilies;
+use chronik_kafka::api::topics::TopicApis;
+use chronik_kafka::api::transactions::TransactionApis;
+use chronik_kafka::dispatch::DispatcherHandles;
+use chronik_kafka::request::RequestPolicies;
 
-use super::Node;
+use super::controller::ControllerLayer;
+use super::coordinator::CoordinatorLayer;
+use super::kafka::KafkaLayer;
+use super::replica::ReplicaLayer;
+use super::runtime::RuntimeLayer;
 
-/// Creates the context in which the thread that owns `appender` serves requests.
-pub(crate) fn create(node: &Node, appender: Rc<Appender>) -> Rc<KafkaApis> {
-    Rc::new_cyclic(|this| KafkaApis {
-        thread: ThreadContext::new(appender, Weak::<KafkaApis>::clone(this)),
-        directory_id: node.controller.directory_id,
-        config: Arc::clone(&node.runtime.config),
-        settings: Arc::clone(&node.runtime.settings),
-        live: Arc::clone(&node.runtime.live),
-        dynamic: Arc::clone(&node.runtime.dynamic),
-        storage: Arc::clone(&node.runtime.storage),
-        shutdown: Arc::clone(&node.runtime.shutdown),
-        blocking: Arc::clone(&node.runtime.blocking),
-        metadata: Arc::clone(&node.controller.metadata),
-        cluster: node.controller.cluster.clone(),
-        cluster_client: Arc::clone(&node.controller.cluster_client),
-        versions: Arc::clone(&node.controller.versions),
-        partitions: Arc::clone(&node.replica.partitions),
-        replication: Arc::clone(&node.replica.replication),
-        tier: Arc::clone(&node.replica.tier),
-        internal_topics: Arc::clone(&node.coordinator.internal_topics),
-        group_configs: Arc::clone(&node.coordinator.group_configs),
-        group_coordinator: Arc::clone(&node.coordinator.group_coordinator),
-        transaction_coordinator: Arc::clone(&node.coordinator.transaction_coordinator),
-        share_coordinator: Arc::clone(&node.coordinator.share_coordinator),
-        share_partitions: Arc::clone(&node.coordinator.share_partitions),
-        fetch_sessions: Arc::clone(&node.kafka.fetch_sessions),
-        listeners: Arc::clone(&node.kafka.listeners),
-        authenticator: Arc::clone(&node.kafka.authenticator),
-        authorizer: Arc::clone(&node.kafka.authorizer),
-        quotas: Arc::clone(&node.kafka.quotas),
-        audit: Arc::clone(&node.kafka.audit),
-        protections: Arc::clone(&node.kafka.protections),
-        log_limiter: Arc::clone(&node.kafka.log_limiter),
-    })
+/// Creates the handles that the dispatchers of all threads share.
+pub(super) fn create(
+    runtime: &RuntimeLayer,
+    controller: &ControllerLayer,
+    replica: &ReplicaLayer,
+    coordinator: &CoordinatorLayer,
+    kafka: &KafkaLayer,
+) -> DispatcherHandles {
+    DispatcherHandles {
+        config: Arc::clone(&runtime.config),
+        settings: Arc::clone(&runtime.settings),
+        live: Arc::clone(&runtime.live),
+        shutdown: Arc::clone(&runtime.shutdown),
+        metadata: Arc::clone(&controller.metadata),
+        cluster_client: Arc::clone(&controller.cluster_client),
+        replication: Arc::clone(&replica.replication),
+        policies: RequestPolicies {
+            authorizer: Arc::clone(&kafka.authorizer),
+            quotas: Arc::clone(&kafka.quotas),
+            audit: Arc::clone(&kafka.audit),
+        },
+        families: families(runtime, controller, replica, coordinator, kafka),
+    }
+}
+
+fn families(
+    runtime: &RuntimeLayer,
+    controller: &ControllerLayer,
+    replica: &ReplicaLayer,
+    coordinator: &CoordinatorLayer,
+    kafka: &KafkaLayer,
+) -> ApiFamilies {
+    ApiFamilies {
+        cluster: ClusterApis {
+            directory_id: controller.directory_id,
+            config: Arc::clone(&runtime.config),
+            metadata: Arc::clone(&controller.metadata),
+            cluster: controller.cluster.clone(),
+            cluster_client: Arc::clone(&controller.cluster_client),
+            versions: Arc::clone(&controller.versions),
+            replication: Arc::clone(&replica.replication),
+            listeners: Arc::clone(&kafka.listeners),
+        },
+        configs: ConfigApis {
+            config: Arc::clone(&runtime.config),
+            live: Arc::clone(&runtime.live),
+            metadata: Arc::clone(&controller.metadata),
+            tier: Arc::clone(&replica.tier),
+            group_configs: Arc::clone(&coordinator.group_configs),
+            listeners: Arc::clone(&kafka.listeners),
+            protections: Arc::clone(&kafka.protections),
+        },
+        consume: ConsumeApis {
+            config: Arc::clone(&runtime.config),
+            settings: Arc::clone(&runtime.settings),
+            dynamic: Arc::clone(&runtime.dynamic),
+            shutdown: Arc::clone(&runtime.shutdown),
+            metadata: Arc::clone(&controller.metadata),
+            partitions: Arc::clone(&replica.partitions),
+            replication: Arc::clone(&replica.replication),
+            tier: Arc::clone(&replica.tier),
+            fetch_sessions: Arc::clone(&kafka.fetch_sessions),
+            listeners: Arc::clone(&kafka.listeners),
+        },
+        groups: GroupApis {
+            config: Arc::clone(&runtime.config),
+            metadata: Arc::clone(&controller.metadata),
+            cluster_client: Arc::clone(&controller.cluster_client),
+            internal_topics: Arc::clone(&coordinator.internal_topics),
+            group_configs: Arc::clone(&coordinator.group_configs),
+            group_coordinator: Arc::clone(&coordinator.group_coordinator),
+            share_coordinator: Arc::clone(&coordinator.share_coordinator),
+            listeners: Arc::clone(&kafka.listeners),
+        },
+        partitions: PartitionApis {
+            config: Arc::clone(&runtime.config),
+            storage: Arc::clone(&runtime.storage),
+            shutdown: Arc::clone(&runtime.shutdown),
+            metadata: Arc::clone(&controller.metadata),
+            cluster_client: Arc::clone(&controller.cluster_client),
+            partitions: Arc::clone(&replica.partitions),
+        },
+        produce: ProduceApis {
+            config: Arc::clone(&runtime.config),
+            settings: Arc::clone(&runtime.settings),
+            dynamic: Arc::clone(&runtime.dynamic),
+            storage: Arc::clone(&runtime.storage),
+            blocking: Arc::clone(&runtime.blocking),
+            metadata: Arc::clone(&controller.metadata),
+            partitions: Arc::clone(&replica.partitions),
+            transaction_coordinator: Arc::clone(&coordinator.transaction_coordinator),
+            listeners: Arc::clone(&kafka.listeners),
+            authorizer: Arc::clone(&kafka.authorizer),
+            quotas: Arc::clone(&kafka.quotas),
+        },
+        security: SecurityApis {
+            config: Arc::clone(&runtime.config),
+            metadata: Arc::clone(&controller.metadata),
+            listeners: Arc::clone(&kafka.listeners),
+            authenticator: Arc::clone(&kafka.authenticator),
+            authorizer: Arc::clone(&kafka.authorizer),
+            log_limiter: Arc::clone(&kafka.log_limiter),
+        },
+        share: ShareApis {
+            config: Arc::clone(&runtime.config),
+            settings: Arc::clone(&runtime.settings),
+            metadata: Arc::clone(&controller.metadata),
+            partitions: Arc::clone(&replica.partitions),
+            internal_topics: Arc::clone(&coordinator.internal_topics),
+            group_configs: Arc::clone(&coordinator.group_configs),
+            group_coordinator: Arc::clone(&coordinator.group_coordinator),
+            share_coordinator: Arc::clone(&coordinator.share_coordinator),
+            share_partitions: Arc::clone(&coordinator.share_partitions),
+            listeners: Arc::clone(&kafka.listeners),
+        },
+        topics: TopicApis {
+            config: Arc::clone(&runtime.config),
+            settings: Arc::clone(&runtime.settings),
+            live: Arc::clone(&runtime.live),
+            metadata: Arc::clone(&controller.metadata),
+            cluster_client: Arc::clone(&controller.cluster_client),
+            internal_topics: Arc::clone(&coordinator.internal_topics),
+            listeners: Arc::clone(&kafka.listeners),
+        },
+        transactions: TransactionApis {
+            config: Arc::clone(&runtime.config),
+            shutdown: Arc::clone(&runtime.shutdown),
+            metadata: Arc::clone(&controller.metadata),
+            partitions: Arc::clone(&replica.partitions),
+            internal_topics: Arc::clone(&coordinator.internal_topics),
+            group_coordinator: Arc::clone(&coordinator.group_coordinator),
+            transaction_coordinator: Arc::clone(&coordinator.transaction_coordinator),
+        },
+    }
 }

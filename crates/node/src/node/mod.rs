@@ -14,6 +14,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chronik_controller::bootstrap::Bootstrapped;
+use chronik_kafka::dispatch::DispatcherHandles;
 
 use self::controller::ControllerLayer;
 use self::coordinator::CoordinatorLayer;
@@ -38,6 +39,7 @@ pub(crate) struct Node {
     pub(crate) kafka: KafkaLayer,
     /// Also keeps the [`Publisher`] alive, which the metadata holds weakly.
     pub(crate) observed: Arc<Observed>,
+    dispatcher_handles: Arc<DispatcherHandles>,
     reactors: ReactorIndexes,
 }
 
@@ -152,7 +154,8 @@ impl Node {
             recovered_entries: recovered.entries,
             torn_tail: recovered.torn_tail || recovered.torn_logs > 0,
         };
-        let node = Node { runtime, controller, replica, coordinator, kafka, observed, reactors };
+        let dispatcher_handles = Arc::new(apis::create(&runtime, &controller, &replica, &coordinator, &kafka));
+        let node = Node { runtime, controller, replica, coordinator, kafka, observed, dispatcher_handles, reactors };
         Ok((Arc::new(node), prepared.listeners, ready))
     }
 }

@@ -7,8 +7,8 @@ use std::thread::JoinHandle;
 
 use chronik_controller::control::{self, ControlHandlers, ControlHandles};
 use chronik_controller::disk_watch::DiskMonitor;
+use chronik_kafka::dispatch::Dispatcher;
 use chronik_kafka::net::processor::{AcceptedConnection, Processor};
-use chronik_kafka::request::apis::KafkaApis;
 use chronik_replica::partition::appender;
 use chronik_replica::repair::{self, RepairHandles};
 use chronik_replica::replication::requests::CreateRequestHandler;
@@ -19,7 +19,7 @@ use chronik_runtime::thread::spawn_event_loop;
 use tokio::runtime::LocalRuntime;
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
-use super::{Node, apis};
+use super::Node;
 use crate::control_socket::ControlSocket;
 use crate::wiring::control::{Replicas, ShareState, Snapshots};
 use crate::wiring::replica_requests::ReplicaRequests;
@@ -79,24 +79,24 @@ impl Node {
         index: usize,
         accepted: UnboundedReceiver<AcceptedConnection>,
     ) -> impl Future<Output = ()> + use<> {
-        self.serve_with(self.start_apis(index), accepted)
+        self.serve_with(self.start_dispatcher(index), accepted)
     }
 
-    /// Starts the reactor with this index on the calling thread, and returns the context in which it serves requests.
-    pub(crate) fn start_apis(&self, index: usize) -> Rc<KafkaApis> {
-        apis::create(self, appender::start(Arc::clone(&self.runtime.commit), index))
+    /// Starts the reactor with this index on the calling thread, and returns the dispatcher of its requests.
+    pub(crate) fn start_dispatcher(&self, index: usize) -> Rc<Dispatcher> {
+        Dispatcher::new(Arc::clone(&self.dispatcher_handles), appender::start(Arc::clone(&self.runtime.commit), index))
     }
 
     /// As [`Node::serve_clients`], on a reactor that runs already.
     pub(crate) fn serve_with(
         &self,
-        apis: Rc<KafkaApis>,
+        dispatcher: Rc<Dispatcher>,
         accepted: UnboundedReceiver<AcceptedConnection>,
     ) -> impl Future<Output = ()> + use<> {
-        if apis.thread.index() == 0 {
-            spawn_local(Arc::clone(&self.coordinator.coordinators).run(apis.thread.clone()));
+        if dispatcher.thread().index() == 0 {
+            spawn_local(Arc::clone(&self.coordinator.coordinators).run(dispatcher.thread().clone()));
         }
-        Processor::new(Arc::clone(&self.kafka.socket_server), apis).run(accepted)
+        Processor::new(Arc::clone(&self.kafka.socket_server), dispatcher).run(accepted)
     }
 
     /// Starts all threads that serve no clients, except the writers of the log.
@@ -146,7 +146,10 @@ impl Node {
         };
         let (node, is_leader) = (Arc::clone(self), !self.runtime.config.followers().is_empty());
         let handler: CreateRequestHandler = Box::new(move |appender| {
-            Box::new(ReplicaRequests { apis: apis::create(&node, Rc::clone(appender)), is_leader })
+            Box::new(ReplicaRequests {
+                dispatcher: Dispatcher::new(Arc::clone(&node.dispatcher_handles), Rc::clone(appender)),
+                is_leader,
+            })
         });
         replication::spawn(handles, self.reactors.replication, handler)
     }
@@ -182,8 +185,8 @@ impl Node {
         };
         let node = Arc::clone(self);
         let handlers = move || {
-            let requests = node.start_apis(node.reactors.control);
-            let thread = requests.thread.clone();
+            let requests = node.start_dispatcher(node.reactors.control);
+            let thread = requests.thread().clone();
             ControlHandlers {
                 reactor: Rc::clone(thread.appender().reactor()),
                 replicas: Box::new(Replicas {

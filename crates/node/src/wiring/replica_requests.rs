@@ -5,14 +5,13 @@ use std::rc::Rc;
 use bytes::Bytes;
 use chronik_controller::messages::Origin;
 use chronik_kafka::context::{Caller, ConnectionContext};
-use chronik_kafka::dispatch::{self, group_forwarding};
-use chronik_kafka::request::apis::KafkaApis;
+use chronik_kafka::dispatch::{self, Dispatcher, group_forwarding};
 use chronik_replica::replication::requests::{PendingResponse, RequestHandler};
 use chronik_wire::ApiKey;
 
 /// Passes the fetches of repairs, and the group requests that followers forward, to the handlers of the Kafka APIs.
 pub(crate) struct ReplicaRequests {
-    pub(crate) apis: Rc<KafkaApis>,
+    pub(crate) dispatcher: Rc<Dispatcher>,
     /// This node is a configured leader.
     pub(crate) is_leader: bool,
 }
@@ -21,13 +20,13 @@ impl RequestHandler for ReplicaRequests {
     fn handle(&self, origin: &Origin, frame: Bytes) -> PendingResponse {
         let connection = dispatch::origin::connection_of(origin);
         let gone = connection.disconnect_signal();
-        let response = Box::pin(respond(Rc::clone(&self.apis), connection, frame, self.is_leader));
+        let response = Box::pin(respond(Rc::clone(&self.dispatcher), connection, frame, self.is_leader));
         PendingResponse { response, cancel: Box::new(move || gone.set()) }
     }
 }
 
 async fn respond(
-    apis: Rc<KafkaApis>,
+    dispatcher: Rc<Dispatcher>,
     mut connection: ConnectionContext,
     frame: Bytes,
     is_leader: bool,
@@ -40,5 +39,5 @@ async fn respond(
     if !is_served {
         return None;
     }
-    dispatch::serve_locally(&apis, &mut connection, frame).await.ok()?.into_frame()
+    dispatch::serve_locally(&dispatcher, &mut connection, frame).await.ok()?.into_frame()
 }

@@ -13,13 +13,13 @@ use chronik_wire::messages::api_versions_response::{FinalizedFeatureKey, Support
 use chronik_wire::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use chronik_wire::{ErrorCode, advertise, api_versions_response, api_versions_unsupported, message};
 
-use super::telemetry;
+use super::{ClusterApis, telemetry};
 use crate::api::table;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ApiVersions, Open);
+serves!(ApiVersions, ClusterApis, Open);
 
 /// The first version with features.
 const FEATURES: i16 = 3;
@@ -28,7 +28,7 @@ const LEVEL_ZERO: i16 = 4;
 /// A connection keeps this much of the name and of the version of its client.
 const SOFTWARE_LENGTH_MAX: usize = 128;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let image = request.apis.metadata.image();
     let served = table::served_keys().filter(|api| table::level_of(*api) <= image.chronik_version());
     let advertised = advertise(served.filter(|api| !telemetry::is_hidden(*api, &image)));
@@ -51,7 +51,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&response)
 }
 
-fn tell_features(request: &Request<'_>, response: &mut ApiVersionsResponse) {
+fn tell_features(request: &Request<'_, ClusterApis>, response: &mut ApiVersionsResponse) {
     let metadata = &request.apis.metadata;
     response.finalized_features_epoch = metadata.log_progress().high_watermark - 1;
     // Older clients cannot read a response with a level 0 in it, and are told nothing of such a feature (KAFKA-17492).

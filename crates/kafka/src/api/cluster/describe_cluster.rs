@@ -16,6 +16,7 @@ use chronik_wire::messages::describe_cluster_response::DescribeClusterBroker;
 use chronik_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::ClusterApis;
 use crate::api::cluster::hidden_topics;
 use crate::api::common::brokers::{self, Reachable};
 use crate::authorizer::{NOT_ASKED, Operation, Resource};
@@ -23,12 +24,12 @@ use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeCluster, InHandler);
+serves!(DescribeCluster, ClusterApis, InHandler);
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let body: DescribeClusterRequest = request.decode()?;
     match body.endpoint_type {
         BROKERS => {
@@ -54,7 +55,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
 }
 
-async fn own_report(request: &Request<'_>, image: &Image) -> MemberReport {
+async fn own_report(request: &Request<'_, ClusterApis>, image: &Image) -> MemberReport {
     let (apis, access) = (request.apis, request.access());
     let observations = apis.replication.observations();
     let mut own = MemberReport {
@@ -71,10 +72,14 @@ async fn own_report(request: &Request<'_>, image: &Image) -> MemberReport {
     own
 }
 
-fn describe(request: &Request<'_>, body: &DescribeClusterRequest, image: &Image) -> DescribeClusterResponse {
+fn describe(
+    request: &Request<'_, ClusterApis>,
+    body: &DescribeClusterRequest,
+    image: &Image,
+) -> DescribeClusterResponse {
     let brokers = match body.include_fenced_brokers {
-        true => brokers::registered(request, image),
-        false => brokers::active(request, image),
+        true => brokers::registered(&request.apis.config, &request.apis.listeners, request.connection, image),
+        false => brokers::active(&request.apis.config, &request.apis.listeners, request.connection, image),
     };
     message!(DescribeClusterResponse {
         cluster_id: StrBytes::from(image.cluster_id().unwrap_or_default()),

@@ -18,14 +18,15 @@ use chronik_wire::messages::describe_quorum_response::{Listener, Node, Partition
 use chronik_wire::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message, of_disk_silence, of_leader_silence};
 
+use super::ClusterApis;
 use crate::api::common::brokers::{leader_of_all, own, reachable};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeQuorum, Cluster(Describe));
+serves!(DescribeQuorum, ClusterApis, Cluster(Describe));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let body: DescribeQuorumRequest = request.decode()?;
     let is_metadata = matches!(&body.topics[..], [topic]
         if *topic.topic_name == *METADATA_TOPIC && matches!(&topic.partitions[..], [only] if only.partition_index == 0));
@@ -47,12 +48,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&response)
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     request.reply(&message!(DescribeQuorumResponse { error_code, error_message: no_text() }))
 }
 
-async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
+async fn described(request: &Request<'_, ClusterApis>) -> DescribeQuorumResponse {
     let apis = request.apis;
     let (id, reached, image) = (apis.config.node_id, apis.metadata.log_progress(), apis.metadata.image());
     let members = apis.metadata.members().await.into_iter().filter_map(|(raft_id, votes, log_end_offset)| {
@@ -78,7 +79,7 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
                 voter.unknown_tagged_fields = of_disk_silence(silent_ms);
             }
             voter.replica_directory_id = Uuid::from_bytes(broker.directory_id);
-            let listener = reachable(apis, request.connection, broker).map(|reachable| {
+            let listener = reachable(&apis.config, &apis.listeners, request.connection, broker).map(|reachable| {
                 let name = apis.listeners.of(request.connection).config.name.as_str().into();
                 message!(Listener {
                     name,
@@ -103,7 +104,7 @@ async fn described(request: &Request<'_>) -> DescribeQuorumResponse {
 }
 
 /// The quorum as a read-only follower knows it.
-fn followed(request: &Request<'_>) -> DescribeQuorumResponse {
+fn followed(request: &Request<'_, ClusterApis>) -> DescribeQuorumResponse {
     let (apis, image) = (request.apis, request.apis.metadata.image());
     let (leader_id, silence) = (apis.replication.configured_leader_id(&image), apis.replication.leader_silence());
     let leader = leader_id.and_then(|id| image.broker(id));
@@ -129,10 +130,10 @@ fn followed(request: &Request<'_>) -> DescribeQuorumResponse {
     let mut response = message!(DescribeQuorumResponse { error_message: no_text(), topics: vec![topic] });
     if request.version() >= 2 {
         let listeners = |host: StrBytes, port| vec![message!(Listener { name: "PLAINTEXT".into(), host, port })];
-        let own = own(request);
+        let own = own(&request.apis.config, &request.apis.listeners, request.connection);
         let port = u16::try_from(own.port).unwrap_or_default();
         response.nodes.push(message!(Node { node_id: own.id, listeners: listeners(own.host, port) }));
-        if let (Some(leader), Some((host, port))) = (leader, leader_of_all(apis)) {
+        if let (Some(leader), Some((host, port))) = (leader, leader_of_all(&apis.replication, &apis.metadata)) {
             response.nodes.push(message!(Node { node_id: leader.id, listeners: listeners(host.into(), port) }));
         }
     }

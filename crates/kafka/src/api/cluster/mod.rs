@@ -7,3 +7,34 @@ mod hidden_topics;
 pub(crate) mod telemetry;
 pub(crate) mod unregister_broker;
 pub(crate) mod update_features;
+
+use std::sync::Arc;
+
+use chronik_controller::client::ClusterClient;
+use chronik_controller::cluster::Cluster;
+use chronik_controller::metadata::Metadata;
+use chronik_controller::versions::Versions;
+use chronik_replica::replication::Replication;
+use chronik_runtime::config::Config;
+
+use crate::listeners::ClientListeners;
+
+/// The parts that the handlers of the cluster APIs use.
+pub struct ClusterApis {
+    /// The id of the data directory (KIP-858).
+    pub directory_id: [u8; 16],
+    /// The configuration at the start.
+    pub config: Arc<Config>,
+    /// The metadata of the cluster.
+    pub metadata: Arc<Metadata>,
+    /// The state of the quorum. None on a single node.
+    pub cluster: Option<Arc<Cluster>>,
+    /// Sends requests to the metadata leader and to other nodes.
+    pub cluster_client: Arc<ClusterClient>,
+    /// The feature levels that the other nodes support.
+    pub versions: Arc<Versions>,
+    /// The connections to the leaders and followers of the replicas on this node.
+    pub replication: Arc<Replication>,
+    /// The advertised addresses and SASL mechanisms.
+    pub listeners: Arc<ClientListeners>,
+}

@@ -18,15 +18,16 @@ use chronik_wire::messages::{
 use chronik_wire::{ApiKey, ErrorCode, StrBytes, Uuid, message};
 use tracing::debug;
 
+use super::ClusterApis;
 use crate::api::common::matching::on_pattern_thread;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Api, Request, Rule};
 
-pub(crate) const SUBSCRIBE: Api =
-    Api { key: ApiKey::GetTelemetrySubscriptions, rule: Rule::Open, serve: |request| Box::pin(subscribe(request)) };
-pub(crate) const PUSH: Api =
-    Api { key: ApiKey::PushTelemetry, rule: Rule::Open, serve: |request| Box::pin(push(request)) };
+pub(crate) const SUBSCRIBE: Api<ClusterApis> =
+    Api { key: ApiKey::GetTelemetrySubscriptions, rule: Rule::Open, handle: |request| Box::pin(subscribe(request)) };
+pub(crate) const PUSH: Api<ClusterApis> =
+    Api { key: ApiKey::PushTelemetry, rule: Rule::Open, handle: |request| Box::pin(push(request)) };
 
 /// Kafka's default of `telemetry.max.bytes`.
 const PUSH_BYTES_MAX: usize = 1 << 20;
@@ -39,7 +40,7 @@ pub(crate) fn is_hidden(api: ApiKey, image: &Image) -> bool {
     [SUBSCRIBE.key, PUSH.key].contains(&api) && image.client_metrics().next().is_none()
 }
 
-async fn subscribe(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn subscribe(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let body: GetTelemetrySubscriptionsRequest = request.decode()?;
     let is_new = body.client_instance_id == Uuid::default();
     let instance_id = if is_new { Uuid::from_bytes(random_id()) } else { body.client_instance_id };
@@ -47,7 +48,7 @@ async fn subscribe(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&subscription(&request, instance_id).await.unwrap_or_else(refused))
 }
 
-async fn push(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn push(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let body: PushTelemetryRequest = request.decode()?;
     let checked = check_push(&request, &body).await;
     match checked {
@@ -57,7 +58,7 @@ async fn push(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(PushTelemetryResponse { error_code: checked.err().map_or(0, ErrorCode::code) }))
 }
 
-async fn check_push(request: &Request<'_>, body: &PushTelemetryRequest) -> Result<(), ErrorCode> {
+async fn check_push(request: &Request<'_, ClusterApis>, body: &PushTelemetryRequest) -> Result<(), ErrorCode> {
     if body.client_instance_id == Uuid::default() {
         Err(ErrorCode::InvalidRequest)
     } else if body.subscription_id != subscription(request, body.client_instance_id).await?.subscription_id {
@@ -73,7 +74,7 @@ async fn check_push(request: &Request<'_>, body: &PushTelemetryRequest) -> Resul
 
 /// Matches the client against all subscriptions.
 async fn subscription(
-    request: &Request<'_>,
+    request: &Request<'_, ClusterApis>,
     client_instance_id: Uuid,
 ) -> Result<GetTelemetrySubscriptionsResponse, ErrorCode> {
     let image = Image::clone(&request.apis.metadata.image());

@@ -9,13 +9,14 @@ use chronik_wire::members::{Action, Cause, MemberCommand};
 use chronik_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::ClusterApis;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(UnregisterBroker, Cluster(Alter));
+serves!(UnregisterBroker, ClusterApis, Cluster(Alter));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let node_id = request.decode::<UnregisterBrokerRequest>()?.broker_id;
     let command = MemberCommand { action: Action::RemoveNode.into(), node_id, force: true, ..MemberCommand::default() };
     let Some(refusal) = request.apis.cluster_client.change_members(command).await.refusal else {
@@ -32,7 +33,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(UnregisterBrokerResponse { error_code: error.code(), error_message: Some(text.into()) }))
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     request.reply(&message!(UnregisterBrokerResponse { error_code, error_message: None }))
 }

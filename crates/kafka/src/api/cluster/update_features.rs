@@ -7,7 +7,6 @@
 //! KIP-584, KIP-778 (directions; version 0 has a flag for the second).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
 
 use chronik_coordinator::internal_topic::OFFSETS;
 use chronik_state::metadata::{CHRONIK_VERSION, Controller, FeatureDirection, FeatureUpdate, UpdateFeatures};
@@ -16,19 +15,19 @@ use chronik_wire::messages::update_features_response::UpdatableFeatureResult;
 use chronik_wire::messages::{ListGroupsRequest, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::ClusterApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 use crate::request::{Request, serves};
 
-serves!(UpdateFeatures, Cluster(Alter));
+serves!(UpdateFeatures, ClusterApis, Cluster(Alter));
 
 /// From this version on, the whole request has one error and no feature one of its own.
 const ONE_RESULT: i16 = 2;
 /// The version of ListGroups that filters by type.
 const LIST_BY_TYPE: i16 = 5;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let body: UpdateFeaturesRequest = request.decode()?;
     let updates = body.feature_updates.iter().map(|update| FeatureUpdate {
         name: update.feature.as_str().to_owned(),
@@ -70,21 +69,21 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&response)
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, ClusterApis>) -> Result<Reply, BadRequest> {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     request.reply(&message!(UpdateFeaturesResponse { error_code, error_message: None }))
 }
 
 /// A program below level 4 skips the records of consumer and streams groups. It would expire their offsets early, and
 /// their former members would return with the next upgrade.
-async fn check_only_classic_groups(request: &Request<'_>) -> Result<(), Failure> {
+async fn check_only_classic_groups(request: &Request<'_, ClusterApis>) -> Result<(), Failure> {
     let image = request.apis.metadata.image();
     let Some(topic) = image.topic(OFFSETS.name).filter(|_| image.is_level_4()) else { return Ok(()) };
     let coordinators: BTreeSet<_> = topic.partitions.values().map(|partition| partition.leader).collect();
     let list = message!(ListGroupsRequest { types_filter: vec!["consumer".into(), "streams".into()] });
     for coordinator in coordinators {
-        let listed = request.apis.cluster_client.ask(Rc::<KafkaApis>::clone(request.apis), coordinator, &list, LIST_BY_TYPE).await;
-        let why = match listed.ok().filter(|listed| listed.error_code == 0).map(|mut listed| listed.groups.pop()) {
+        let listed = request.thread().ask_node(&request.apis.cluster_client, coordinator, &list, LIST_BY_TYPE).await;
+        let why = match listed.filter(|listed| listed.error_code == 0).map(|mut listed| listed.groups.pop()) {
             Some(None) => continue,
             Some(Some(group)) => format!(
                 "The {} group {:.255} needs level 4. Run each such group with group.protocol=classic, or delete it.",

@@ -3,3 +3,4 @@
 pub(crate) mod brokers;
 pub(crate) mod leaders;
 pub(crate) mod matching;
+pub(crate) mod topics;

@@ -11,13 +11,14 @@ use chronik_wire::messages::alter_client_quotas_response::{EntityData, EntryData
 use chronik_wire::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::ConfigApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AlterClientQuotas, Cluster(AlterConfigs));
+serves!(AlterClientQuotas, ConfigApis, Cluster(AlterConfigs));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: AlterClientQuotasRequest = request.decode()?;
     let alterations: Vec<_> = body.entries.iter().map(alteration).collect();
     let metadata = &request.apis.metadata;
@@ -34,11 +35,15 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     refuse(request, &request.decode()?, &ErrorCode::ClusterAuthorizationFailed.into())
 }
 
-fn refuse(request: &Request<'_>, body: &AlterClientQuotasRequest, failure: &Failure) -> Result<Reply, BadRequest> {
+fn refuse(
+    request: &Request<'_, ConfigApis>,
+    body: &AlterClientQuotasRequest,
+    failure: &Failure,
+) -> Result<Reply, BadRequest> {
     let entries = body.entries.iter().map(|asked| entry(asked, Some(failure.clone()))).collect();
     request.reply(&message!(AlterClientQuotasResponse { entries }))
 }

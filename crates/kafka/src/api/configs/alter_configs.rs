@@ -13,15 +13,16 @@ use chronik_wire::messages::alter_configs_response::AlterConfigsResourceResponse
 use chronik_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
 use chronik_wire::{StrBytes, message};
 
+use super::ConfigApis;
 use super::store_reload::Stores;
 use crate::api::configs::resources::{alterable, merge, tell_without_effect};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AlterConfigs, InHandler);
+serves!(AlterConfigs, ConfigApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: AlterConfigsRequest = request.decode()?;
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
     let stores = Stores { node_id: request.apis.config.node_id, listeners: &request.apis.listeners };

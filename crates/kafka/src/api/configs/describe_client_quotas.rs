@@ -9,13 +9,14 @@ use chronik_wire::messages::describe_client_quotas_response::{EntityData, EntryD
 use chronik_wire::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::ConfigApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeClientQuotas, Cluster(DescribeConfigs));
+serves!(DescribeClientQuotas, ConfigApis, Cluster(DescribeConfigs));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: DescribeClientQuotasRequest = request.decode()?;
     let filter = body.components.iter().map(|part| FilterComponent {
         entity_type: &part.entity_type,
@@ -31,11 +32,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     refuse(request, ErrorCode::ClusterAuthorizationFailed.into())
 }
 
-fn refuse(request: &Request<'_>, failure: Failure) -> Result<Reply, BadRequest> {
+fn refuse(request: &Request<'_, ConfigApis>, failure: Failure) -> Result<Reply, BadRequest> {
     let (error_code, error_message) = (failure.code.code(), failure.message.map(StrBytes::from));
     request.reply(&message!(DescribeClientQuotasResponse { error_code, error_message, entries: None }))
 }

@@ -25,16 +25,17 @@ use chronik_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 use rustc_hash::FxHashSet;
 
-use crate::api::configs::resources::{acl_resource, resource, topic_configs};
+use super::ConfigApis;
+use crate::api::common::topics::topic_configs;
+use crate::api::configs::resources::{acl_resource, resource};
 use crate::authorizer::Operation;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 use crate::request::{Request, serves};
 
-serves!(DescribeConfigs, InHandler);
+serves!(DescribeConfigs, ConfigApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: DescribeConfigsRequest = request.decode()?;
     let image = request.apis.metadata.image();
     if let Err(failure) = check_kinds(&body.resources) {
@@ -76,7 +77,7 @@ fn check_kinds(resources: &[DescribeConfigsResource]) -> Result<(), Failure> {
     }
 }
 
-fn configs(apis: &KafkaApis, image: &Image, asked: &DescribeConfigsResource) -> Result<Vec<ConfigDescription>, Failure> {
+fn configs(apis: &ConfigApis, image: &Image, asked: &DescribeConfigsResource) -> Result<Vec<ConfigDescription>, Failure> {
     match asked.resource_type {
         resource::TOPIC => configs_of_topic(apis, image, &asked.resource_name),
         resource::BROKER if asked.resource_name.is_empty() => Ok(configs_of_all_brokers(image)),
@@ -92,13 +93,13 @@ fn configs(apis: &KafkaApis, image: &Image, asked: &DescribeConfigsResource) -> 
     }
 }
 
-fn configs_of_topic(apis: &KafkaApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
+fn configs_of_topic(apis: &ConfigApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
     topic_name::validate(name)?;
     let topic = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    Ok(topic_configs(apis, image, &topic.configs))
+    Ok(topic_configs(&apis.config, &apis.live, image, &topic.configs))
 }
 
-fn configs_of_broker(apis: &KafkaApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
+fn configs_of_broker(apis: &ConfigApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
     let own = apis.config.node_id;
     match name.parse::<i32>() {
         Ok(id) if id == own => Ok(describe_broker(apis.live.load().layers(image, &own.to_string()))),

@@ -3,10 +3,10 @@
 use chronik_state::metadata::configs::{ConfigDescription, ConfigSource, ConfigType};
 use chronik_wire::messages::describe_configs_request::DescribeConfigsResource;
 
+use super::ConfigApis;
 use crate::api::configs::resources::resource;
-use crate::request::apis::KafkaApis;
 
-pub(super) fn configs(apis: &KafkaApis, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
+pub(super) fn configs(apis: &ConfigApis, asked: &DescribeConfigsResource) -> Vec<ConfigDescription> {
     let is_own = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty();
     let Some(names) = asked.configuration_keys.as_deref().filter(|_| is_own) else { return Vec::new() };
     let config = &apis.config;

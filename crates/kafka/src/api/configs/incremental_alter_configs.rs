@@ -14,15 +14,16 @@ use chronik_wire::messages::incremental_alter_configs_response::AlterConfigsReso
 use chronik_wire::messages::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::ConfigApis;
 use super::store_reload::Stores;
 use crate::api::configs::resources::{alterable, merge, tell_without_effect};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(IncrementalAlterConfigs, InHandler);
+serves!(IncrementalAlterConfigs, ConfigApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: IncrementalAlterConfigsRequest = request.decode()?;
     let (mut resources, mut refused) = (Vec::new(), Vec::new());
     let stores = Stores { node_id: request.apis.config.node_id, listeners: &request.apis.listeners };

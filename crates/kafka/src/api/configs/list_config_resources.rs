@@ -8,14 +8,15 @@ use chronik_wire::messages::list_config_resources_response::ConfigResource;
 use chronik_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::ConfigApis;
 use crate::api::configs::resources::resource::{self, KINDS};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ListConfigResources, Cluster(DescribeConfigs));
+serves!(ListConfigResources, ConfigApis, Cluster(DescribeConfigs));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let body: ListConfigResourcesRequest = request.decode()?;
     let asked = match request.version() {
         0 => vec![resource::CLIENT_METRICS],
@@ -36,7 +37,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(ListConfigResourcesResponse { config_resources }))
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     request.reply(&message!(ListConfigResourcesResponse { error_code }))
 }

@@ -10,3 +10,32 @@ pub(crate) mod incremental_alter_configs;
 pub(crate) mod list_config_resources;
 pub(crate) mod resources;
 mod store_reload;
+
+use std::sync::Arc;
+
+use chronik_controller::metadata::Metadata;
+use chronik_coordinator::group_config::GroupConfigManager;
+use chronik_replica::tier::TierManager;
+use chronik_runtime::config::Config;
+use chronik_runtime::live::Live;
+
+use crate::listeners::ClientListeners;
+use crate::protections::ProtectionMonitor;
+
+/// The parts that the handlers of the config and quota APIs use.
+pub struct ConfigApis {
+    /// The configuration at the start.
+    pub config: Arc<Config>,
+    /// The settings that a reload of the configuration changes.
+    pub live: Arc<Live>,
+    /// The metadata of the cluster.
+    pub metadata: Arc<Metadata>,
+    /// Looks up offsets in the object store.
+    pub tier: Arc<TierManager>,
+    /// Resolves the configs of a group.
+    pub group_configs: Arc<GroupConfigManager>,
+    /// The advertised addresses and SASL mechanisms.
+    pub listeners: Arc<ClientListeners>,
+    /// Has the security warnings for DescribeConfigs.
+    pub protections: Arc<ProtectionMonitor>,
+}

@@ -2,19 +2,17 @@
 
 use chronik_controller::metadata::SubmitError;
 use chronik_coordinator::pattern::Pattern;
-use chronik_state::metadata::configs::{
-    ConfigDescription, ConfigMap, describe_topic, validate_client_match, without_effect,
-};
+use chronik_state::metadata::configs::{validate_client_match, without_effect};
 use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind};
-use chronik_state::metadata::{Image, MetadataError, topic_name};
+use chronik_state::metadata::{MetadataError, topic_name};
 use chronik_wire::{ErrorCode, StrBytes};
 use tracing::warn;
 
+use super::ConfigApis;
 use crate::api::common::matching::on_pattern_thread;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::Failure;
 use crate::request::Request;
-use crate::request::apis::KafkaApis;
 
 /// Kafka's numbers of resources that carry configs (`ConfigResource.Type`).
 pub(crate) mod resource {
@@ -25,12 +23,6 @@ pub(crate) mod resource {
     pub(crate) const GROUP: i8 = 32;
     /// All of them, in Kafka's order.
     pub(crate) const KINDS: [i8; 5] = [TOPIC, BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP];
-}
-
-/// All configs of a topic that itself has `configs`.
-pub(crate) fn topic_configs(apis: &KafkaApis, image: &Image, configs: &ConfigMap) -> Vec<ConfigDescription> {
-    let name = apis.config.node_id.to_string();
-    describe_topic(configs, apis.live.load().layers(image, &name))
 }
 
 /// Returns the resource whose ACLs protect these configs.
@@ -44,7 +36,7 @@ pub(crate) fn acl_resource(kind: i8, name: &str) -> Resource<'_> {
 
 /// The resource whose configs a request wants to change. `configs` are the names and values in the request.
 pub(crate) async fn alterable<'a>(
-    request: &Request<'_>,
+    request: &Request<'_, ConfigApis>,
     kind: i8,
     name: &str,
     mut configs: impl Iterator<Item = (&'a StrBytes, &'a Option<StrBytes>)>,
@@ -101,7 +93,7 @@ fn check_topic_name(name: &str) -> Result<(), Failure> {
 }
 
 /// Empty for all brokers, else the number of one. Clients ask the one they mean, which passes it on to whoever leads the metadata.
-fn check_broker_name(apis: &KafkaApis, name: &str) -> Result<(), Failure> {
+fn check_broker_name(apis: &ConfigApis, name: &str) -> Result<(), Failure> {
     let own = apis.config.node_id;
     match name.parse::<i32>() {
         _ if name.is_empty() => Ok(()),

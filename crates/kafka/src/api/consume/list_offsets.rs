@@ -30,13 +30,13 @@ use futures_util::stream::FuturesOrdered;
 use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
+use super::ConsumeApis;
 use crate::authorizer::{Access, Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 use crate::request::{Request, serves};
 
-serves!(ListOffsets, InHandler);
+serves!(ListOffsets, ConsumeApis, InHandler);
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -51,7 +51,7 @@ const TAGGED_FIELDS_VERSION: i16 = 6;
 /// No offset, no timestamp.
 const NONE: i64 = -1;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> {
     let body: ListOffsetsRequest = request.decode_large().await?;
     let image = request.apis.metadata.image();
     let lookup = Lookup {
@@ -93,7 +93,7 @@ struct Found {
 }
 
 struct Lookup<'a> {
-    apis: &'a KafkaApis,
+    apis: &'a ConsumeApis,
     access: Access<'a>,
     image: &'a Image,
     version: i16,

@@ -15,14 +15,15 @@ use chronik_wire::messages::offset_for_leader_epoch_response::{EpochEndOffset, O
 use chronik_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::ConsumeApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(OffsetForLeaderEpoch, InHandler);
+serves!(OffsetForLeaderEpoch, ConsumeApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> {
     let body: OffsetForLeaderEpochRequest = request.decode()?;
     let image = request.apis.metadata.image();
     let (mut topics, mut turns) = (Vec::with_capacity(body.topics.len()), Turns::default());

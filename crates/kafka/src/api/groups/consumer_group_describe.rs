@@ -14,14 +14,15 @@ use chronik_wire::messages::consumer_group_describe_response::{Assignment, Descr
 use chronik_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ConsumerGroupDescribe, InHandler);
+serves!(ConsumerGroupDescribe, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: ConsumerGroupDescribeRequest = request.decode()?;
     let mut groups = Vec::new();
     // A repeated name is answered once, since a description is much larger than a name.
@@ -42,7 +43,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(ConsumerGroupDescribeResponse { groups }))
 }
 
-async fn describe(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, Failure> {
+async fn describe(request: &Request<'_, GroupApis>, group_id: &str) -> Result<DescribedGroup, Failure> {
     let apis = request.apis;
     apis.group_coordinator.check_consumer_protocol()?;
     request.check(Operation::Describe, Resource::Group(group_id))?;

@@ -13,14 +13,15 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ConsumerGroupHeartbeat, InHandler);
+serves!(ConsumerGroupHeartbeat, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: ConsumerGroupHeartbeatRequest = request.decode()?;
     let response = ask(&request, heartbeat(&request, &body)).await.unwrap_or_else(|failure| {
         message!(ConsumerGroupHeartbeatResponse {
@@ -31,7 +32,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&response)
 }
 
-async fn ask(request: &Request<'_>, mut heartbeat: Heartbeat) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
+async fn ask(
+    request: &Request<'_, GroupApis>,
+    mut heartbeat: Heartbeat,
+) -> Result<ConsumerGroupHeartbeatResponse, Failure> {
     let apis = request.apis;
     apis.group_coordinator.check_consumer_protocol()?;
     request.check(Operation::Read, Resource::Group(&heartbeat.group_id))?;
@@ -66,7 +70,7 @@ async fn ask(request: &Request<'_>, mut heartbeat: Heartbeat) -> Result<Consumer
     }
 }
 
-fn heartbeat(request: &Request<'_>, body: &ConsumerGroupHeartbeatRequest) -> Heartbeat {
+fn heartbeat(request: &Request<'_, GroupApis>, body: &ConsumerGroupHeartbeatRequest) -> Heartbeat {
     let text = |text: &Option<StrBytes>| text.as_ref().map(ToString::to_string);
     let needs_id = request.version() == 0 && body.member_epoch == JOIN_EPOCH && body.member_id.is_empty();
     Heartbeat {

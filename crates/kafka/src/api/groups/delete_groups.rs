@@ -7,14 +7,15 @@ use chronik_wire::messages::delete_groups_response::DeletableGroupResult;
 use chronik_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DeleteGroups, InHandler);
+serves!(DeleteGroups, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: DeleteGroupsRequest = request.decode()?;
     let mut seen = BTreeSet::new();
     let mut results = Vec::new();
@@ -27,7 +28,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(DeleteGroupsResponse { results: results }))
 }
 
-async fn delete(request: &Request<'_>, group_id: &str) -> ErrorCode {
+async fn delete(request: &Request<'_, GroupApis>, group_id: &str) -> ErrorCode {
     if let Err(error) = request.check(Operation::Delete, Resource::Group(group_id)) {
         return error;
     }

@@ -12,17 +12,18 @@ use chronik_wire::messages::describe_groups_response::{DescribedGroup, Described
 use chronik_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeGroups, InHandler);
+serves!(DescribeGroups, GroupApis, InHandler);
 
 /// Nobody asked which.
 const NO_OPERATIONS: i32 = i32::MIN;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: DescribeGroupsRequest = request.decode()?;
     let mut groups = Vec::new();
     // Named twice, answered once: nobody means it, and answers are much larger than questions.

@@ -15,13 +15,14 @@ use chronik_wire::messages::find_coordinator_response::Coordinator;
 use chronik_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::GroupApis;
 use crate::api::common::brokers;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(FindCoordinator, InHandler);
+serves!(FindCoordinator, GroupApis, InHandler);
 
 /// Node id and port of no node.
 const NO_NODE: i32 = -1;
@@ -31,7 +32,7 @@ const SEVERAL_KEYS_VERSION: i16 = 4;
 /// The node, or what to say instead.
 type Located = Result<(BrokerId, StrBytes, i32), (ErrorCode, &'static str)>;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: FindCoordinatorRequest = request.decode()?;
     if request.version() < SEVERAL_KEYS_VERSION {
         return request.reply(&one_response(locate(&request, body.key_type, &body.key).await));
@@ -43,7 +44,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(FindCoordinatorResponse { coordinators: coordinators }))
 }
 
-async fn locate(request: &Request<'_>, key_type: i8, key: &str) -> Located {
+async fn locate(request: &Request<'_, GroupApis>, key_type: i8, key: &str) -> Located {
     let topic = usize::try_from(key_type).ok().and_then(|index| InternalTopic::ALL.get(index));
     let topic = topic.ok_or((ErrorCode::InvalidRequest, "the key type is unknown"))?;
     let allowed = match topic.name {
@@ -59,7 +60,7 @@ async fn locate(request: &Request<'_>, key_type: i8, key: &str) -> Located {
         ));
     }
     if request.apis.config.follows() {
-        let own = brokers::own(request);
+        let own = brokers::own(&request.apis.config, &request.apis.listeners, request.connection);
         return Ok((own.id, own.host, own.port));
     }
     if let Err(error) = request.apis.internal_topics.ensure(request.thread(), topic).await.map_err(Failure::from) {
@@ -68,7 +69,7 @@ async fn locate(request: &Request<'_>, key_type: i8, key: &str) -> Located {
     }
     let image = request.apis.metadata.image();
     let leader = topic.leader_of(&image, key);
-    let brokers = brokers::active(request, &image);
+    let brokers = brokers::active(&request.apis.config, &request.apis.listeners, request.connection, &image);
     match brokers.into_iter().find(|broker| Some(broker.id) == leader) {
         Some(broker) => Ok((broker.id, broker.host, broker.port)),
         None => Err((ErrorCode::CoordinatorNotAvailable, "the partition of the coordinator has no leader")),

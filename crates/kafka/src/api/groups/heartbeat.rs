@@ -8,14 +8,15 @@ use chronik_state::group::{self, Reply as GroupReply};
 use chronik_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(Heartbeat, InHandler);
+serves!(Heartbeat, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: HeartbeatRequest = request.decode()?;
     if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
         return request.reply(&message!(HeartbeatResponse { error_code: error.code() }));

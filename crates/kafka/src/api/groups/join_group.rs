@@ -12,14 +12,15 @@ use chronik_wire::messages::join_group_response::JoinGroupResponseMember;
 use chronik_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(JoinGroup, InHandler);
+serves!(JoinGroup, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: JoinGroupRequest = request.decode()?;
     if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
         return request.reply(&refused(error, &StrBytes::default(), request.version()));
@@ -46,7 +47,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&response)
 }
 
-fn join_request(request: &Request<'_>, body: &JoinGroupRequest) -> JoinRequest {
+fn join_request(request: &Request<'_, GroupApis>, body: &JoinGroupRequest) -> JoinRequest {
     let version = request.version();
     JoinRequest {
         group_id: body.group_id.to_string(),

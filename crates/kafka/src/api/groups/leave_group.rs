@@ -9,14 +9,15 @@ use chronik_wire::messages::leave_group_response::MemberResponse;
 use chronik_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(LeaveGroup, InHandler);
+serves!(LeaveGroup, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: LeaveGroupRequest = request.decode()?;
     if let Err(error) = request.check(Operation::Read, Resource::Group(&body.group_id)) {
         return request.reply(&refused(error));

@@ -7,14 +7,15 @@ use chronik_wire::message;
 use chronik_wire::messages::list_groups_response::ListedGroup;
 use chronik_wire::messages::{ListGroupsRequest, ListGroupsResponse};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ListGroups, InHandler);
+serves!(ListGroups, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: ListGroupsRequest = request.decode()?;
     let states: Vec<String> = body.states_filter.iter().map(ToString::to_string).collect();
     let types: Vec<String> = body.types_filter.iter().map(ToString::to_string).collect();

@@ -15,17 +15,18 @@ use chronik_wire::messages::offset_commit_response::{OffsetCommitResponsePartiti
 use chronik_wire::messages::{OffsetCommitRequest, OffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(OffsetCommit, InHandler);
+serves!(OffsetCommit, GroupApis, InHandler);
 
 /// From here on topics go by their ids.
 const TOPIC_IDS_VERSION: i16 = 10;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: OffsetCommitRequest = request.decode_large().await?;
     let mut response = message!(OffsetCommitResponse {});
     let mut commit = commit_request(&body, request.version());
@@ -106,7 +107,7 @@ fn commit(partition: &OffsetCommitRequestPartition) -> CommitPartition {
 
 type Results = Vec<(String, Vec<(i32, ErrorCode)>)>;
 
-async fn ask(request: &Request<'_>, commit: &CommitRequest) -> Results {
+async fn ask(request: &Request<'_, GroupApis>, commit: &CommitRequest) -> Results {
     let coordinator = &request.apis.group_coordinator;
     let asked = coordinator
         .ask(request.thread(), &commit.group_id, |groups, ticket, now| groups.on_commit(ticket, commit, now));

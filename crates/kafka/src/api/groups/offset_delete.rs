@@ -10,14 +10,15 @@ use chronik_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
 use chronik_wire::{ErrorCode, message};
 use rustc_hash::FxHashMap;
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(OffsetDelete, InHandler);
+serves!(OffsetDelete, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: OffsetDeleteRequest = request.decode()?;
     if let Err(error) = request.check(Operation::Delete, Resource::Group(&body.group_id)) {
         return request.reply(&message!(OffsetDeleteResponse { error_code: error.code() }));
@@ -50,7 +51,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 type Answer = (String, Vec<(i32, ErrorCode)>);
 
 /// What exists, and the answers for what does not.
-fn examine(request: &Request<'_>, topics: &[OffsetDeleteRequestTopic]) -> (Vec<(String, Vec<i32>)>, Vec<Answer>) {
+fn examine(request: &Request<'_, GroupApis>, topics: &[OffsetDeleteRequestTopic]) -> (Vec<(String, Vec<i32>)>, Vec<Answer>) {
     let image = request.apis.metadata.image();
     let mut existing = Vec::new();
     let mut answers = Vec::new();

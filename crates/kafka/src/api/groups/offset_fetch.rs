@@ -23,12 +23,13 @@ use chronik_wire::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
 use rustc_hash::FxHashSet;
 
+use super::GroupApis;
 use crate::authorizer::{Access, Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(OffsetFetch, InHandler);
+serves!(OffsetFetch, GroupApis, InHandler);
 
 /// From here on there is an error for the whole answer.
 const TOP_LEVEL_ERROR_VERSION: i16 = 2;
@@ -37,7 +38,7 @@ const GROUPS_VERSION: i16 = 8;
 /// From here on topics go by their ids.
 const TOPIC_IDS_VERSION: i16 = 10;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: OffsetFetchRequest = request.decode_large().await?;
     let mut turns = Turns::default();
     let response = if request.version() < GROUPS_VERSION {
@@ -57,7 +58,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 /// The older form, where the group stands in the request itself.
-async fn one_group(request: &Request<'_>, body: &OffsetFetchRequest, turns: &mut Turns) -> OffsetFetchResponse {
+async fn one_group(
+    request: &Request<'_, GroupApis>,
+    body: &OffsetFetchRequest,
+    turns: &mut Turns,
+) -> OffsetFetchResponse {
     let mut topics = body.topics.as_ref().map(|topics| -> Vec<Named> {
         topics.iter().map(|topic| (topic.name.to_string(), topic.partition_indexes.clone())).collect()
     });
@@ -94,7 +99,7 @@ async fn one_group(request: &Request<'_>, body: &OffsetFetchRequest, turns: &mut
 }
 
 async fn fetch_group(
-    request: &Request<'_>,
+    request: &Request<'_, GroupApis>,
     group: &OffsetFetchRequestGroup,
     require_stable: bool,
     turns: &mut Turns,
@@ -144,7 +149,7 @@ async fn fetch_group(
 }
 
 /// Checks the member epoch, if the request names a member.
-async fn check_member(request: &Request<'_>, group: &OffsetFetchRequestGroup) -> Result<(), ErrorCode> {
+async fn check_member(request: &Request<'_, GroupApis>, group: &OffsetFetchRequestGroup) -> Result<(), ErrorCode> {
     if group.member_id.is_none() && group.member_epoch < 0 {
         return Ok(());
     }
@@ -173,7 +178,7 @@ type Found = (String, Vec<FetchedOffset>);
 
 /// Of `topics`, in their order, or of everything.
 async fn fetch(
-    request: &Request<'_>,
+    request: &Request<'_, GroupApis>,
     group_id: &str,
     topics: Option<&[Named]>,
     turns: &mut Turns,
@@ -192,7 +197,11 @@ async fn fetch(
     Ok(found)
 }
 
-async fn look<T>(request: &Request<'_>, group_id: &str, query: impl FnOnce(&Groups) -> T) -> Result<T, ErrorCode> {
+async fn look<T>(
+    request: &Request<'_, GroupApis>,
+    group_id: &str,
+    query: impl FnOnce(&Groups) -> T,
+) -> Result<T, ErrorCode> {
     request.apis.group_coordinator.look(request.thread(), group_id, query).await.map_err(|error| match error {
         // As Kafka does: consumers before 3.9 give up on the other one.
         ErrorCode::CoordinatorNotAvailable => ErrorCode::NotCoordinator,

@@ -14,14 +14,15 @@ use chronik_wire::messages::streams_group_describe_response::{
 use chronik_wire::messages::{StreamsGroupDescribeRequest, StreamsGroupDescribeResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(StreamsGroupDescribe, InHandler);
+serves!(StreamsGroupDescribe, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: StreamsGroupDescribeRequest = request.decode()?;
     let (mut groups, mut seen) = (Vec::new(), BTreeSet::new());
     for group_id in body.group_ids.iter().filter(|group_id| seen.insert(group_id.as_str())) {
@@ -40,7 +41,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(StreamsGroupDescribeResponse { groups }))
 }
 
-async fn describe(request: &Request<'_>, group_id: &str) -> Result<Description, Failure> {
+async fn describe(request: &Request<'_, GroupApis>, group_id: &str) -> Result<Description, Failure> {
     let image = request.apis.metadata.image();
     if image.feature_level(STREAMS_VERSION) == 0 {
         return Err(ErrorCode::UnsupportedVersion.into());

@@ -20,18 +20,19 @@ use chronik_wire::messages::{
 };
 use chronik_wire::{ErrorCode, StrBytes, message};
 
-use crate::api::topics::create_topics::hide_collision;
+use super::GroupApis;
+use crate::api::common::topics::{create_missing, hide_collision};
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(StreamsGroupHeartbeat, InHandler);
+serves!(StreamsGroupHeartbeat, GroupApis, InHandler);
 
 /// The limit of one CreateTopics request. Later heartbeats create the remaining topics.
 const CREATED_PARTITIONS_MAX: i64 = 10_000;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: StreamsGroupHeartbeatRequest = request.decode()?;
     request.reply(&match serve(&request, &body).await {
         Ok(reply) => response(body.member_id, reply),
@@ -42,7 +43,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     })
 }
 
-async fn serve(request: &Request<'_>, body: &StreamsGroupHeartbeatRequest) -> Result<HeartbeatReply, Failure> {
+async fn serve(
+    request: &Request<'_, GroupApis>,
+    body: &StreamsGroupHeartbeatRequest,
+) -> Result<HeartbeatReply, Failure> {
     let apis = request.apis;
     if apis.metadata.image().feature_level(STREAMS_VERSION) == 0 {
         return Err(ErrorCode::UnsupportedVersion.into());
@@ -66,7 +70,7 @@ async fn serve(request: &Request<'_>, body: &StreamsGroupHeartbeatRequest) -> Re
     Ok(reply)
 }
 
-async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), Failure> {
+async fn create(request: &Request<'_, GroupApis>, missing: &[InternalTopic]) -> Result<(), Failure> {
     for InternalTopic { name, .. } in missing {
         let denied =
             |code| Failure { code, message: Some(format!("the client has no ACL for Create on topic {name}.")) };
@@ -95,18 +99,18 @@ async fn create(request: &Request<'_>, missing: &[InternalTopic]) -> Result<(), 
         configs: topic.configs.iter().map(|(name, value)| (name.clone(), Some(value.clone()))).collect(),
     });
     let command = CreateTopics { topics: topics.collect(), validate_only: false };
-    let results = crate::api::topics::create_topics::create_missing(request, &command).await;
+    let results = create_missing(&request.apis.cluster_client, request.thread(), &command).await;
     request.audit_automatic_creation(&command, &results);
     let results = results?;
     // The heartbeat of another member may have been faster.
     let mut failures = missing
         .iter()
         .zip(results)
-        .filter_map(|(topic, result)| Some(hide_collision(request, &topic.name, result.err()?)));
+        .filter_map(|(topic, result)| Some(hide_collision(request.access(), &topic.name, result.err()?)));
     failures.find(|failure| failure.code != ErrorCode::TopicAlreadyExists).map_or(Ok(()), Err)
 }
 
-fn heartbeat(request: &Request<'_>, body: &StreamsGroupHeartbeatRequest) -> Result<Heartbeat, Refusal> {
+fn heartbeat(request: &Request<'_, GroupApis>, body: &StreamsGroupHeartbeatRequest) -> Result<Heartbeat, Refusal> {
     if let Some(feature) = unsupported_feature(body) {
         let message = format!("Streams groups do not support {feature}. Use group.protocol=classic.");
         return Err(GroupError::InvalidRequest.because(message));

@@ -8,14 +8,15 @@ use chronik_state::group::{Reply as GroupReply, SyncReply, SyncRequest};
 use chronik_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::GroupApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(SyncGroup, InHandler);
+serves!(SyncGroup, GroupApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, GroupApis>) -> Result<Reply, BadRequest> {
     let body: SyncGroupRequest = request.decode()?;
     if request.version() >= 5 && (body.protocol_type.is_none() || body.protocol_name.is_none()) {
         return request.reply(&refused(ErrorCode::InconsistentGroupProtocol));

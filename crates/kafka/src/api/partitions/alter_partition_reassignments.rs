@@ -18,13 +18,14 @@ use chronik_wire::messages::alter_partition_reassignments_response::{
 use chronik_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::PartitionApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AlterPartitionReassignments, Cluster(Alter));
+serves!(AlterPartitionReassignments, PartitionApis, Cluster(Alter));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: AlterPartitionReassignmentsRequest = request.decode()?;
     if let Some(command) = MemberCommand::from_fields(&body.unknown_tagged_fields).filter(|_| body.topics.is_empty()) {
         let unknown_tagged_fields = request.apis.cluster_client.change_members(command).await.to_fields();
@@ -58,7 +59,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }))
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let (body, error) =
         (request.decode::<AlterPartitionReassignmentsRequest>()?, ErrorCode::ClusterAuthorizationFailed);
     let topics = body.topics.into_iter().map(|topic| {
@@ -69,7 +70,7 @@ fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(AlterPartitionReassignmentsResponse { error_code, error_message: None, responses }))
 }
 
-async fn reassign(request: &Request<'_>, wanted: &[Reassignment]) -> Vec<Result<(), Failure>> {
+async fn reassign(request: &Request<'_, PartitionApis>, wanted: &[Reassignment]) -> Vec<Result<(), Failure>> {
     let apis = request.apis;
     if apis.config.one_leader.is_some() {
         // Clients of such a leader know no other node, and nobody could lead what left it.

@@ -16,15 +16,16 @@ use chronik_wire::messages::alter_replica_log_dirs_response::{
 use chronik_wire::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::PartitionApis;
 use super::describe_log_dirs::directory;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AlterReplicaLogDirs, InHandler);
+serves!(AlterReplicaLogDirs, PartitionApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: AlterReplicaLogDirsRequest = request.decode()?;
     let (apis, own) = (request.apis, directory(&request.apis.config));
     let image = apis.metadata.image();

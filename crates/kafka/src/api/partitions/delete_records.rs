@@ -11,6 +11,7 @@
 
 use std::time::Duration;
 
+use chronik_coordinator::thread::ThreadContext;
 use chronik_log::Lsn;
 use chronik_replica::partition::probe::{NotLeader, PendingProbe};
 use chronik_runtime::reactor::Position;
@@ -23,20 +24,20 @@ use chronik_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 use chronik_wire::{ErrorCode, message};
 use tokio::time::{Instant, timeout_at};
 
+use super::PartitionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest};
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 use crate::request::{Request, serves};
 
-serves!(DeleteRecords, InHandler);
+serves!(DeleteRecords, PartitionApis, InHandler);
 
 /// Everything up to the high watermark.
 const HIGH_WATERMARK: i64 = -1;
 /// Stands where there is an error.
 const NO_LOW_WATERMARK: i64 = -1;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: DeleteRecordsRequest = request.decode()?;
     let deadline = Instant::now() + Duration::from_millis(u64::try_from(body.timeout_ms).unwrap_or(0));
     let image = request.apis.metadata.image();
@@ -48,7 +49,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         let allowed = request.check(Operation::Delete, Resource::Topic(&topic.name));
         for asked in &topic.partitions {
             let deletion = match allowed {
-                Ok(()) => delete(request.apis, &image, &topic.name, asked.partition_index, asked.offset).await,
+                Ok(()) => {
+                    delete(request.apis, request.thread(), &image, &topic.name, asked.partition_index, asked.offset)
+                        .await
+                }
                 Err(denied) => Err(denied),
             };
             partitions.push((asked.partition_index, deletion));
@@ -60,7 +64,8 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     for (name, deletions) in begun {
         let mut partitions = Vec::with_capacity(deletions.len());
         for (index, deletion) in deletions {
-            partitions.push(result(index, async { deletion?.finish(request.apis, deadline).await }.await));
+            partitions
+                .push(result(index, async { deletion?.finish(request.apis, request.thread(), deadline).await }.await));
             turns.step().await;
         }
         topics.push(message!(DeleteRecordsTopicResult { name, partitions }));
@@ -77,9 +82,9 @@ struct Deletion {
 
 impl Deletion {
     /// Returns the low watermark when the deletion survives a failover.
-    async fn finish(self, apis: &KafkaApis, deadline: Instant) -> Result<i64, ErrorCode> {
+    async fn finish(self, apis: &PartitionApis, thread: &ThreadContext, deadline: Instant) -> Result<i64, ErrorCode> {
         let position = Position { lsn: self.lsn, durable: true, needs_segments: true };
-        apis.thread.until(position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
+        thread.until(position).await.map_err(|_| ErrorCode::RequestTimedOut)?;
         let Some(followers) = self.followers else { return Ok(self.low_watermark) };
         let mut stopping = apis.shutdown.stopping();
         tokio::select! {
@@ -94,7 +99,14 @@ impl Deletion {
     }
 }
 
-async fn delete(apis: &KafkaApis, image: &Image, topic: &str, index: i32, offset: i64) -> Result<Deletion, ErrorCode> {
+async fn delete(
+    apis: &PartitionApis,
+    thread: &ThreadContext,
+    image: &Image,
+    topic: &str,
+    index: i32,
+    offset: i64,
+) -> Result<Deletion, ErrorCode> {
     let partition = apis.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     let leader_epoch = partition.epoch_as_leader().ok_or(ErrorCode::NotLeaderOrFollower)?;
     if topic_name::is_internal(topic) {
@@ -110,7 +122,7 @@ async fn delete(apis: &KafkaApis, image: &Image, topic: &str, index: i32, offset
     }
     if partition.settings().tier.is_some() && offset > partition.start_offset() {
         let change = Change { log: partition.id, leader_epoch, action: Action::DeleteBefore(offset) };
-        match apis.cluster_client.alter_tier(&apis.thread, &change).await {
+        match apis.cluster_client.alter_tier(thread, &change).await {
             Outcome::Committed if partition.leads_since(leader_epoch) => {}
             Outcome::Committed | Outcome::Refused => return Err(ErrorCode::NotLeaderOrFollower),
             Outcome::NotSent | Outcome::Unanswered => return Err(ErrorCode::RequestTimedOut),

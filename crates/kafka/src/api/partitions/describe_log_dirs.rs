@@ -16,14 +16,14 @@ use chronik_wire::messages::describe_log_dirs_response::{
 use chronik_wire::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::PartitionApis;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 use crate::request::{Request, serves};
 
-serves!(DescribeLogDirs, Cluster(Describe));
+serves!(DescribeLogDirs, PartitionApis, Cluster(Describe));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: DescribeLogDirsRequest = request.decode()?;
     let apis = request.apis;
     let mut result =
@@ -41,7 +41,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(DescribeLogDirsResponse { results: vec![result] }))
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     request.reply(&message!(DescribeLogDirsResponse { error_code }))
 }
@@ -51,7 +51,7 @@ pub(crate) fn directory(config: &Config) -> StrBytes {
     config.absolute_data_dir().to_string_lossy().into_owned().into()
 }
 
-async fn topics(apis: &KafkaApis, body: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {
+async fn topics(apis: &PartitionApis, body: &DescribeLogDirsRequest) -> Vec<DescribeLogDirsTopic> {
     let image = apis.metadata.image();
     let (mut topics, mut turns) = (Vec::new(), Turns::default());
     match &body.topics {

@@ -16,14 +16,15 @@ use chronik_wire::messages::{DescribeProducersRequest, DescribeProducersResponse
 use chronik_wire::{StrBytes, message};
 use rustc_hash::FxHashSet;
 
+use super::PartitionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeProducers, InHandler);
+serves!(DescribeProducers, PartitionApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: DescribeProducersRequest = request.decode()?;
     let image = request.apis.metadata.image();
     // Each is answered once, however often it is named: there may be many producers.
@@ -40,7 +41,12 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(DescribeProducersResponse { topics }))
 }
 
-fn producers_of(request: &Request<'_>, image: &Image, topic: &str, index: i32) -> Result<Vec<ProducerState>, Failure> {
+fn producers_of(
+    request: &Request<'_, PartitionApis>,
+    image: &Image,
+    topic: &str,
+    index: i32,
+) -> Result<Vec<ProducerState>, Failure> {
     topic_name::validate(topic)?;
     request.check(Operation::Read, Resource::Topic(topic))?;
     if image.topic(topic).is_none() {

@@ -20,13 +20,14 @@ use chronik_wire::messages::elect_leaders_response::{PartitionResult, ReplicaEle
 use chronik_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::PartitionApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ElectLeaders, Cluster(Alter));
+serves!(ElectLeaders, PartitionApis, Cluster(Alter));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: ElectLeadersRequest = request.decode_large().await?;
     let all = body.topic_partitions.is_none();
     let mut turns = Turns::default();
@@ -57,13 +58,13 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(response, partitions.len()).await
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     refuse(request, &request.decode()?, &ErrorCode::ClusterAuthorizationFailed.into())
 }
 
 /// One result for each partition. An error of the metadata ends the request: the rest fails for the same reason.
 async fn elect(
-    request: &Request<'_>,
+    request: &Request<'_, PartitionApis>,
     election: ElectionType,
     partitions: &[(Arc<str>, PartitionIndex)],
     turns: &mut Turns,
@@ -106,7 +107,11 @@ fn election(code: i8) -> Option<ElectionType> {
 }
 
 /// Fails the whole request. The response has only the partitions that the request names.
-fn refuse(request: &Request<'_>, body: &ElectLeadersRequest, failure: &Failure) -> Result<Reply, BadRequest> {
+fn refuse(
+    request: &Request<'_, PartitionApis>,
+    body: &ElectLeadersRequest,
+    failure: &Failure,
+) -> Result<Reply, BadRequest> {
     let topics = body.topic_partitions.iter().flatten().map(|asked| {
         let partition_result = asked.partitions.iter().map(|index| partition(*index, Err(failure.clone()))).collect();
         message!(ReplicaElectionResult { topic: asked.topic.clone(), partition_result })

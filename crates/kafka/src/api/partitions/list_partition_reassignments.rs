@@ -15,13 +15,14 @@ use chronik_wire::messages::list_partition_reassignments_response::{
 use chronik_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::PartitionApis;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ListPartitionReassignments, Cluster(Describe));
+serves!(ListPartitionReassignments, PartitionApis, Cluster(Describe));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let body: ListPartitionReassignmentsRequest = request.decode()?;
     let image = request.apis.metadata.image();
     let topics = match &body.topics {
@@ -34,7 +35,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(ListPartitionReassignmentsResponse { error_message: None, topics }))
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, PartitionApis>) -> Result<Reply, BadRequest> {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     request.reply(&message!(ListPartitionReassignmentsResponse { error_code, error_message: None }))
 }

@@ -7,3 +7,28 @@ pub(crate) mod describe_log_dirs;
 pub(crate) mod describe_producers;
 pub(crate) mod elect_leaders;
 pub(crate) mod list_partition_reassignments;
+
+use std::sync::Arc;
+
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::Metadata;
+use chronik_log::Storage;
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_runtime::config::Config;
+use chronik_runtime::shutdown::Shutdown;
+
+/// The parts that the handlers of the partition APIs use.
+pub struct PartitionApis {
+    /// The configuration at the start.
+    pub config: Arc<Config>,
+    /// Tells how full the disk is.
+    pub storage: Arc<Storage>,
+    /// Ends the requests that wait.
+    pub shutdown: Arc<Shutdown>,
+    /// The metadata of the cluster.
+    pub metadata: Arc<Metadata>,
+    /// Sends requests to the metadata leader and to other nodes.
+    pub cluster_client: Arc<ClusterClient>,
+    /// The replicas on this node.
+    pub partitions: Arc<PartitionRegistry>,
+}

@@ -16,10 +16,10 @@ use chronik_wire::produce::{PartitionResponse, ProduceResponse};
 use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
 use tokio::time::Instant;
 
+use super::ProduceApis;
 use crate::api::common::leaders::Leaders;
 use crate::context::ConnectionContext;
 use crate::errors::Failure;
-use crate::request::apis::KafkaApis;
 
 /// The version from which a refusal says who leads instead.
 const LEADERS_VERSION: i16 = 10;
@@ -87,7 +87,7 @@ impl Committing {
     /// The answer, behind what is in `out`.
     pub(crate) fn encode(
         mut self,
-        apis: &KafkaApis,
+        apis: &ProduceApis,
         connection: &ConnectionContext,
         out: &mut BytesMut,
     ) -> Result<(), EncodeError> {
@@ -130,7 +130,7 @@ fn failed(index: i32, error: NotCommitted) -> PartitionResponse {
 pub(crate) fn encode(
     mut response: ProduceResponse,
     header: &RequestHeader,
-    apis: &KafkaApis,
+    apis: &ProduceApis,
     connection: &ConnectionContext,
     out: &mut BytesMut,
 ) -> Result<(), EncodeError> {
@@ -140,14 +140,14 @@ pub(crate) fn encode(
     let refused = |partition: &PartitionResponse| partition.error == ErrorCode::NotLeaderOrFollower;
     if header.api_version >= LEADERS_VERSION && response.partitions.iter().any(refused) {
         let image = apis.metadata.image();
-        let mut leaders = Leaders::of(apis, &image);
+        let mut leaders = Leaders::of(&apis.config, &apis.partitions, &image);
         let mut partitions = response.partitions.iter_mut();
         for (topic, count) in &response.topics {
             for partition in partitions.by_ref().take(*count).filter(|partition| refused(partition)) {
                 partition.current_leader = leaders.name(topic, partition.index);
             }
         }
-        response.node_endpoints = leaders.endpoints(connection);
+        response.node_endpoints = leaders.endpoints(&apis.listeners, connection);
     }
     response.encode(out, header)
 }

@@ -17,21 +17,26 @@ mod verify;
 
 use std::cell::Cell;
 use std::collections::VecDeque;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use chronik_controller::metadata::{Metadata, SubmitError};
-use chronik_log::Admission;
+use chronik_coordinator::thread::ThreadContext;
+use chronik_coordinator::transaction::TransactionCoordinator;
 use chronik_log::batch::BatchView;
+use chronik_log::{Admission, Storage};
 use chronik_replica::partition::Waiter;
 use chronik_replica::partition::append::{AppendInfo, ProduceError};
 use chronik_replica::partition::appender::Appends;
 use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::partition::validate::{self, INLINE_VALIDATION_BYTES, ProduceParams, Validated, ValidationBudget};
+use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::config::Config;
+use chronik_runtime::dynamic::Dynamic;
 use chronik_runtime::reactor::Position;
+use chronik_runtime::settings::Settings;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{self, Image, topic_name};
@@ -39,12 +44,39 @@ use chronik_wire::produce::{PartitionResponse, ProduceRequest, RecordError, Topi
 use chronik_wire::{ErrorCode, Request, RequestHeader};
 use tokio::time::Instant;
 
-use self::committing::{Committing, Open, Waits};
-use crate::authorizer::{Access, Operation, Resource};
+use crate::authorizer::{Access, Authorizer, Operation, Resource};
 use crate::context::ConnectionContext;
 use crate::errors::{self, BadRequest};
-use crate::request::apis::KafkaApis;
+use crate::listeners::ClientListeners;
+use crate::quota::QuotaManager;
+use committing::{Committing, Open, Waits};
 use verify::Verified;
+
+/// The parts that the handler of Produce uses.
+pub struct ProduceApis {
+    /// The configuration at the start.
+    pub config: Arc<Config>,
+    /// The Kafka settings that a running node does not change.
+    pub settings: Arc<Settings>,
+    /// The broker configs that are stored in the metadata.
+    pub dynamic: Arc<Dynamic>,
+    /// Tells whether the log has room.
+    pub storage: Arc<Storage>,
+    /// Validates large compressed batches.
+    pub blocking: Arc<BlockingPool>,
+    /// The metadata of the cluster.
+    pub metadata: Arc<Metadata>,
+    /// The replicas on this node.
+    pub partitions: Arc<PartitionRegistry>,
+    /// Keeps the transactions.
+    pub transaction_coordinator: Arc<TransactionCoordinator>,
+    /// The advertised addresses and SASL mechanisms.
+    pub listeners: Arc<ClientListeners>,
+    /// Checks the ACLs.
+    pub authorizer: Arc<Authorizer>,
+    /// Charges the produced bytes to the quotas.
+    pub quotas: Arc<QuotaManager>,
+}
 
 /// What became of a produce request.
 pub(crate) enum Produced {
@@ -124,7 +156,8 @@ pub(crate) fn examine_rest(
 /// it is first needed: it is woken when something becomes of records that are to be committed. `partial` is what became of the same
 /// frame before.
 pub(crate) async fn serve(
-    apis: &Rc<KafkaApis>,
+    apis: &ProduceApis,
+    thread: &ThreadContext,
     connection: &mut ConnectionContext,
     frame: &[u8],
     answers: &mut BytesMut,
@@ -148,7 +181,7 @@ pub(crate) async fn serve(
     let refusal = refusal(access, &request, &image);
     let verified = match request.transactional_id() {
         Some(id) if partial.is_none() && refusal.is_none() => {
-            Some(Box::pin(Verified::ask(apis, access, &image, &request, id, header.api_version)).await)
+            Some(Box::pin(Verified::ask(apis, thread, access, &image, &request, id, header.api_version)).await)
         }
         _ => None,
     };
@@ -161,6 +194,7 @@ pub(crate) async fn serve(
     };
     let mut work = Work {
         apis,
+        thread,
         image,
         verified,
         origin,
@@ -168,7 +202,7 @@ pub(crate) async fn serve(
         position: None,
         open: Vec::new(),
         partitions: Vec::new(),
-        appends: apis.thread.appends(),
+        appends: thread.appends(),
         turns: Turns::default(),
     };
     let mut since = None;
@@ -277,7 +311,8 @@ fn skipped(topic: &Topic<'_>, answered: &mut usize) -> usize {
 
 /// One request under way.
 struct Work<'a> {
-    apis: &'a Rc<KafkaApis>,
+    apis: &'a ProduceApis,
+    thread: &'a ThreadContext,
     image: Arc<Image>,
     /// Present if the request has a transactional id.
     verified: Option<Box<Verified>>,
@@ -350,7 +385,7 @@ impl Work<'_> {
         let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
         if !taken.duplicate {
             let (bytes, count) = (records.len() as u64, (taken.end_offset - taken.base_offset).unsigned_abs());
-            self.apis.thread.metrics().taken(bytes, count);
+            self.thread.metrics().taken(bytes, count);
             let traffic = partition.traffic();
             traffic.bytes_in.add(bytes);
             traffic.records_in.add(count);

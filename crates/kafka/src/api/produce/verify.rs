@@ -2,8 +2,7 @@
 //!
 //! All partitions of a request share one question. The connection serves no later request meanwhile, so batches keep their order.
 
-use std::rc::Rc;
-
+use chronik_coordinator::thread::ThreadContext;
 use chronik_log::batch::BatchView;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LogId, ProducerEpoch, ProducerId};
@@ -13,10 +12,9 @@ use chronik_wire::ErrorCode;
 use chronik_wire::produce::ProduceRequest;
 use rustc_hash::FxHashMap;
 
-use super::topic_id;
+use super::{ProduceApis, topic_id};
 use crate::authorizer::{Access, Operation, Resource};
 use crate::errors::Failure;
-use crate::request::apis::KafkaApis;
 
 /// Clients know TRANSACTION_ABORTABLE from this version of Produce on.
 const ABORTABLE_VERSION: i16 = 11;
@@ -32,7 +30,8 @@ pub(super) struct Verified {
 
 impl Verified {
     pub(super) async fn ask(
-        apis: &Rc<KafkaApis>,
+        apis: &ProduceApis,
+        thread: &ThreadContext,
         access: Access<'_>,
         image: &Image,
         request: &ProduceRequest<'_>,
@@ -50,7 +49,7 @@ impl Verified {
         if let Some((producer_id, producer_epoch)) = verified.producer.filter(|_| must_ask) {
             let codes = apis
                 .transaction_coordinator
-                .add_or_verify(&apis.thread, transactional_id, producer_id, producer_epoch, &names, !adds)
+                .add_or_verify(thread, transactional_id, producer_id, producer_epoch, &names, !adds)
                 .await;
             let refused = ids.into_iter().zip(codes).filter(|(_, code)| *code != ErrorCode::None);
             verified.partitions.extend(refused.map(|(id, code)| (id, Err(failure(code, version)))));
@@ -65,7 +64,7 @@ impl Verified {
     /// Skips denied topics, unknown partitions and malformed batches: the append refuses them.
     async fn take_guards(
         &mut self,
-        apis: &KafkaApis,
+        apis: &ProduceApis,
         access: Access<'_>,
         image: &Image,
         request: &ProduceRequest<'_>,
@@ -95,7 +94,7 @@ impl Verified {
 
     fn take_guard(
         &mut self,
-        apis: &KafkaApis,
+        apis: &ProduceApis,
         id: LogId,
         batch: &BatchView<'_>,
         bumps_epoch: bool,

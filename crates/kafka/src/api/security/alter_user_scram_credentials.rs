@@ -16,13 +16,14 @@ use chronik_wire::messages::alter_user_scram_credentials_response::AlterUserScra
 use chronik_wire::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use chronik_wire::stored_users::StoredUsers;
 
+use super::SecurityApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AlterUserScramCredentials, Cluster(Alter));
+serves!(AlterUserScramCredentials, SecurityApis, Cluster(Alter));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: AlterUserScramCredentialsRequest = request.decode_large().await?;
     if let Some(users) = StoredUsers::from_fields(&body.unknown_tagged_fields) {
         return super::stored_users::import(&request, users).await;
@@ -44,7 +45,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     }))
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     request.reply(&response(&request.decode()?, |_| Some(chronik_wire::ErrorCode::ClusterAuthorizationFailed.into())))
 }
 

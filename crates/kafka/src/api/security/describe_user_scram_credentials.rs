@@ -14,13 +14,14 @@ use chronik_wire::messages::{DescribeUserScramCredentialsRequest, DescribeUserSc
 use chronik_wire::stored_users::StoredUsers;
 use chronik_wire::{ErrorCode, message};
 
+use super::SecurityApis;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeUserScramCredentials, Cluster(Describe));
+serves!(DescribeUserScramCredentials, SecurityApis, Cluster(Describe));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: DescribeUserScramCredentialsRequest = request.decode_large().await?;
     if StoredUsers::from_fields(&body.unknown_tagged_fields).is_some() {
         return super::stored_users::export(&request);
@@ -36,7 +37,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(message!(DescribeUserScramCredentialsResponse { results }), mentions.len()).await
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let error_code = ErrorCode::ClusterAuthorizationFailed.code();
     request.reply(&message!(DescribeUserScramCredentialsResponse { error_code, error_message: None }))
 }

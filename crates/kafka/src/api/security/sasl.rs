@@ -10,15 +10,16 @@ pub(crate) mod handshake {
     use chronik_wire::{ErrorCode, message};
     use tracing::warn;
 
+    use crate::api::security::SecurityApis;
     use crate::errors::BadRequest;
     use crate::log_limiter::Event;
     use crate::reply::Reply;
     use crate::request::Request;
     use crate::request::serves;
 
-    serves!(SaslHandshake, Open);
+    serves!(SaslHandshake, SecurityApis, Open);
 
-    async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
         let body: SaslHandshakeRequest = request.decode()?;
         let (apis, version) = (request.apis, request.version());
         let listener = apis.listeners.of(request.connection);
@@ -44,14 +45,15 @@ pub(crate) mod authenticate {
     use chronik_wire::message;
     use chronik_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
+    use crate::api::security::SecurityApis;
     use crate::errors::BadRequest;
     use crate::reply::Reply;
     use crate::request::Request;
     use crate::request::serves;
 
-    serves!(SaslAuthenticate, Open);
+    serves!(SaslAuthenticate, SecurityApis, Open);
 
-    async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+    async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
         let body: SaslAuthenticateRequest = request.decode()?;
         let mut response = message!(SaslAuthenticateResponse { error_message: None });
         match request.apis.authenticator.sasl_authenticate(request.connection, &body.auth_bytes).await {

@@ -9,12 +9,13 @@ use chronik_wire::messages::{AlterUserScramCredentialsResponse, DescribeUserScra
 use chronik_wire::stored_users::{StoredCredential, StoredUsers};
 use chronik_wire::{ErrorCode, message};
 
+use super::SecurityApis;
 use crate::context::Caller;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::Request;
 
-pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
+pub(super) fn export(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let image = request.apis.metadata.image();
     let of_mechanism = |mechanism: i8| {
         image.users().of_mechanism(mechanism).map(move |(user, credential)| {
@@ -50,14 +51,14 @@ pub(super) fn export(request: &Request<'_>) -> Result<Reply, BadRequest> {
     }))
 }
 
-pub(super) async fn import(request: &Request<'_>, users: StoredUsers) -> Result<Reply, BadRequest> {
+pub(super) async fn import(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Result<Reply, BadRequest> {
     let Failure { code, message } = create(request, users).await.err().unwrap_or(ErrorCode::None.into());
     let result =
         message!(AlterUserScramCredentialsResult { error_code: code.code(), error_message: message.map(Into::into) });
     request.reply(&message!(AlterUserScramCredentialsResponse { results: vec![result] }))
 }
 
-async fn create(request: &Request<'_>, users: StoredUsers) -> Result<(), Failure> {
+async fn create(request: &Request<'_, SecurityApis>, users: StoredUsers) -> Result<(), Failure> {
     check_super_user(request, "import")?;
     let change = |StoredCredential { user, mechanism, iterations, salt, stored_key, server_key }| UserChange {
         name: user,
@@ -68,7 +69,7 @@ async fn create(request: &Request<'_>, users: StoredUsers) -> Result<(), Failure
     Ok(request.apis.metadata.submit(request.thread(), |controller| controller.restore_users(&changes, &key)).await??)
 }
 
-fn check_super_user(request: &Request<'_>, action: &str) -> Result<(), Failure> {
+fn check_super_user(request: &Request<'_, SecurityApis>, action: &str) -> Result<(), Failure> {
     match &request.connection.caller {
         Caller::Client(principal) if request.apis.authorizer.is_super_user(principal) => {
             tracing::info!(principal = principal.as_str(), peer = %request.connection.peer, "{action} of the stored SCRAM credentials");

@@ -13,8 +13,8 @@ use chronik_wire::messages::share_acknowledge_response::{
 use chronik_wire::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 
 use super::{
-    Outcomes, acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key, take_denied,
-    with_failures,
+    Outcomes, ShareApis, acknowledgement, by_topic, check_enabled, current_leader, error_fields, log_id, session_key,
+    take_denied, with_failures,
 };
 use crate::api::common::leaders::Leaders;
 use crate::authorizer::{Operation, Resource};
@@ -22,9 +22,9 @@ use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ShareAcknowledge, InHandler);
+serves!(ShareAcknowledge, ShareApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: ShareAcknowledgeRequest = request.decode_large().await?;
     let response = serve(&request, &body).await.unwrap_or_else(|failure| {
         let (error_code, error_message) = error_fields(&request, Some(&failure));
@@ -33,7 +33,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(response, body.topics.iter().map(|topic| topic.partitions.len()).sum()).await
 }
 
-async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<ShareAcknowledgeResponse, Failure> {
+async fn serve(
+    request: &Request<'_, ShareApis>,
+    body: &ShareAcknowledgeRequest,
+) -> Result<ShareAcknowledgeResponse, Failure> {
     check_enabled(request)?;
     let (group_id, member_id) = session_key(body.group_id.as_deref(), body.member_id.as_deref())?;
     request.check(Operation::Read, Resource::Group(group_id))?;
@@ -65,9 +68,9 @@ async fn serve(request: &Request<'_>, body: &ShareAcknowledgeRequest) -> Result<
     Ok(response)
 }
 
-fn response(request: &Request<'_>, outcomes: &Outcomes) -> ShareAcknowledgeResponse {
+fn response(request: &Request<'_, ShareApis>, outcomes: &Outcomes) -> ShareAcknowledgeResponse {
     let image = request.apis.metadata.image();
-    let mut leaders = Leaders::of(request.apis, &image);
+    let mut leaders = Leaders::of(&request.apis.config, &request.apis.partitions, &image);
     let partitions = outcomes.iter().map(|(&id, outcome)| {
         let (error_code, error_message) = error_fields(request, outcome.as_ref().err());
         let (leader_id, leader_epoch) = current_leader(&mut leaders, id, &[error_code]);
@@ -76,7 +79,7 @@ fn response(request: &Request<'_>, outcomes: &Outcomes) -> ShareAcknowledgeRespo
     });
     let topics = by_topic(partitions)
         .map(|(topic_id, partitions)| message!(ShareAcknowledgeTopicResponse { topic_id, partitions }));
-    let nodes = leaders.endpoints(request.connection).into_iter();
+    let nodes = leaders.endpoints(&request.apis.listeners, request.connection).into_iter();
     let nodes =
         nodes.map(|to| message!(NodeEndpoint { node_id: to.node_id, host: to.host, port: to.port, rack: to.rack }));
     message!(ShareAcknowledgeResponse { responses: topics.collect(), node_endpoints: nodes.collect() })

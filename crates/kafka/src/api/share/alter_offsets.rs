@@ -17,15 +17,15 @@ use chronik_wire::messages::alter_share_group_offsets_response::{
 use chronik_wire::messages::{AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
 
-use super::{check_enabled, error_fields, failure, log_id};
+use super::{ShareApis, check_enabled, error_fields, failure, log_id};
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AlterShareGroupOffsets, InHandler);
+serves!(AlterShareGroupOffsets, ShareApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: AlterShareGroupOffsetsRequest = request.decode_large().await?;
     let topics = alter(&request, &body).await;
     let (error_code, error_message) = error_fields(&request, topics.as_ref().err());
@@ -34,7 +34,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(response, body.topics.iter().map(|topic| topic.partitions.len()).sum()).await
 }
 
-async fn alter(request: &Request<'_>, body: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, Failure> {
+async fn alter(request: &Request<'_, ShareApis>, body: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
     let (apis, group_id) = (request.apis, body.group_id.as_str());

@@ -6,15 +6,15 @@ use chronik_wire::messages::delete_share_group_offsets_response::DeleteShareGrou
 use chronik_wire::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
 
-use super::{check_enabled, error_fields, failure};
+use super::{ShareApis, check_enabled, error_fields, failure};
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DeleteShareGroupOffsets, InHandler);
+serves!(DeleteShareGroupOffsets, ShareApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: DeleteShareGroupOffsetsRequest = request.decode_large().await?;
     let topics = delete(&request, &body).await;
     let (error_code, error_message) = error_fields(&request, topics.as_ref().err());
@@ -23,7 +23,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(response, body.topics.len()).await
 }
 
-async fn delete(request: &Request<'_>, body: &DeleteShareGroupOffsetsRequest) -> Result<Vec<Topic>, Failure> {
+async fn delete(
+    request: &Request<'_, ShareApis>,
+    body: &DeleteShareGroupOffsetsRequest,
+) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
     request.check(Operation::Delete, Resource::Group(&body.group_id))?;
     let (apis, group_id) = (request.apis, body.group_id.as_str());

@@ -9,15 +9,15 @@ use chronik_wire::messages::share_group_describe_response::{Assignment, Describe
 use chronik_wire::messages::{ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use chronik_wire::{StrBytes, Uuid, message};
 
-use super::{check_enabled, error_fields};
+use super::{ShareApis, check_enabled, error_fields};
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ShareGroupDescribe, InHandler);
+serves!(ShareGroupDescribe, ShareApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: ShareGroupDescribeRequest = request.decode_large().await?;
     let (mut groups, mut seen, mut turns) = (Vec::new(), BTreeSet::new(), Turns::default());
     for group_id in body.group_ids.iter().filter(|group_id| seen.insert(group_id.as_str())) {
@@ -35,7 +35,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(message!(ShareGroupDescribeResponse { groups }), seen.len()).await
 }
 
-async fn find(request: &Request<'_>, group_id: &str) -> Result<DescribedGroup, Failure> {
+async fn find(request: &Request<'_, ShareApis>, group_id: &str) -> Result<DescribedGroup, Failure> {
     check_enabled(request)?;
     request.check(Operation::Describe, Resource::Group(group_id))?;
     let apis = request.apis;

@@ -18,17 +18,17 @@ use chronik_wire::messages::describe_share_group_offsets_response::{
 use chronik_wire::messages::{DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse};
 use chronik_wire::{Uuid, message};
 
-use super::{by_topic, check_enabled, error_fields, log_id};
+use super::{ShareApis, by_topic, check_enabled, error_fields, log_id};
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeShareGroupOffsets, InHandler);
+serves!(DescribeShareGroupOffsets, ShareApis, InHandler);
 
 const UNKNOWN: i64 = -1;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: DescribeShareGroupOffsetsRequest = request.decode_large().await?;
     let (mut groups, mut seen, mut turns) = (Vec::new(), BTreeSet::new(), Turns::default());
     for asked in body.groups.iter().filter(|asked| seen.insert(asked.group_id.as_str())) {
@@ -46,7 +46,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(message!(DescribeShareGroupOffsetsResponse { groups }), seen.len() + partitions).await
 }
 
-async fn describe(request: &Request<'_>, asked: &AskedGroup) -> Result<Vec<Topic>, Failure> {
+async fn describe(request: &Request<'_, ShareApis>, asked: &AskedGroup) -> Result<Vec<Topic>, Failure> {
     check_enabled(request)?;
     request.check(Operation::Describe, Resource::Group(&asked.group_id))?;
     let (apis, group_id) = (request.apis, asked.group_id.as_str());

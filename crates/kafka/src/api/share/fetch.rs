@@ -20,8 +20,8 @@ use chronik_wire::{ErrorCode, message};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Outcomes, acknowledgement, by_topic, check_enabled, check_read, current_leader, error_fields, failure, log_id,
-    session_key, take_denied, with_failures,
+    Outcomes, ShareApis, acknowledgement, by_topic, check_enabled, check_read, current_leader, error_fields, failure,
+    log_id, session_key, take_denied, with_failures,
 };
 use crate::api::common::leaders::Leaders;
 use crate::authorizer::{Operation, Resource};
@@ -29,14 +29,14 @@ use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ShareFetch, InHandler);
+serves!(ShareFetch, ShareApis, InHandler);
 
 const BATCH_OPTIMIZED: i8 = 0;
 const RECORD_LIMIT: i8 = 1;
 /// The longest delay of SHARE_SESSION_LIMIT_REACHED, after which clients retry at once.
 const REFUSAL_DELAY_MAX: Duration = Duration::from_secs(1);
 
-async fn handle(mut request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(mut request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: ShareFetchRequest = request.decode_large().await?;
     let wait = Duration::from_millis(u64::try_from(body.max_wait_ms).unwrap_or(0));
     match serve(&mut request, body, Instant::now() + wait).await {
@@ -58,7 +58,7 @@ async fn handle(mut request: Request<'_>) -> Result<Reply, BadRequest> {
 type Deliveries = BTreeMap<LogId, Result<Delivery, Failure>>;
 
 async fn serve(
-    request: &mut Request<'_>,
+    request: &mut Request<'_, ShareApis>,
     body: ShareFetchRequest,
     deadline: Instant,
 ) -> Result<ShareFetchResponse, Failure> {
@@ -81,7 +81,7 @@ async fn serve(
     let closes = body.share_session_epoch == CLOSING_EPOCH;
     let budget = Budget {
         records: body.max_records.max(0) as usize,
-        bytes: (body.max_bytes.max(0) as usize).min(request.fetch_bytes_max()),
+        bytes: (body.max_bytes.max(0) as usize).min(request.fetch_bytes_max(&request.apis.settings)),
         is_strict: body.share_acquire_mode == RECORD_LIMIT,
         is_unused: true,
     };
@@ -144,13 +144,13 @@ fn validate(body: &ShareFetchRequest, acknowledgements: &Acknowledgements) -> Re
 }
 
 fn response(
-    request: &Request<'_>,
+    request: &Request<'_, ShareApis>,
     deliveries: Deliveries,
     outcomes: &Outcomes,
     acquisition_lock_timeout_ms: i32,
 ) -> ShareFetchResponse {
     let image = request.apis.metadata.image();
-    let mut leaders = Leaders::of(request.apis, &image);
+    let mut leaders = Leaders::of(&request.apis.config, &request.apis.partitions, &image);
     let partitions = deliveries.into_iter().map(|(id, delivery)| {
         let (error_code, error_message) = error_fields(request, delivery.as_ref().err());
         let refusal = outcomes.get(&id).and_then(|outcome| outcome.as_ref().err());
@@ -171,7 +171,7 @@ fn response(
     });
     let topics = by_topic(partitions)
         .map(|(topic_id, partitions)| message!(ShareFetchableTopicResponse { topic_id, partitions }));
-    let nodes = leaders.endpoints(request.connection).into_iter();
+    let nodes = leaders.endpoints(&request.apis.listeners, request.connection).into_iter();
     let nodes =
         nodes.map(|to| message!(NodeEndpoint { node_id: to.node_id, host: to.host, port: to.port, rack: to.rack }));
     message!(ShareFetchResponse {

@@ -7,15 +7,15 @@ use chronik_wire::messages::share_group_heartbeat_response::{Assignment, TopicPa
 use chronik_wire::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use chronik_wire::{ErrorCode, Uuid, message};
 
-use super::{check_enabled, error_fields};
+use super::{ShareApis, check_enabled, error_fields};
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ShareGroupHeartbeat, InHandler);
+serves!(ShareGroupHeartbeat, ShareApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ShareApis>) -> Result<Reply, BadRequest> {
     let body: ShareGroupHeartbeatRequest = request.decode_large().await?;
     request.reply(&match serve(&request, &body).await {
         Ok(reply) => message!(ShareGroupHeartbeatResponse {
@@ -31,7 +31,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     })
 }
 
-async fn serve(request: &Request<'_>, body: &ShareGroupHeartbeatRequest) -> Result<ShareHeartbeatReply, Failure> {
+async fn serve(
+    request: &Request<'_, ShareApis>,
+    body: &ShareGroupHeartbeatRequest,
+) -> Result<ShareHeartbeatReply, Failure> {
     check_enabled(request)?;
     request.check(Operation::Read, Resource::Group(&body.group_id))?;
     request.access().check_describe_topics(body.subscribed_topic_names.iter().flatten().map(|name| name.as_str()))?;

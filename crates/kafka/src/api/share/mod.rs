@@ -9,9 +9,18 @@ pub(crate) mod fetch;
 pub(crate) mod heartbeat;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
+use chronik_controller::metadata::Metadata;
 use chronik_coordinator::error::CoordinatorError;
+use chronik_coordinator::group_config::GroupConfigManager;
+use chronik_coordinator::groups::GroupCoordinator;
+use chronik_coordinator::internal_topic::InternalTopicManager;
 use chronik_coordinator::share::session::Acknowledgements;
+use chronik_coordinator::share::{ShareCoordinator, SharePartitionManager};
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_runtime::config::Config;
+use chronik_runtime::settings::Settings;
 use chronik_state::ids::{BrokerId, LeaderEpoch, LogId, Offset, TopicId};
 use chronik_state::metadata::SHARE_VERSION;
 use chronik_state::share::{AcknowledgeType, Acknowledgement};
@@ -21,7 +30,32 @@ use chronik_wire::{ErrorCode, StrBytes, Uuid};
 use crate::api::common::leaders::Leaders;
 use crate::authorizer::Operation;
 use crate::errors::Failure;
+use crate::listeners::ClientListeners;
 use crate::request::Request;
+
+/// The parts that the handlers of the share group APIs use.
+pub struct ShareApis {
+    /// The configuration at the start.
+    pub config: Arc<Config>,
+    /// The Kafka settings that a running node does not change.
+    pub settings: Arc<Settings>,
+    /// The metadata of the cluster.
+    pub metadata: Arc<Metadata>,
+    /// The replicas on this node.
+    pub partitions: Arc<PartitionRegistry>,
+    /// Creates the coordinators' topics.
+    pub internal_topics: Arc<InternalTopicManager>,
+    /// Resolves the configs of a group.
+    pub group_configs: Arc<GroupConfigManager>,
+    /// Keeps the members and offsets of groups.
+    pub group_coordinator: Arc<GroupCoordinator>,
+    /// Stores the state of share groups.
+    pub share_coordinator: Arc<ShareCoordinator>,
+    /// Hands records out to the members of share groups.
+    pub share_partitions: Arc<SharePartitionManager>,
+    /// The advertised addresses and SASL mechanisms.
+    pub listeners: Arc<ClientListeners>,
+}
 
 /// The length of a UUID as text.
 const MEMBER_ID_BYTES_MAX: usize = 36;
@@ -29,7 +63,7 @@ const MEMBER_ID_BYTES_MAX: usize = 36;
 /// The result of the acknowledgements for each partition.
 type Outcomes = BTreeMap<LogId, Result<(), Failure>>;
 
-fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
+fn check_enabled(request: &Request<'_, ShareApis>) -> Result<(), Failure> {
     match request.apis.metadata.image().feature_level(SHARE_VERSION) {
         0 => Err(failure(
             ErrorCode::UnsupportedVersion,
@@ -51,7 +85,7 @@ fn failure(code: ErrorCode, message: &str) -> Failure {
 }
 
 /// Returns the error code and the error message for a response, and counts a failure in the metrics of the request.
-fn error_fields(request: &Request<'_>, failure: Option<&Failure>) -> (i16, Option<StrBytes>) {
+fn error_fields(request: &Request<'_, ShareApis>, failure: Option<&Failure>) -> (i16, Option<StrBytes>) {
     let Some(failure) = failure else { return (ErrorCode::None.code(), None) };
     request.connection.note_failure();
     (failure.code.code(), failure.message.as_deref().map(StrBytes::from))
@@ -67,7 +101,7 @@ fn session_key<'a>(group_id: Option<&'a str>, member_id: Option<&'a str>) -> Res
 
 /// Fails unless the client may read the topic of a partition. With ACLs an unknown topic fails too, because it could become
 /// known while the request waits.
-fn check_read(request: &Request<'_>, id: LogId) -> Result<(), Failure> {
+fn check_read(request: &Request<'_, ShareApis>, id: LogId) -> Result<(), Failure> {
     if request.access().principal().is_some() {
         request.access().topic_by_id(Operation::Read, &request.apis.metadata.borrow_image(), id.topic)?;
     }
@@ -75,7 +109,7 @@ fn check_read(request: &Request<'_>, id: LogId) -> Result<(), Failure> {
 }
 
 /// Removes the acknowledgements for topics that the client may not read, and returns their errors.
-fn take_denied(request: &Request<'_>, acknowledgements: &mut Acknowledgements) -> Outcomes {
+fn take_denied(request: &Request<'_, ShareApis>, acknowledgements: &mut Acknowledgements) -> Outcomes {
     let mut denied = Outcomes::new();
     acknowledgements
         .retain(|id, _| check_read(request, *id).map_err(|failure| denied.insert(*id, Err(failure))).is_ok());

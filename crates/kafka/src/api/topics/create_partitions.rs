@@ -13,14 +13,15 @@ use chronik_wire::messages::create_partitions_response::CreatePartitionsTopicRes
 use chronik_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
+use super::TopicApis;
 use crate::authorizer::Operation;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(CreatePartitions, InHandler);
+serves!(CreatePartitions, TopicApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let mut body: CreatePartitionsRequest = request.decode()?;
     let denied = request.access().take_denied(Operation::Alter, &mut body.topics, |topic| &topic.name);
     let topics = body.topics.iter().map(|topic| TopicPartitions {

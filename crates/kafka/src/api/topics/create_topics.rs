@@ -13,24 +13,23 @@ use std::collections::BTreeSet;
 use chronik_runtime::ids::random_id;
 use chronik_runtime::turn::{DECIDED_TOGETHER, Turns};
 use chronik_state::ids::TopicId;
-use chronik_state::metadata::{
-    CreatableTopic, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation, topic_name,
-};
+use chronik_state::metadata::{CreatableTopic, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation};
 use chronik_wire::messages::create_topics_request::CreatableTopic as Asked;
 use chronik_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use chronik_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use crate::api::configs::resources::topic_configs;
+use super::TopicApis;
+use crate::api::common::topics::{hide_collision, topic_configs};
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::quota::mutations::Mutations;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(CreateTopics, InHandler);
+serves!(CreateTopics, TopicApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let mut body: CreateTopicsRequest = request.decode_large().await?;
     let denied: Vec<_> =
         body.topics.extract_if(.., |topic| request.access().check_create_topic(&topic.name).is_err()).collect();
@@ -44,7 +43,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         if answered.insert(topic.name.clone()) {
             topics.push(match result {
                 Ok(created) => success(&request, &topic.name, created),
-                Err(failure) => refused(&topic.name, hide_collision(&request, &topic.name, failure)),
+                Err(failure) => refused(&topic.name, hide_collision(request.access(), &topic.name, failure)),
             });
         }
         turns.step().await;
@@ -58,7 +57,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 
 /// One result for each topic. An error of the metadata ends the request: the rest fails for the same reason.
 async fn create(
-    request: &Request<'_>,
+    request: &Request<'_, TopicApis>,
     command: &CreateTopics,
     mutations: &mut Mutations<'_>,
     turns: &mut Turns,
@@ -110,7 +109,7 @@ fn wanted(topic: &Asked) -> CreatableTopic {
     }
 }
 
-fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> CreatableTopicResult {
+fn success(request: &Request<'_, TopicApis>, name: &StrBytes, created: CreatedTopic) -> CreatableTopicResult {
     let mut result =
         message!(CreatableTopicResult { name: name.clone(), error_message: None, configs: Some(Vec::new()) });
     if !request.access().allows(Operation::DescribeConfigs, Resource::Topic(name)) {
@@ -118,7 +117,8 @@ fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> Cre
     } else if request.version() >= 5 {
         result.num_partitions = created.partitions;
         result.replication_factor = created.replication_factor;
-        let configs = topic_configs(request.apis, &request.apis.metadata.image(), &created.configs);
+        let configs =
+            topic_configs(&request.apis.config, &request.apis.live, &request.apis.metadata.image(), &created.configs);
         result.configs = Some(
             configs
                 .into_iter()
@@ -140,17 +140,6 @@ fn success(request: &Request<'_>, name: &StrBytes, created: CreatedTopic) -> Cre
     result
 }
 
-/// Removes the name of a colliding topic from the message if the client may not describe that topic.
-pub(crate) fn hide_collision(request: &Request<'_>, name: &str, mut failure: Failure) -> Failure {
-    let collision = failure.message.as_deref().and_then(|message| message.split_once(topic_name::COLLIDES_WITH));
-    if failure.code == ErrorCode::InvalidTopicException
-        && collision.is_some_and(|(_, other)| !request.access().sees_topic(other))
-    {
-        failure.message = Some(format!("The topic name '{name:.255}' is not available. Choose another name."));
-    }
-    failure
-}
-
 fn refused(name: &StrBytes, failure: Failure) -> CreatableTopicResult {
     message!(CreatableTopicResult {
         name: name.clone(),
@@ -158,13 +147,4 @@ fn refused(name: &StrBytes, failure: Failure) -> CreatableTopicResult {
         error_message: failure.message.map(StrBytes::from),
         configs: Some(Vec::new()),
     })
-}
-
-/// Creates topics that a request needs, on the metadata leader. The caller has checked the client's rights.
-pub(crate) async fn create_missing(
-    request: &Request<'_>,
-    command: &CreateTopics,
-) -> Result<Vec<Result<(), Failure>>, Failure> {
-    let results = request.apis.cluster_client.create_topics(request.thread(), command).await?;
-    Ok(results.into_iter().map(|result| result.map_err(Failure::from)).collect())
 }

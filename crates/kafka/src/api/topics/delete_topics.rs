@@ -16,15 +16,16 @@ use chronik_wire::messages::delete_topics_response::DeletableTopicResult;
 use chronik_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
+use super::TopicApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::quota::mutations::Mutations;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DeleteTopics, InHandler);
+serves!(DeleteTopics, TopicApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let body: DeleteTopicsRequest = request.decode()?;
     let mut asked = asked(&body, request.version());
     let (mut answered, mut responses) = (BTreeSet::new(), Vec::with_capacity(asked.len()));
@@ -64,7 +65,7 @@ impl Asked {
 
     /// Returns the response if the client may not delete the topic. Only a client that may describe the topic learns its name,
     /// or that it does not exist.
-    fn denial(&self, request: &Request<'_>) -> Option<DeletableTopicResult> {
+    fn denial(&self, request: &Request<'_, TopicApis>) -> Option<DeletableTopicResult> {
         let (access, image) = (request.access(), request.apis.metadata.image());
         access.principal()?;
         let refused = |error: ErrorCode| self.response(Err(error.into()), request.version());
@@ -121,7 +122,7 @@ fn asked(body: &DeleteTopicsRequest, version: i16) -> Vec<Asked> {
 }
 
 async fn delete(
-    request: &Request<'_>,
+    request: &Request<'_, TopicApis>,
     keys: &[TopicKey],
     mutations: &mut Mutations<'_>,
 ) -> Vec<Result<Arc<Topic>, Failure>> {

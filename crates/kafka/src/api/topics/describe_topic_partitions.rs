@@ -18,18 +18,19 @@ use chronik_wire::messages::describe_topic_partitions_response::{
 use chronik_wire::messages::{DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
+use super::TopicApis;
 use crate::api::common::brokers;
 use crate::authorizer::{Access, NOT_ASKED, Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeTopicPartitions, InHandler);
+serves!(DescribeTopicPartitions, TopicApis, InHandler);
 
 /// Kafka's `max.request.partition.size.limit`.
 const PARTITIONS_PER_PAGE_MAX: i32 = 2000;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let body: DescribeTopicPartitionsRequest = request.decode()?;
     let image = request.apis.metadata.image();
     let mut response = match describe(request.access(), &body, &image) {

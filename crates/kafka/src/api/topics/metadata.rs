@@ -22,17 +22,18 @@ use chronik_wire::messages::metadata_response::{
 use chronik_wire::messages::{MetadataRequest, MetadataResponse};
 use chronik_wire::{ErrorCode, StrBytes, Uuid, message};
 
-use crate::api::common::brokers;
+use super::TopicApis;
+use crate::api::common::{brokers, topics};
 use crate::authorizer::{Access, NOT_ASKED, Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(Metadata, InHandler);
+serves!(Metadata, TopicApis, InHandler);
 
 const NO_CONTROLLER: BrokerId = -1;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TopicApis>) -> Result<Reply, BadRequest> {
     let body: MetadataRequest = request.decode()?;
     let Some(wanted) = Wanted::of(&body, request.version()) else {
         return request.reply(&refusal(&body));
@@ -75,17 +76,17 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 ///
 /// The list must not be empty: librdkafka forgets every broker that is not listed, and returns to its bootstrap servers only
 /// when a connection fails. Without brokers it never connects again.
-fn listed_brokers(request: &Request<'_>, image: &Image, topics: &[MetadataResponseTopic]) -> (Vec<brokers::Reachable>, BrokerId) {
-    let (apis, mut listed) = (request.apis, brokers::active(request, image));
+fn listed_brokers(request: &Request<'_, TopicApis>, image: &Image, topics: &[MetadataResponseTopic]) -> (Vec<brokers::Reachable>, BrokerId) {
+    let (apis, mut listed) = (request.apis, brokers::active(&request.apis.config, &request.apis.listeners, request.connection, image));
     // This node is fenced for a moment after it has started.
     let controller = listed.iter().find(|broker| broker.id == apis.config.node_id).or(listed.first());
     let Some(controller_id) = controller.map(|broker| broker.id) else {
-        return (brokers::registered(request, image), NO_CONTROLLER);
+        return (brokers::registered(&request.apis.config, &request.apis.listeners, request.connection, image), NO_CONTROLLER);
     };
     // A broker whose disk hangs is marked as shutting down, and keeps the partitions that no other one can lead.
     let leads = |id| topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.leader_id == id);
     let marked = image.brokers().filter(|broker| broker.shutting_down && !broker.fenced && leads(broker.id));
-    listed.extend(marked.filter_map(|broker| brokers::reachable(apis, request.connection, broker)));
+    listed.extend(marked.filter_map(|broker| brokers::reachable(&apis.config, &apis.listeners, request.connection, broker)));
     (listed, controller_id)
 }
 
@@ -163,7 +164,7 @@ impl Wanted {
 }
 
 /// Creates what is missing, if that is allowed, and says why what is still missing could not be created.
-async fn create_missing(request: &Request<'_>, wanted: &Wanted, allowed: bool) -> BTreeMap<StrBytes, ErrorCode> {
+async fn create_missing(request: &Request<'_, TopicApis>, wanted: &Wanted, allowed: bool) -> BTreeMap<StrBytes, ErrorCode> {
     let Wanted::Named(names) = wanted else { return BTreeMap::new() };
     if !(allowed && request.apis.settings.auto_create_topics) || request.apis.config.follows() {
         return BTreeMap::new();
@@ -176,7 +177,7 @@ async fn create_missing(request: &Request<'_>, wanted: &Wanted, allowed: bool) -
     refused
 }
 
-async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes, ErrorCode> {
+async fn create(request: &Request<'_, TopicApis>, names: &[StrBytes]) -> BTreeMap<StrBytes, ErrorCode> {
     for topic in InternalTopic::ALL.iter().filter(|topic| names.iter().any(|name| **name == *topic.name)) {
         // After a failure the response names the topic as unknown.
         let _ = request.apis.internal_topics.ensure(request.thread(), topic).await;
@@ -192,7 +193,7 @@ async fn create(request: &Request<'_>, names: &[StrBytes]) -> BTreeMap<StrBytes,
         return BTreeMap::new();
     }
     let command = CreateTopics { topics: missing.iter().map(with_defaults).collect(), validate_only: false };
-    let results = super::create_topics::create_missing(request, &command).await;
+    let results = topics::create_missing(&request.apis.cluster_client, request.thread(), &command).await;
     request.audit_automatic_creation(&command, &results);
     match results {
         Ok(results) => {
@@ -285,7 +286,6 @@ fn refusal(body: &MetadataRequest) -> MetadataResponse {
 
 #[cfg(test)]
 mod tests {
-    use std::rc::Rc;
 
     use bytes::BytesMut;
     use chronik_state::metadata::Decision;
@@ -294,34 +294,34 @@ mod tests {
 
     use super::*;
     use crate::dispatch::serve_locally;
-    use crate::request::apis::KafkaApis;
-    use crate::testing::{connection, on_apis};
+    use crate::testing::KafkaFixture;
+    use crate::testing::{connection, on_fixture};
 
     #[test]
     fn the_list_of_brokers_is_never_empty() {
-        on_apis(&tempfile::tempdir().unwrap(), async |apis| {
-            let metadata = &apis.metadata;
+        on_fixture(&tempfile::tempdir().unwrap(), async |fixture| {
+            let metadata = &fixture.metadata;
             let own = BrokerRecord::clone(metadata.image().broker(1).unwrap());
             let set = async |id, fenced, shutting_down| {
                 let records = vec![Record::Broker(BrokerRecord { id, fenced, shutting_down, ..own.clone() })];
-                metadata.submit(&apis.thread, |_| Decision { records: records.clone(), reply: () }).await.unwrap();
+                metadata.submit(&fixture.thread, |_| Decision { records: records.clone(), reply: () }).await.unwrap();
             };
             for (fenced, shutting_down) in [(false, true), (true, false)] {
                 set(1, false, false).await;
                 set(2, fenced, shutting_down).await;
-                assert_eq!(brokers_and_controller(apis).await, (vec![1], 1));
+                assert_eq!(brokers_and_controller(fixture).await, (vec![1], 1));
                 set(1, fenced, shutting_down).await;
-                assert_eq!(brokers_and_controller(apis).await, (vec![1, 2], -1));
+                assert_eq!(brokers_and_controller(fixture).await, (vec![1, 2], -1));
                 set(2, false, false).await;
-                assert_eq!(brokers_and_controller(apis).await, (vec![2], 2));
+                assert_eq!(brokers_and_controller(fixture).await, (vec![2], 2));
             }
         });
     }
 
-    async fn brokers_and_controller(apis: &Rc<KafkaApis>) -> (Vec<i32>, i32) {
+    async fn brokers_and_controller(fixture: &KafkaFixture<'_>) -> (Vec<i32>, i32) {
         let mut frame = BytesMut::new();
         encode_request(&mut frame, 1, None, &MetadataRequest::default(), 12).unwrap();
-        let Ok(Reply::Bytes(frame)) = serve_locally(apis, &mut connection(), frame.freeze().slice(4..)).await else {
+        let Ok(Reply::Bytes(frame)) = serve_locally(&fixture.dispatcher, &mut connection(), frame.freeze().slice(4..)).await else {
             panic!("the request has no response");
         };
         let (_, response) = decode_response::<MetadataResponse>(frame.slice(4..), 12).unwrap();

@@ -5,3 +5,32 @@ pub(crate) mod create_topics;
 pub(crate) mod delete_topics;
 pub(crate) mod describe_topic_partitions;
 pub(crate) mod metadata;
+
+use std::sync::Arc;
+
+use chronik_controller::client::ClusterClient;
+use chronik_controller::metadata::Metadata;
+use chronik_coordinator::internal_topic::InternalTopicManager;
+use chronik_runtime::config::Config;
+use chronik_runtime::live::Live;
+use chronik_runtime::settings::Settings;
+
+use crate::listeners::ClientListeners;
+
+/// The parts that the handlers of the topic APIs use.
+pub struct TopicApis {
+    /// The configuration at the start.
+    pub config: Arc<Config>,
+    /// The Kafka settings that a running node does not change.
+    pub settings: Arc<Settings>,
+    /// The settings that a reload of the configuration changes.
+    pub live: Arc<Live>,
+    /// The metadata of the cluster.
+    pub metadata: Arc<Metadata>,
+    /// Sends requests to the metadata leader and to other nodes.
+    pub cluster_client: Arc<ClusterClient>,
+    /// Creates the coordinators' topics.
+    pub internal_topics: Arc<InternalTopicManager>,
+    /// The advertised addresses and SASL mechanisms.
+    pub listeners: Arc<ClientListeners>,
+}

@@ -6,16 +6,17 @@ use chronik_state::transaction::Producer;
 use chronik_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::TransactionApis;
 use super::txn_offset_commit::check_access;
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AddOffsetsToTxn, InHandler);
+serves!(AddOffsetsToTxn, TransactionApis, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 2;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let body: AddOffsetsToTxnRequest = request.decode()?;
     let code = match check_access(&request, &body.transactional_id, &body.group_id) {
         Ok(()) => add(&request, &body).await.unwrap_or(ErrorCode::CoordinatorNotAvailable),
@@ -25,7 +26,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(AddOffsetsToTxnResponse { error_code }))
 }
 
-async fn add(request: &Request<'_>, body: &AddOffsetsToTxnRequest) -> Option<ErrorCode> {
+async fn add(request: &Request<'_, TransactionApis>, body: &AddOffsetsToTxnRequest) -> Option<ErrorCode> {
     // The client looks for the coordinator of the group only after this request.
     request.apis.internal_topics.ensure(request.thread(), &OFFSETS).await.ok()?;
     let partition = [(OFFSETS.name, OFFSETS.log_of(&request.apis.metadata.image(), &body.group_id)?.partition)];

@@ -13,17 +13,18 @@ use chronik_wire::messages::add_partitions_to_txn_response::{
 use chronik_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::TransactionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(AddPartitionsToTxn, InHandler);
+serves!(AddPartitionsToTxn, TransactionApis, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 2;
 const SEVERAL_TRANSACTIONS_VERSION: i16 = 4;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let body: AddPartitionsToTxnRequest = request.decode_large().await?;
     let mut response = message!(AddPartitionsToTxnResponse {});
     if request.version() < SEVERAL_TRANSACTIONS_VERSION {
@@ -48,7 +49,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&response)
 }
 
-async fn add(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Vec<AddPartitionsToTxnTopicResult> {
+async fn add(
+    request: &Request<'_, TransactionApis>,
+    asked: &AddPartitionsToTxnTransaction,
+) -> Vec<AddPartitionsToTxnTopicResult> {
     let producer = Producer { id: asked.producer_id, epoch: asked.producer_epoch };
     let partitions: Vec<_> = asked
         .topics
@@ -77,7 +81,7 @@ async fn add(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Ve
 }
 
 /// Returns one code for each partition if a producer lacks a right. It never has one for an internal topic.
-fn denials(request: &Request<'_>, asked: &AddPartitionsToTxnTransaction) -> Option<Vec<ErrorCode>> {
+fn denials(request: &Request<'_, TransactionApis>, asked: &AddPartitionsToTxnTransaction) -> Option<Vec<ErrorCode>> {
     if request.version() >= SEVERAL_TRANSACTIONS_VERSION {
         return None;
     }

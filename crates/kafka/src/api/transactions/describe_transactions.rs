@@ -8,14 +8,15 @@ use chronik_wire::messages::describe_transactions_response::{TopicData, Transact
 use chronik_wire::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::TransactionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeTransactions, InHandler);
+serves!(DescribeTransactions, TransactionApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let body: DescribeTransactionsRequest = request.decode_large().await?;
     let (mut transaction_states, mut seen, mut turns) = (Vec::new(), BTreeSet::new(), Turns::default());
     // A repeated id is answered once, so that a small request cannot cause a huge response.
@@ -29,7 +30,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(message!(DescribeTransactionsResponse { transaction_states }), seen.len()).await
 }
 
-async fn describe(request: &Request<'_>, id: &str) -> Result<TransactionState, ErrorCode> {
+async fn describe(request: &Request<'_, TransactionApis>, id: &str) -> Result<TransactionState, ErrorCode> {
     request.check(Operation::Describe, Resource::TransactionalId(id))?;
     transaction::check_id(id)?;
     let found = request

@@ -7,17 +7,18 @@ use chronik_state::transaction::{EndRequest, Producer};
 use chronik_wire::message;
 use chronik_wire::messages::{EndTxnRequest, EndTxnResponse};
 
+use super::TransactionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(EndTxn, InHandler);
+serves!(EndTxn, TransactionApis, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 2;
 const EPOCH_BUMP_VERSION: i16 = 5;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let body: EndTxnRequest = request.decode()?;
     if let Err(error) = request.check(Operation::Write, Resource::TransactionalId(&body.transactional_id)) {
         return request.reply(&message!(EndTxnResponse { error_code: error.code() }));

@@ -11,16 +11,17 @@ use chronik_state::transaction::{InitRequest, Producer};
 use chronik_wire::messages::{InitProducerIdRequest, InitProducerIdResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::TransactionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(InitProducerId, InHandler);
+serves!(InitProducerId, TransactionApis, InHandler);
 
 const PRODUCER_FENCED_VERSION: i16 = 4;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let result = producer(&request, &request.decode()?).await;
     let error_code =
         result.err().map_or(0, |code| transaction::code_for(code, request.version() >= PRODUCER_FENCED_VERSION).code());
@@ -28,7 +29,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply(&message!(InitProducerIdResponse { error_code, producer_id: id, producer_epoch: epoch }))
 }
 
-async fn producer(request: &Request<'_>, body: &InitProducerIdRequest) -> Result<Producer, ErrorCode> {
+async fn producer(request: &Request<'_, TransactionApis>, body: &InitProducerIdRequest) -> Result<Producer, ErrorCode> {
     let (apis, named) = (request.apis, Producer { id: body.producer_id, epoch: body.producer_epoch });
     match &body.transactional_id {
         Some(id) => request.check(Operation::Write, Resource::TransactionalId(id))?,

@@ -12,18 +12,19 @@ use chronik_wire::messages::list_transactions_response::TransactionState;
 use chronik_wire::messages::{ListTransactionsRequest, ListTransactionsResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::TransactionApis;
 use crate::api::common::matching::on_pattern_thread;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::BadRequest;
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(ListTransactions, InHandler);
+serves!(ListTransactions, TransactionApis, InHandler);
 
 /// Valid filters that match nothing, because no record has these states.
 const TRANSIENT_STATES: [&str; 2] = ["Dead", "PrepareEpochFence"];
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let body: ListTransactionsRequest = request.decode_large().await?;
     let mut response = match list(&request, &body).await {
         Ok(transaction_states) => message!(ListTransactionsResponse { transaction_states }),
@@ -35,7 +36,10 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(response, items).await
 }
 
-async fn list(request: &Request<'_>, body: &ListTransactionsRequest) -> Result<Vec<TransactionState>, ErrorCode> {
+async fn list(
+    request: &Request<'_, TransactionApis>,
+    body: &ListTransactionsRequest,
+) -> Result<Vec<TransactionState>, ErrorCode> {
     let runtime = &request.apis.transaction_coordinator;
     let states: BTreeSet<_> = body.state_filters.iter().map(|name| name.as_str()).collect();
     let producers: BTreeSet<_> = body.producer_id_filters.iter().collect();

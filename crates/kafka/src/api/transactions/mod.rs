@@ -8,3 +8,31 @@ pub(crate) mod init_producer_id;
 pub(crate) mod list_transactions;
 pub(crate) mod txn_offset_commit;
 pub(crate) mod write_txn_markers;
+
+use std::sync::Arc;
+
+use chronik_controller::metadata::Metadata;
+use chronik_coordinator::groups::GroupCoordinator;
+use chronik_coordinator::internal_topic::InternalTopicManager;
+use chronik_coordinator::transaction::TransactionCoordinator;
+use chronik_replica::partition::registry::PartitionRegistry;
+use chronik_runtime::config::Config;
+use chronik_runtime::shutdown::Shutdown;
+
+/// The parts that the handlers of the transaction APIs use.
+pub struct TransactionApis {
+    /// The configuration at the start.
+    pub config: Arc<Config>,
+    /// Ends the requests that wait.
+    pub shutdown: Arc<Shutdown>,
+    /// The metadata of the cluster.
+    pub metadata: Arc<Metadata>,
+    /// The replicas on this node.
+    pub partitions: Arc<PartitionRegistry>,
+    /// Creates the coordinators' topics.
+    pub internal_topics: Arc<InternalTopicManager>,
+    /// Keeps the members and offsets of groups.
+    pub group_coordinator: Arc<GroupCoordinator>,
+    /// Keeps the transactions.
+    pub transaction_coordinator: Arc<TransactionCoordinator>,
+}

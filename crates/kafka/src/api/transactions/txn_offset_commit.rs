@@ -11,18 +11,19 @@ use chronik_wire::messages::txn_offset_commit_response::{
 use chronik_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use chronik_wire::{ErrorCode, message};
 
+use super::TransactionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(TxnOffsetCommit, InHandler);
+serves!(TxnOffsetCommit, TransactionApis, InHandler);
 
 const LOAD_IN_PROGRESS_VERSION: i16 = 2;
 const ABORTABLE_VERSION: i16 = 4;
 const ADDS_PARTITION_VERSION: i16 = 5;
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let mut body: TxnOffsetCommitRequest = request.decode_large().await?;
     let (denied, denial) = match check_access(&request, &body.transactional_id, &body.group_id) {
         Ok(()) => (
@@ -51,7 +52,11 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 /// Checks that the client may commit offsets of the group in this transaction.
-pub(super) fn check_access(request: &Request<'_>, transactional_id: &str, group_id: &str) -> Result<(), ErrorCode> {
+pub(super) fn check_access(
+    request: &Request<'_, TransactionApis>,
+    transactional_id: &str,
+    group_id: &str,
+) -> Result<(), ErrorCode> {
     request.check(Operation::Write, Resource::TransactionalId(transactional_id))?;
     request.check(Operation::Read, Resource::Group(group_id))
 }
@@ -84,7 +89,11 @@ fn commit_request(body: &TxnOffsetCommitRequest, image: &Image) -> CommitRequest
 }
 
 /// Returns one code for each partition of `commit`.
-async fn commit(request: &Request<'_>, body: &TxnOffsetCommitRequest, commit: &CommitRequest) -> Vec<ErrorCode> {
+async fn commit(
+    request: &Request<'_, TransactionApis>,
+    body: &TxnOffsetCommitRequest,
+    commit: &CommitRequest,
+) -> Vec<ErrorCode> {
     let count = commit.topics.iter().map(|(_, partitions)| partitions.len()).sum();
     if count == 0 || commit.group_id.is_empty() {
         return vec![ErrorCode::InvalidGroupId; count];

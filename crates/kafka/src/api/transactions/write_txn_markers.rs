@@ -3,11 +3,11 @@
 //! Sent by transaction coordinators, and by `kafka-transactions.sh abort`. All markers are appended first, so that they share a sync.
 //! The response leaves when each of them is committed or has failed. KIP-98, KIP-664, KIP-1228 (transaction version, v2).
 
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use chronik_coordinator::error::CoordinatorError;
+use chronik_coordinator::thread::ThreadContext;
 use chronik_replica::partition::append::AppendInfo;
 use chronik_replica::partition::{Partition, PartitionWatch};
 use chronik_runtime::clock::now_ms;
@@ -24,13 +24,13 @@ use chronik_wire::{ErrorCode, message};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::TransactionApis;
 use crate::authorizer::{Operation, Resource};
 use crate::errors::{self, BadRequest, Failure};
 use crate::reply::Reply;
-use crate::request::apis::KafkaApis;
 use crate::request::{Request, serves};
 
-serves!(WriteTxnMarkers, InHandler);
+serves!(WriteTxnMarkers, TransactionApis, InHandler);
 
 /// Kafka's `request.timeout.ms`.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -44,12 +44,12 @@ enum Pending {
     Offsets(JoinHandle<Result<(), ErrorCode>>),
 }
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, TransactionApis>) -> Result<Reply, BadRequest> {
     let body: WriteTxnMarkersRequest = request.decode_large().await?;
     let count = body.markers.iter().flat_map(|marker| &marker.topics).map(|topic| topic.partition_indexes.len()).sum();
     let codes =
         match request.access().check_unless_on_cluster(Operation::ClusterAction, Operation::Alter, Resource::Cluster) {
-            Ok(()) => write_all(request.apis, &body.markers).await,
+            Ok(()) => write_all(request.apis, request.thread(), &body.markers).await,
             Err(error) => vec![error; count],
         };
     let mut codes = codes.into_iter();
@@ -66,7 +66,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
 }
 
 /// One code for each partition, in the order of the request.
-async fn write_all(apis: &Rc<KafkaApis>, markers: &[WritableTxnMarker]) -> Vec<ErrorCode> {
+async fn write_all(apis: &TransactionApis, thread: &ThreadContext, markers: &[WritableTxnMarker]) -> Vec<ErrorCode> {
     let (image, deadline) = (apis.metadata.image(), Instant::now() + TIMEOUT);
     let topics = markers.iter().flat_map(|sent| sent.topics.iter().map(move |topic| (marker(sent), topic)));
     let mut targets = topics
@@ -76,7 +76,7 @@ async fn write_all(apis: &Rc<KafkaApis>, markers: &[WritableTxnMarker]) -> Vec<E
         let is_late = Instant::now() >= deadline;
         let begun = targets.by_ref().take(PENDING_MAX).map(|(marker, topic, index)| match is_late {
             true => Err(ErrorCode::RequestTimedOut),
-            false => begin(apis, &image, marker, topic, index),
+            false => begin(apis, thread, &image, marker, topic, index),
         });
         let begun: Vec<_> = begun.collect();
         if begun.is_empty() {
@@ -104,17 +104,22 @@ fn marker(sent: &WritableTxnMarker) -> Marker {
     }
 }
 
-fn begin(apis: &Rc<KafkaApis>, image: &Image, marker: Marker, topic: &str, index: i32) -> Result<Pending, ErrorCode> {
+fn begin(
+    apis: &TransactionApis,
+    thread: &ThreadContext,
+    image: &Image,
+    marker: Marker,
+    topic: &str,
+    index: i32,
+) -> Result<Pending, ErrorCode> {
     let partition = apis.partitions.find_leader(image, topic, index).map_err(errors::lookup)?;
     if topic == topic_name::CONSUMER_OFFSETS {
-        let apis = Rc::clone(apis);
-        let write = async move {
-            apis.group_coordinator.write_marker(&apis.thread, partition.id, marker).await.map_err(offsets_error)
-        };
+        let (coordinator, thread) = (Arc::clone(&apis.group_coordinator), thread.clone());
+        let write = async move { coordinator.write_marker(&thread, partition.id, marker).await.map_err(offsets_error) };
         return Ok(Pending::Offsets(task::spawn_local(write)));
     }
     let taken = partition.append_marker(marker, now_ms(), None).map_err(|refused| Failure::from(refused).code)?;
-    apis.thread.show_at(taken.position, &partition, taken.end_offset);
+    thread.show_at(taken.position, &partition, taken.end_offset);
     Ok(Pending::Appended(partition, taken))
 }
 
@@ -129,7 +134,7 @@ fn offsets_error(error: CoordinatorError) -> ErrorCode {
 }
 
 async fn committed(
-    apis: &KafkaApis,
+    apis: &TransactionApis,
     partition: &Partition,
     taken: AppendInfo,
     deadline: Instant,

@@ -29,16 +29,16 @@ use chronik_wire::messages::FetchRequest;
 use chronik_wire::{ErrorCode, StrBytes};
 use tokio::time::Instant;
 
+use super::ConsumeApis;
 use crate::api::common::leaders::Leaders;
 use crate::errors::{self, BadRequest};
 use crate::reply::{Reply, Run};
-use crate::request::apis::KafkaApis;
 use crate::request::{Request, serves};
 use sessions::{Exchange, Target};
 
-serves!(Fetch, InHandler);
+serves!(Fetch, ConsumeApis, InHandler);
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> {
     let body: FetchRequest = request.decode_large().await?;
     let mut turns = Turns::default();
     let exchange = match Exchange::begin(&request, &body, &mut turns).await {
@@ -49,7 +49,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
         }
     };
     let targets = exchange.targets();
-    let allowed_bytes = request.fetch_bytes_max();
+    let allowed_bytes = request.fetch_bytes_max(&request.apis.settings);
     let mut reading = Reading {
         apis: request.apis,
         is_throttled: allowed_bytes == 0,
@@ -84,7 +84,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     encode(&request, response, records)
 }
 
-fn count(request: &Request<'_>, targets: &[Target], round: &Round) {
+fn count(request: &Request<'_, ConsumeApis>, targets: &[Target], round: &Round) {
     request.thread().metrics().given(round.bytes as u64);
     for (target, result) in targets.iter().zip(&round.partitions) {
         match (&target.partition, result) {
@@ -107,20 +107,20 @@ fn is_tiered(partition: &Partition, offset: Offset) -> bool {
 /// The version from which a refusal says who leads instead.
 const LEADERS_VERSION: i16 = 16;
 
-fn name_leaders(request: &Request<'_>, response: &mut FetchResponse) {
+fn name_leaders(request: &Request<'_, ConsumeApis>, response: &mut FetchResponse) {
     let refused = |partition: &FetchPartition| matches!(partition.error, ErrorCode::NotLeaderOrFollower | ErrorCode::FencedLeaderEpoch);
     if !response.partitions.iter().any(refused) {
         return;
     }
     let image = request.apis.metadata.image();
-    let mut leaders = Leaders::of(request.apis, &image);
+    let mut leaders = Leaders::of(&request.apis.config, &request.apis.partitions, &image);
     let mut partitions = response.partitions.iter_mut();
     for (topic, count) in &response.topics {
         for partition in partitions.by_ref().take(*count).filter(|partition| refused(partition)) {
             partition.current_leader = leaders.name(topic, partition.index);
         }
     }
-    response.node_endpoints = leaders.endpoints(request.connection);
+    response.node_endpoints = leaders.endpoints(&request.apis.listeners, request.connection);
 }
 
 /// For a reader who says where it stands, which is not where this node does: who of a partition's replicas is nearer.
@@ -130,7 +130,7 @@ struct Elsewhere {
 }
 
 impl Elsewhere {
-    fn of(apis: &KafkaApis, version: i16, rack: &StrBytes) -> Option<Self> {
+    fn of(apis: &ConsumeApis, version: i16, rack: &StrBytes) -> Option<Self> {
         if version < sessions::FOLLOWERS_VERSION || rack.is_empty() || !apis.replication.allows_fetch_from_followers() {
             return None;
         }
@@ -154,7 +154,7 @@ impl Elsewhere {
 
 /// What is to be read, and when it is enough.
 struct Reading<'a> {
-    apis: &'a KafkaApis,
+    apis: &'a ConsumeApis,
     /// The quota allows no records, not even one batch.
     is_throttled: bool,
     bytes_max: usize,
@@ -256,7 +256,7 @@ fn partition_response(index: i32, result: &Result<FetchedData, ErrorCode>, commi
 }
 
 /// The response in pieces, with the records of each of its partitions in between.
-fn encode(request: &Request<'_>, response: FetchResponse, records: Vec<Vec<LogPiece>>) -> Result<Reply, BadRequest> {
+fn encode(request: &Request<'_, ConsumeApis>, response: FetchResponse, records: Vec<Vec<LogPiece>>) -> Result<Reply, BadRequest> {
     let mut buffer = BytesMut::new();
     let pieces = response.encode(&mut buffer, request.header())?;
     let buffer = buffer.freeze();

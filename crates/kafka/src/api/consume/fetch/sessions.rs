@@ -24,10 +24,10 @@ use chronik_wire::fetch::{FetchResponse, TopicKey};
 use chronik_wire::messages::FetchRequest;
 
 use super::{Round, partition_response};
+use crate::api::consume::ConsumeApis;
 use crate::authorizer::{Access, Operation, Resource};
 use crate::errors;
 use crate::request::Request;
-use crate::request::apis::KafkaApis;
 
 /// The version from which a request names topics by id.
 const TOPIC_IDS_VERSION: i16 = 13;
@@ -56,7 +56,7 @@ impl Target {
 
 /// A request on its way to its response.
 pub(crate) struct Exchange<'a> {
-    apis: &'a KafkaApis,
+    apis: &'a ConsumeApis,
     access: Access<'a>,
     /// The request has a replica id. It needs ClusterAction instead of Read, and is served like that of a consumer.
     is_of_replica: bool,
@@ -67,7 +67,7 @@ pub(crate) struct Exchange<'a> {
 
 impl<'a> Exchange<'a> {
     pub(crate) async fn begin(
-        request: &'a Request<'_>,
+        request: &'a Request<'_, ConsumeApis>,
         body: &FetchRequest,
         turns: &mut Turns,
     ) -> Result<Exchange<'a>, ErrorCode> {

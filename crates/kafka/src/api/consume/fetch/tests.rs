@@ -1,7 +1,6 @@
 //! Fetches that wait, on a node without sockets: what ends the waiting, and how much is looked at for it.
 
 use std::pin::pin;
-use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -16,8 +15,7 @@ use chronik_wire::{ErrorCode, Uuid, decode_response, encode_request, message};
 
 use crate::dispatch;
 use crate::reply::{Reply, Run};
-use crate::request::apis::KafkaApis;
-use crate::testing::{connection, create_topic, on_apis};
+use crate::testing::{KafkaFixture, connection, create_topic, on_fixture};
 
 /// Far longer than an answer takes, and than any of these requests is ready to wait.
 const FOR_EVER: Duration = Duration::from_secs(20);
@@ -29,16 +27,16 @@ const RECORD_BYTES: usize = 1000;
 const BATCH_BYTES_MIN: usize = RECORD_BYTES + 61;
 
 /// Appends so many batches of one record, each in a commit of its own.
-async fn append(apis: &Rc<KafkaApis>, topic: TopicId, partition: i32, batches: usize) {
-    let partition = apis.partitions.partition(LogId { topic, partition }).unwrap();
+async fn append(fixture: &KafkaFixture<'_>, topic: TopicId, partition: i32, batches: usize) {
+    let partition = fixture.partitions.partition(LogId { topic, partition }).unwrap();
     for _ in 0..batches {
         let mut builder = BatchBuilder::new();
         builder.record(now_ms(), None, Some(&[7; RECORD_BYTES]), &[]);
         let taken = partition
             .append_internal(builder.build().as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
             .unwrap();
-        apis.thread.show_at(taken.position, &partition, taken.end_offset);
-        assert!(apis.thread.until(taken.position).await.is_ok());
+        fixture.thread.show_at(taken.position, &partition, taken.end_offset);
+        assert!(fixture.thread.until(taken.position).await.is_ok());
         // A reader that waits has its turn.
         tokio::task::yield_now().await;
     }
@@ -58,10 +56,11 @@ fn fetch(version: i16, topic: TopicId, partitions: i32, bytes_min: usize) -> Fet
     message!(FetchRequest { max_wait_ms, min_bytes, max_bytes: 50 << 20, session_epoch: -1, topics: vec![topic] })
 }
 
-async fn answer(apis: &Rc<KafkaApis>, request: &FetchRequest, version: i16) -> FetchResponse {
+async fn answer(fixture: &KafkaFixture<'_>, request: &FetchRequest, version: i16) -> FetchResponse {
     let mut frame = BytesMut::new();
     encode_request(&mut frame, 1, None, request, version).unwrap();
-    let reply = dispatch::serve_locally(apis, &mut connection(), frame.freeze().slice(4..)).await.unwrap();
+    let reply =
+        dispatch::serve_locally(&fixture.dispatcher, &mut connection(), frame.freeze().slice(4..)).await.unwrap();
     let Reply::Runs(runs) = reply else { panic!("a fetch answers in pieces") };
     let mut bytes = BytesMut::new();
     for run in runs {
@@ -86,9 +85,9 @@ fn bytes_of(response: &FetchResponse) -> usize {
 #[test]
 fn a_fetch_that_stopped_at_a_limit_does_not_wait_for_more() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_apis(&data_dir, async |apis| {
-        let topic = create_topic(apis, TOPIC, 2).await;
-        append(apis, topic, 0, 20).await;
+    on_fixture(&data_dir, async |fixture| {
+        let topic = create_topic(fixture, TOPIC, 2).await;
+        append(fixture, topic, 0, 20).await;
         let limits: [(&str, fn(&mut FetchRequest)); 3] = [
             ("partition_max_bytes", |request| request.topics[0].partitions[0].partition_max_bytes = 5000),
             ("max_bytes", |request| request.max_bytes = 5000),
@@ -99,7 +98,7 @@ fn a_fetch_that_stopped_at_a_limit_does_not_wait_for_more() {
         for (what, limit) in limits {
             let mut request = fetch(BY_NAME, topic, 2, 100_000);
             limit(&mut request);
-            let answered = tokio::time::timeout(FOR_EVER, answer(apis, &request, BY_NAME)).await;
+            let answered = tokio::time::timeout(FOR_EVER, answer(fixture, &request, BY_NAME)).await;
             let bytes = bytes_of(&answered.unwrap_or_else(|_| panic!("stopped by {what}, it waits")));
             assert!((RECORD_BYTES..=5000).contains(&bytes), "{what}: {bytes} bytes");
         }
@@ -111,14 +110,14 @@ fn a_fetch_at_the_end_waits_and_looks_only_at_what_has_changed() {
     const PARTITIONS: i32 = 1500;
     const APPENDS: usize = 50;
     let data_dir = tempfile::tempdir().unwrap();
-    on_apis(&data_dir, async |apis| {
-        let topic = create_topic(apis, TOPIC, PARTITIONS).await;
-        append(apis, topic, 3, 1).await;
+    on_fixture(&data_dir, async |fixture| {
+        let topic = create_topic(fixture, TOPIC, PARTITIONS).await;
+        append(fixture, topic, 3, 1).await;
         READS.set(0);
         // One more than there are after the first appends.
         let bytes_min = (2 + APPENDS) * BATCH_BYTES_MIN;
         let request = fetch(BY_NAME, topic, PARTITIONS, bytes_min);
-        let mut answered = pin!(answer(apis, &request, BY_NAME));
+        let mut answered = pin!(answer(fixture, &request, BY_NAME));
         // Until it waits, and no longer has anything to do: each turn has a few steps at least.
         let (began, mut turns) = (std::time::Instant::now(), 0);
         while turns < PARTITIONS && began.elapsed() < FOR_EVER {
@@ -130,9 +129,9 @@ fn a_fetch_at_the_end_waits_and_looks_only_at_what_has_changed() {
         }
         assert_eq!(READS.get(), PARTITIONS as usize);
         let appends = async {
-            append(apis, topic, 700, APPENDS).await;
+            append(fixture, topic, 700, APPENDS).await;
             assert!(READS.get() <= PARTITIONS as usize + APPENDS, "{} partitions are looked at", READS.get());
-            append(apis, topic, 3, 2).await;
+            append(fixture, topic, 3, 2).await;
         };
         let (response, ()) = tokio::time::timeout(FOR_EVER, async { tokio::join!(answered, appends) }).await.unwrap();
         assert!(bytes_of(&response) >= bytes_min);
@@ -143,17 +142,17 @@ fn a_fetch_at_the_end_waits_and_looks_only_at_what_has_changed() {
 #[test]
 fn a_fetch_that_waits_is_answered_when_its_topic_is_deleted() {
     let data_dir = tempfile::tempdir().unwrap();
-    on_apis(&data_dir, async |apis| {
+    on_fixture(&data_dir, async |fixture| {
         for version in [BY_NAME, BY_ID] {
-            let topic = create_topic(apis, TOPIC, 1).await;
+            let topic = create_topic(fixture, TOPIC, 1).await;
             let mut request = fetch(version, topic, 1, 1);
             request.topics[0].partitions[0].current_leader_epoch = 0;
             let delete = async {
                 tokio::task::yield_now().await;
                 let keys = [TopicKey::Name(TOPIC.to_owned())];
-                apis.metadata.submit(&apis.thread, |controller| controller.delete_topics(&keys)).await.unwrap();
+                fixture.metadata.submit(&fixture.thread, |controller| controller.delete_topics(&keys)).await.unwrap();
             };
-            let both = async { tokio::join!(answer(apis, &request, version), delete) };
+            let both = async { tokio::join!(answer(fixture, &request, version), delete) };
             let (response, ()) = tokio::time::timeout(FOR_EVER, both).await.expect("it waits for what cannot come");
             let error = response.responses[0].partitions[0].error_code;
             assert_eq!(error, ErrorCode::UnknownTopicOrPartition.code(), "v{version}");

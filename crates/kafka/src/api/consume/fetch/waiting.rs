@@ -14,12 +14,19 @@ use tokio::time::Instant;
 
 use super::sessions::Target;
 use super::{Reading, Round};
+use crate::api::consume::ConsumeApis;
 use crate::request::Request;
 
 impl Reading<'_> {
     /// Returns when there is enough to answer, at `deadline`, when the client has gone, or when the node stops. `round` is what
     /// could be read before.
-    pub(super) async fn wait(&self, request: &Request<'_>, deadline: Instant, round: Round, turns: &mut Turns) {
+    pub(super) async fn wait(
+        &self,
+        request: &Request<'_, ConsumeApis>,
+        deadline: Instant,
+        round: Round,
+        turns: &mut Turns,
+    ) {
         let mut readable = Readable::of(&round);
         let waiting = Waiting::begin(self.targets, &round, turns).await;
         // It holds memory of the log.

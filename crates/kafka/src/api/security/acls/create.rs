@@ -7,26 +7,30 @@ use chronik_wire::messages::{CreateAclsRequest, CreateAclsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::{check_enabled, known};
+use crate::api::security::SecurityApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(CreateAcls, Cluster(Alter));
+serves!(CreateAcls, SecurityApis, Cluster(Alter));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: CreateAclsRequest = request.decode_large().await?;
     let results = create(&request, &body.creations).await;
     let results = results.unwrap_or_else(|failure| vec![result(Some(failure)); body.creations.len()]);
     request.reply_large(message!(CreateAclsResponse { results }), body.creations.len()).await
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: CreateAclsRequest = request.decode()?;
     let results = vec![result(Some(ErrorCode::ClusterAuthorizationFailed.into())); body.creations.len()];
     request.reply(&message!(CreateAclsResponse { results }))
 }
 
-async fn create(request: &Request<'_>, creations: &[AclCreation]) -> Result<Vec<AclCreationResult>, Failure> {
+async fn create(
+    request: &Request<'_, SecurityApis>,
+    creations: &[AclCreation],
+) -> Result<Vec<AclCreationResult>, Failure> {
     check_enabled(request)?;
     let parsed: Vec<_> = creations.iter().map(parse).collect();
     let valid: Vec<&Acl> = parsed.iter().flatten().collect();

@@ -7,13 +7,14 @@ use chronik_wire::messages::{DeleteAclsRequest, DeleteAclsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::{check_enabled, filter};
+use crate::api::security::SecurityApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DeleteAcls, Cluster(Alter));
+serves!(DeleteAcls, SecurityApis, Cluster(Alter));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: DeleteAclsRequest = request.decode_large().await?;
     let results = delete(&request, &body.filters).await;
     let filter_results = results.unwrap_or_else(|failure| vec![failed(failure); body.filters.len()]);
@@ -21,13 +22,16 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(message!(DeleteAclsResponse { filter_results }), items).await
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: DeleteAclsRequest = request.decode()?;
     let filter_results = vec![failed(ErrorCode::ClusterAuthorizationFailed.into()); body.filters.len()];
     request.reply(&message!(DeleteAclsResponse { filter_results }))
 }
 
-async fn delete(request: &Request<'_>, filters: &[DeleteAclsFilter]) -> Result<Vec<DeleteAclsFilterResult>, Failure> {
+async fn delete(
+    request: &Request<'_, SecurityApis>,
+    filters: &[DeleteAclsFilter],
+) -> Result<Vec<DeleteAclsFilterResult>, Failure> {
     check_enabled(request)?;
     let parsed: Vec<_> = filters.iter().map(filter).collect();
     let valid: Vec<_> = parsed.iter().flatten().copied().collect();

@@ -10,13 +10,14 @@ use chronik_wire::messages::{DescribeAclsRequest, DescribeAclsResponse};
 use chronik_wire::{ErrorCode, StrBytes, message};
 
 use super::{check_enabled, filter};
+use crate::api::security::SecurityApis;
 use crate::errors::{BadRequest, Failure};
 use crate::reply::Reply;
 use crate::request::{Request, serves};
 
-serves!(DescribeAcls, Cluster(Describe));
+serves!(DescribeAcls, SecurityApis, Cluster(Describe));
 
-async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
+async fn handle(request: Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     let body: DescribeAclsRequest = request.decode()?;
     if let Err(failure) = check_enabled(&request) {
         return request.reply(&failed(failure));
@@ -27,7 +28,7 @@ async fn handle(request: Request<'_>) -> Result<Reply, BadRequest> {
     request.reply_large(response, items).await
 }
 
-fn denied(request: &Request<'_>) -> Result<Reply, BadRequest> {
+fn denied(request: &Request<'_, SecurityApis>) -> Result<Reply, BadRequest> {
     request.reply(&failed(ErrorCode::ClusterAuthorizationFailed.into()))
 }
 

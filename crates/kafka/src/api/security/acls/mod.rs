@@ -9,10 +9,11 @@ use chronik_state::access::acl::{AclFilter, NameMatch, Operation, Permission, Re
 use chronik_wire::ErrorCode;
 use chronik_wire::messages::delete_acls_request::DeleteAclsFilter;
 
+use super::SecurityApis;
 use crate::errors::Failure;
 use crate::request::Request;
 
-fn check_enabled(request: &Request<'_>) -> Result<(), Failure> {
+fn check_enabled(request: &Request<'_, SecurityApis>) -> Result<(), Failure> {
     let config = &request.apis.config;
     if request.apis.authorizer.is_enabled() {
         return Ok(());

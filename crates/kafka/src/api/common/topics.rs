@@ -1,0 +1,43 @@
+//! Creates the topics that a request needs, and describes the result.
+
+use chronik_controller::client::ClusterClient;
+use chronik_runtime::config::Config;
+use chronik_runtime::live::Live;
+use chronik_runtime::reactor::Reactor;
+use chronik_state::metadata::configs::{ConfigDescription, ConfigMap, describe_topic};
+use chronik_state::metadata::{CreateTopics, Image, topic_name};
+use chronik_wire::ErrorCode;
+
+use crate::authorizer::Access;
+use crate::errors::Failure;
+
+/// Creates topics that a request needs, on the metadata leader. The caller has checked the client's rights.
+pub(crate) async fn create_missing(
+    cluster_client: &ClusterClient,
+    reactor: &Reactor,
+    command: &CreateTopics,
+) -> Result<Vec<Result<(), Failure>>, Failure> {
+    let results = cluster_client.create_topics(reactor, command).await?;
+    Ok(results.into_iter().map(|result| result.map_err(Failure::from)).collect())
+}
+
+/// Removes the name of a colliding topic from the message if the client may not describe that topic.
+pub(crate) fn hide_collision(access: Access<'_>, name: &str, mut failure: Failure) -> Failure {
+    let collision = failure.message.as_deref().and_then(|message| message.split_once(topic_name::COLLIDES_WITH));
+    if failure.code == ErrorCode::InvalidTopicException && collision.is_some_and(|(_, other)| !access.sees_topic(other))
+    {
+        failure.message = Some(format!("The topic name '{name:.255}' is not available. Choose another name."));
+    }
+    failure
+}
+
+/// All configs of a topic that itself has `configs`.
+pub(crate) fn topic_configs(
+    config: &Config,
+    live: &Live,
+    image: &Image,
+    configs: &ConfigMap,
+) -> Vec<ConfigDescription> {
+    let name = config.node_id.to_string();
+    describe_topic(configs, live.load().layers(image, &name))
+}
