@@ -1,6 +1,6 @@
 """Very many connections, and such as their peers neglect: what each costs, and that nobody else notices.
 
-As part of `cargo xtask test` with a tenth of the numbers; `cargo xtask stress` takes them whole.
+As part of `cargo xtask test --all` with a tenth of the numbers; `cargo xtask stress` takes them whole.
 """
 
 import os

@@ -10,7 +10,7 @@
 //! A replica that leaves the in-sync set while that is below `min.insync.replicas` still holds everything committed, because
 //! nothing is committed below the minimum (KIP-966): it stays an *eligible leader*. That is sound only together with the
 //! strict rule for the high watermark in `partition/leader`. A replica whose node has crashed since leads only after the
-//! logs were compared (`survey.rs`).
+//! logs were compared (`survey/mod.rs`).
 //!
 //! A partition that moves (KIP-455) is on the brokers that it was on and on those that it goes to, until all of the latter are in sync:
 //!
