@@ -6,7 +6,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `foreign`, `jaas`, `look_alike`, `problem`, `properties`
+//! - `foreign`, `jaas`, `log_targets`, `look_alike`, `problem`, `properties`
 //! - `secret_file`, `value`
 //! - `schema`
 //! - `settings`
@@ -31,6 +31,7 @@ pub mod jaas;
 mod layer;
 mod listeners;
 mod load;
+mod log_targets;
 mod look_alike;
 mod node;
 mod node_security;
@@ -63,6 +64,7 @@ pub use listeners::{LISTENERS_TABLE, listeners_as_toml};
 pub use load::{
     CheckedText, ClientAddresses, LoadedConfig, check_text, client_addresses, invalid_flag, load, load_store,
 };
+pub use log_targets::renamed_log_targets;
 pub use peers::{PEER_ID_FIELD, PEERS_TABLE, PEERS_VARIABLE, SERVICES, peers_as_toml};
 pub use problem::{Code, FilePlace, Place, Problem, Severity};
 pub use secret_file::{exposed_secret, unusable_file};

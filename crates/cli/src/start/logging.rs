@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use chronik_config::schema::{LOG_FORMAT, LOG_LEVEL, audit};
-use chronik_config::{Code, Problem, Settings, Value};
+use chronik_config::{Code, Problem, Settings, Value, renamed_log_targets};
 use chronik_node::AUDIT_TARGET;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -82,12 +82,38 @@ fn filter(settings: &Settings) -> Targets {
         }
         Ok(level) => Targets::new().with_default(level),
         // Of `RUST_LOG`: levels by module.
-        Err(_) => level.parse().unwrap_or_else(|_| Targets::new().with_default(LevelFilter::INFO)),
+        Err(_) => level.parse().map(with_renamed).unwrap_or_else(|_| Targets::new().with_default(LevelFilter::INFO)),
     };
     targets.with_target(AUDIT_TARGET, LevelFilter::OFF)
+}
+
+/// Applies the level of an old module name to the modules that it stands for, unless the filter names them too.
+fn with_renamed(given: Targets) -> Targets {
+    let renamed = given.iter().flat_map(|(old, level)| renamed_log_targets(old).iter().map(move |new| (*new, level)));
+    // The filter lists its longest names first, and a later entry replaces an earlier one.
+    let renamed: Vec<_> = renamed.collect();
+    given.clone().with_targets(renamed.into_iter().rev()).with_targets(given.iter())
 }
 
 /// Whether log lines are for machines.
 pub(crate) fn is_json(settings: &Settings) -> bool {
     settings.text(&LOG_FORMAT) == "json"
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+
+    use super::*;
+
+    #[test]
+    fn a_filter_with_old_module_names_still_selects_their_lines() {
+        let filter =
+            with_renamed("warn,chronik_broker=debug,chronik_broker::cluster=trace,chronik_node=error".parse().unwrap());
+        assert!(filter.would_enable("chronik_kafka::net", &Level::DEBUG));
+        assert!(!filter.would_enable("chronik_kafka::net", &Level::TRACE));
+        assert!(filter.would_enable("chronik_controller::rpc", &Level::TRACE));
+        assert!(!filter.would_enable("chronik_node::run", &Level::WARN));
+        assert!(filter.would_enable("chronik_log", &Level::WARN) && !filter.would_enable("chronik_log", &Level::INFO));
+    }
 }
