@@ -1,4 +1,4 @@
-//! Where to listen and what clients are told: checked before a port is opened or a file is made.
+//! Checks the listen and advertised addresses, before a port is opened or a file is created.
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 

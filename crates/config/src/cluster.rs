@@ -1,4 +1,4 @@
-//! From settings and peers to what the broker is told of its cluster; what cannot hold together is said here.
+//! Builds the cluster configuration from settings and peers, and reports contradictions.
 
 use std::net::{IpAddr, SocketAddr};
 

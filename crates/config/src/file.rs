@@ -1,4 +1,4 @@
-//! The configuration file: strict TOML, held against the schema. Everything wrong with it is told at once.
+//! Parses the configuration file as strict TOML against the schema, and reports all problems at once.
 
 pub(crate) mod encoding;
 mod listeners;

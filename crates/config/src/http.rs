@@ -1,4 +1,4 @@
-//! Where a node listens for HTTP.
+//! The HTTP addresses of a node.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -13,7 +13,7 @@ use crate::value::{Address, Value};
 pub struct HttpAddresses {
     /// Serves all routes. `None` if HTTP is off.
     pub main: Option<SocketAddr>,
-    /// Whether the user set `main`. A failure to bind it then stops the start.
+    /// The user has set `main`. A failure to bind it then stops the start.
     pub is_explicit: bool,
     /// Serves only `/metrics`.
     pub metrics: Option<SocketAddr>,

@@ -181,7 +181,7 @@ pub struct CheckedText {
     pub values: Vec<(&'static str, &'static str, String)>,
     /// The errors and warnings, as they are printed.
     pub problems: Vec<String>,
-    /// Whether a node could start with this configuration.
+    /// A node could start with this configuration.
     pub is_valid: bool,
     /// The typed settings that the node would be started with.
     pub node: Config,

@@ -1,4 +1,4 @@
-//! What becomes of a variable or flag of an earlier server: honoured with a warning, or refused with the right name.
+//! Variables and flags of earlier servers: honoured with a warning, or refused with the right name.
 
 use std::path::PathBuf;
 

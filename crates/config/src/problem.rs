@@ -7,15 +7,15 @@ use std::fmt;
 pub struct Problem {
     /// Printed as `CHK0101`, for example.
     pub code: Code,
-    /// Whether it is an error or a warning.
+    /// Error or warning.
     pub severity: Severity,
-    /// What is wrong, in one line without a full stop.
+    /// The problem, in one line without a full stop.
     pub what: String,
-    /// Where the offending values were written.
+    /// The sources of the offending values.
     pub places: Vec<Place>,
-    /// Why it matters; empty if `what` is enough.
+    /// The consequence; empty if `what` is enough.
     pub why: String,
-    /// What the user can do; may be empty.
+    /// The remedy; may be empty.
     pub fix: String,
 }
 

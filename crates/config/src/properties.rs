@@ -55,7 +55,7 @@ fn split(line: &str) -> (&str, &str) {
     (&line[..end], rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start())
 }
 
-/// Whether a backslash stands before a character that needs none.
+/// Returns whether a backslash stands before a character that needs none.
 pub fn has_stray_backslash(escaped: &str) -> bool {
     let mut letters = escaped.chars();
     while letters.any(|letter| letter == '\\') {

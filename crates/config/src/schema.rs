@@ -22,9 +22,9 @@ pub struct Key {
     pub former_name: Option<&'static str>,
     /// The type and bounds of its value.
     pub kind: Kind,
-    /// In the form of the file; `None` where being unset has a meaning, told by `unset`.
+    /// The default in the form of the file; `None` where being unset has a meaning, which `unset` describes.
     pub default: Option<&'static str>,
-    /// What happens while the key has no value; empty when it always has one.
+    /// The behaviour while the key has no value; empty when it always has one.
     pub unset: &'static str,
     /// The short variable of the design, where it differs from the generated name.
     pub(crate) short_variable: Option<&'static str>,
@@ -839,7 +839,7 @@ impl Key {
         self.former_name.map(|name| variable(&Key { name, ..*self }.path()))
     }
 
-    /// Whether a running node takes over a change of the key on SIGHUP.
+    /// Returns whether a running node applies a change of the key on SIGHUP.
     pub fn is_live(&self) -> bool {
         let own = [&LOG_LEVEL, &METRICS_DETAIL, &METRICS_EXPORTERS, &METRICS_SERIES, &MAX_CONNECTIONS];
         let of_acls = [&acl::SUPER_USERS, &acl::ALLOW_EVERYONE, &acl::LOG_ONLY, &acl::KAFKA_SUPER_USERS, &acl::KAFKA_ALLOW_EVERYONE];

@@ -1,4 +1,4 @@
-//! What a value may be, and how it is read from text: sizes and times with their units, addresses with their port.
+//! The types of values, and their parsers: sizes and times with their units, addresses with their port.
 
 use std::fmt;
 use std::num::IntErrorKind;
@@ -76,9 +76,9 @@ pub struct Address {
 #[derive(Debug, PartialEq)]
 pub struct ValueError {
     pub(crate) reason: Reason,
-    /// What was expected and what was found, as one sentence.
+    /// The expected and the found value, as one sentence.
     pub what: String,
-    /// What to write instead.
+    /// The advice for a valid value.
     pub fix: String,
 }
 

@@ -1,5 +1,5 @@
-//! Where the other nodes are by DNS. It is asked whenever a connection is made, and never else: a node that has moved is found where it
-//! went, and nodes that stay connected ask nothing.
+//! Resolves the addresses of other nodes by DNS, once for each new connection. A node that has moved is found at its
+//! new address, and connected nodes send no queries.
 //!
 //! Where node 2 takes records, below `chronik.default.svc`: of the SRV records of `_wal._tcp.chronik.default.svc` (RFC 2782) the one whose target is
 //! `NAME-1.…`, as a StatefulSet of Kubernetes names its second pod. Where there is none it is looked for where the list of peers has it, and then at

@@ -1,5 +1,5 @@
-//! Which program the other nodes run: what they say of it when they register, and with each heartbeat. In memory only. The metadata does not keep
-//! it, as a leader of an earlier version would drop what it does not know from the records that it writes anew.
+//! The program versions that other nodes report at registration and in each heartbeat. Kept in memory only: a leader of
+//! an earlier version would drop unknown fields from the metadata records that it rewrites.
 
 use std::collections::BTreeMap;
 

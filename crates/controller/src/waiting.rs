@@ -1,4 +1,4 @@
-//! What a node that waits says, and how often: once, again when it waits for something else, and rarely while nothing changes.
+//! Logs the reason for which a node waits: once, again when the reason changes, and rarely while it stays.
 
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use chronik_state::group::GroupError;
 use chronik_state::share::AcknowledgeError;
 use chronik_wire::ErrorCode;
 
-/// Why a coordinator or a share partition could not serve a request. The request handler maps it to an error code.
+/// An error of a coordinator or a share partition. The request handler maps it to an error code.
 #[derive(Debug)]
 pub enum CoordinatorError {
     /// The protocol prescribes this code, or another node has sent it.

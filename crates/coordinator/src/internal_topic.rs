@@ -87,7 +87,7 @@ impl InternalTopic {
     }
 }
 
-/// Why an internal topic does not exist.
+/// The reason why an internal topic does not exist.
 #[derive(Debug)]
 pub enum InternalTopicError {
     /// The level of the cluster does not allow the topic.

@@ -37,6 +37,7 @@ impl Pattern {
         build(&format!(r"\A(?:{pattern})\z")).map(Pattern)
     }
 
+    /// Returns whether the pattern matches `name`.
     pub fn matches(&self, name: &str) -> bool {
         self.0.is_match(name)
     }

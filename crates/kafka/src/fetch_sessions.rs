@@ -27,6 +27,7 @@ impl FetchSessions {
         FetchSessions { sessions, seed: AtomicU32::new(seed), owners: RandomState::new() }
     }
 
+    /// Locks the cache of fetch sessions.
     pub fn lock(&self) -> MutexGuard<'_, state::FetchSessions> {
         self.sessions.lock()
     }

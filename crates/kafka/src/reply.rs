@@ -42,6 +42,7 @@ impl Reply {
 }
 
 impl Run {
+    /// Returns the length in bytes.
     pub fn len(&self) -> u64 {
         match self {
             Run::Bytes(bytes) | Run::Cached(bytes) => bytes.len() as u64,

@@ -8,25 +8,25 @@ use chronik_controller::metadata::LoadError;
 use chronik_runtime::settings::InvalidSetting;
 use thiserror::Error;
 
-/// Why a node did not come up.
+/// An error that keeps a node from starting.
 #[derive(Debug, Error)]
 pub enum StartError {
-    /// Settings that do not fit.
+    /// Settings have invalid values.
     #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
     Settings(Vec<InvalidSetting>),
-    /// A port that cannot be had.
+    /// A port cannot be bound.
     #[error("cannot listen on {address}: {source}\n\n{}", hint(.source, *.address, *.listener))]
     Listen { address: SocketAddr, listener: ListenerKind, source: io::Error },
     /// A certificate, key or key set cannot be used.
     #[error("cannot use {}\n\n{}\n\nFix: {}", .0.path.display(), .0.why, .0.fix)]
     Security(#[from] chronik_security::FileError),
-    /// The data directory belongs to someone else.
+    /// The identity of the data directory cannot be used for this node.
     #[error("{0}")]
     Identity(#[from] chronik_log::IdentityError),
-    /// The data directory cannot be read, or is not whole.
+    /// The data directory cannot be read, or is damaged.
     #[error("{0}")]
     Storage(#[from] chronik_log::StorageError),
-    /// How the last run ended could not be read, or its mark not be taken away.
+    /// The clean-shutdown marker could not be read or removed.
     #[error("the file that records how the last run ended cannot be read or removed: {0}")]
     Mark(io::Error),
     /// `cluster recover` has not finished with this directory.
@@ -36,13 +36,13 @@ pub enum StartError {
          Fix: run chronik-server cluster recover again, with the same directories"
     )]
     InterruptedRecovery,
-    /// The cluster could not begin.
+    /// The cluster could not be bootstrapped.
     #[error("{0}")]
     Founding(#[from] chronik_controller::bootstrap::BootstrapError),
-    /// The metadata log says what cannot be.
+    /// The metadata could not be loaded.
     #[error("{0}")]
     Metadata(#[from] LoadError),
-    /// The system gave no thread, or no event queue.
+    /// The system could not create a thread or an event queue.
     #[error("the system could not create a thread or an event queue: {0}")]
     System(io::Error),
 }
@@ -62,13 +62,13 @@ pub enum ListenerKind {
     Receiver,
 }
 
-/// Why a node ended that was up.
+/// An error that ends [`run()`](crate::run()).
 #[derive(Debug, Error)]
 pub enum RunError {
-    /// It never came up.
+    /// The node did not start.
     #[error("{0}")]
     Start(#[from] StartError),
-    /// It could no longer keep its promises.
+    /// The running node stopped after a fatal error.
     #[error("{0}")]
     Failed(String),
 }
@@ -106,19 +106,19 @@ fn setting(address: SocketAddr, listener: ListenerKind) -> String {
     }
 }
 
-/// Why `compact` or `repair` has failed.
+/// An error of `compact` or `repair`.
 #[derive(Debug, Error)]
 pub enum CompactError {
-    /// No node has ever been there.
+    /// The path is not the data directory of a node.
     #[error("{} is not the data directory of a node", .0.display())]
     NotFound(PathBuf),
-    /// A node runs, and does not listen to this user.
+    /// A node runs, and this user may not use its control socket.
     #[error("the node that runs in {} accepts commands only from its own user and from root", .0.display())]
     Denied(PathBuf),
-    /// A process has the directory, and cannot be asked.
+    /// A process holds the directory, and cannot be reached on a control socket.
     #[error("{} is in use by a process that does not accept commands", .0.display())]
     InUse(PathBuf),
-    /// The node that was asked said no, or nothing.
+    /// The running node refused the request, or did not answer.
     #[error("{0}")]
     Failed(String),
     /// The directory could not be opened.

@@ -1,5 +1,5 @@
-//! A node for tests that need thousands of them: one thread, any disk, no network. Its clock jumps to whatever is waited
-//! for, and its ids are the same each time.
+//! A node for tests that need thousands of them: one thread, any disk, no network. Its clock jumps to the next timer,
+//! and its ids are the same in each run.
 
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
@@ -27,14 +27,13 @@ const ADDRESS: ([u8; 4], u16) = ([127, 0, 0, 1], 9092);
 /// By the node's clock: longer than anything that is waited for on behalf of a client who has ended its side.
 const PATIENCE: Duration = Duration::from_secs(3000);
 
-/// The APIs that a node serves.
+/// Returns the APIs that a node serves.
 pub fn served() -> Vec<ApiKey> {
     table::served_keys().collect()
 }
 
-/// Brings a node up on `disk`, for the `life`th time; then connection after connection sends what is in `connections`,
-/// ends its side, and takes all that is answered; upkeep is done between them. What was answered to each is returned,
-/// after the node has stopped in good order.
+/// Starts a node on `disk` for the `life`th time, sends each element of `connections` on a connection of its own, and
+/// stops the node. Upkeep runs between connections. Returns the response bytes of each connection.
 ///
 /// # Errors
 /// The node did not come up, or had to stop: why.

@@ -1,4 +1,4 @@
-//! A node as it is seen from outside, from before it is up until it has ended: does it live, is it ready, how is its cluster.
+//! Liveness, readiness, metrics and cluster state of a node, from before its start until its end.
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::wiring::publisher::Publisher;
 /// How often it is looked whether threads have answered.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
-/// What may be asked of a node by whoever holds this. Cheap to clone.
+/// A handle for health checks, metrics and reloads of a node. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Observer {
     shared: Arc<Shared>,
@@ -71,12 +71,12 @@ pub(crate) enum Phase {
     Serving,
 }
 
-/// Why a node is not ready.
+/// A reason why a node is not ready, or a warning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// For machines; it does not change.
+    /// A stable code for programs.
     pub code: &'static str,
-    /// For people.
+    /// A description for the operator.
     pub detail: String,
 }
 
@@ -103,7 +103,7 @@ impl Observer {
         node.authenticator.admit_http(&node.authorizer, client).await
     }
 
-    /// Why no client should be sent here now; nothing if one may be.
+    /// Returns the reasons why the node is not ready for clients; empty if it is ready.
     pub fn unready(&self) -> Vec<Reason> {
         let phase = *self.shared.phase.lock();
         match (self.node(), phase) {
@@ -113,12 +113,12 @@ impl Observer {
         }
     }
 
-    /// Whether clients may only read from this node, as it follows a leader of everything.
+    /// Returns whether this node is a read-only follower.
     pub fn is_read_only(&self) -> bool {
         self.node().is_some_and(|node| node.config.follows())
     }
 
-    /// Problems that do not keep clients away: a read-only follower can be read while its leader is away.
+    /// Returns problems that leave the node ready: a read-only follower can be read while its leader is away.
     pub fn warnings(&self) -> Vec<Reason> {
         let follower = self.node().filter(|node| node.config.follows());
         let silence = follower.and_then(|node| node.replication.leader_silence());
@@ -132,8 +132,8 @@ impl Observer {
         silence.map(warning).into_iter().collect()
     }
 
-    /// Asks every thread that serves whether it still does, for so long at most. Those that did not answer, by name; nothing if all
-    /// live, or there are none yet.
+    /// Probes every serving thread, and returns the names of those that do not answer within `patience`. Empty if no
+    /// thread runs yet.
     pub async fn silent_threads(&self, patience: Duration) -> Vec<String> {
         let phase = *self.shared.phase.lock();
         let Some(node) = self.node().filter(|node| phase >= Phase::Joining && !node.shutdown.is_stopping()) else {
@@ -152,12 +152,12 @@ impl Observer {
         }
     }
 
-    /// What this node knows of its cluster; nothing while it knows nothing.
+    /// Returns this node's view of its cluster, if it has one yet.
     pub fn cluster(&self) -> Option<ClusterReport> {
         self.node().map(|node| report::report(&node.reporter))
     }
 
-    /// All metrics, in the text that scrapers read; nothing while there are none.
+    /// Returns all metrics in the Prometheus text format; none before the node has any.
     pub async fn metrics(&self) -> Option<String> {
         let restart_required = self.shared.config_changed.get().is_some_and(|changed| changed());
         let usage = self.shared.process_usage.get().and_then(|usage| usage());
@@ -176,13 +176,13 @@ impl Observer {
         }
     }
 
-    /// Tells how to find out what the process uses. Asked at each scrape; told once.
+    /// Sets the function that each scrape calls for the resource usage of the process. Call it once.
     pub fn watch_process(&self, usage: fn() -> Option<ProcessUsage>) {
         let _ = self.shared.process_usage.set(usage);
     }
 
-    /// Takes over from `config` what a running node can change: `metrics`, `connections_max`, and the Kafka settings of which [`is_live`] is
-    /// true. False while there is no node yet.
+    /// Applies the reloadable settings of `config`: `metrics`, `connections_max`, and the Kafka settings for which
+    /// [`is_reloadable`] is true. Returns false if no node runs yet.
     ///
     /// [`is_live`]: crate::is_live
     pub async fn reconfigure(&self, config: &Config) -> bool {
@@ -196,7 +196,7 @@ impl Observer {
         true
     }
 
-    /// Tells how to find out whether the node would be started otherwise by now. Asked at each scrape; told once.
+    /// Sets the function that each scrape calls to learn whether the configuration has changed. Call it once.
     pub fn watch_config(&self, changed: impl Fn() -> bool + Send + Sync + 'static) {
         let _ = self.shared.config_changed.set(Box::new(changed));
     }

@@ -15,7 +15,7 @@ use chronik_runtime::settings::Settings;
 use crate::error::{CompactError, StartError};
 use crate::{control_socket, directory};
 
-/// Has the node that runs in `data_dir` put its write-ahead log away; nothing if none runs there.
+/// Asks the node that runs in `data_dir` to move its write-ahead log into segments. Returns none if no node runs there.
 ///
 /// # Errors
 /// [`CompactError`]; what had been acknowledged is there in any case.
@@ -23,8 +23,8 @@ pub fn compact_running(data_dir: &Path) -> Result<Option<Compaction>, CompactErr
     control_socket::ask(data_dir)
 }
 
-/// Puts away the write-ahead log of a node that does not run. Its partitions' own sizes and ages of segments are not looked at, as the
-/// metadata is not: what is moved goes to the segment that was written last.
+/// Moves the write-ahead log of a stopped node into segments. The metadata is not read, so the topics' segment sizes
+/// and ages do not apply: records go to the newest segment.
 ///
 /// # Errors
 /// [`CompactError`]; what had been acknowledged is there in any case.
@@ -46,7 +46,8 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     Ok(Compaction { node_id: identity.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
-/// Reads all records of a stopped node. With `discards`, empty batches take the place of the damaged ones.
+/// Checks all records of a stopped node, and returns the damage. With `discards`, empty batches replace the damaged
+/// ones.
 ///
 /// # Errors
 /// [`CompactError`]; all intact records are there in any case.

@@ -38,52 +38,53 @@ pub(crate) struct ClusterReporter {
     pub(crate) tier: Arc<TierManager>,
 }
 
-/// What a node knows of its cluster.
+/// One node's view of its cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterReport {
-    /// The cluster's name for itself.
+    /// The cluster id.
     pub cluster_id: String,
-    /// The node that says all this.
+    /// The id of the reporting node.
     pub answered_by: i32,
     /// The newest term of the metadata's Raft group that it knows.
     pub term: i32,
     /// The finalized level of `chronik.version`.
     pub chronik_version: i16,
-    /// For how long no metadata leader has been known, in milliseconds: what is said of topics and nodes is so old. None while one is known.
+    /// The milliseconds without a known metadata leader, which is the age of the data on topics and nodes. None while a
+    /// leader is known.
     pub leaderless_ms: Option<u64>,
-    /// The verdict, with its reasons.
+    /// The health of the cluster, with its reasons.
     pub health: Health,
     /// Every node, in the order of [`Health::nodes`].
     pub nodes: Vec<NodeReport>,
 }
 
-/// What is known of a node.
+/// The state of one node, as the reporting node sees it.
 #[derive(Clone, Debug)]
 pub struct NodeReport {
-    /// How it stands, and its share.
+    /// Its health and its share of the partitions.
     pub health: NodeHealth,
-    /// Where it stands.
+    /// Its rack.
     pub rack: Option<String>,
     /// The version of its program; the metadata leader knows that of every node, the others their own.
     pub version: Option<String>,
-    /// Where clients, leaders and the Raft group find it.
+    /// Its address for Kafka clients.
     pub kafka: Option<String>,
-    /// See there.
+    /// Its address for records from leaders.
     pub wal: Option<String>,
-    /// See there.
+    /// Its address for the metadata's Raft group.
     pub raft: Option<String>,
-    /// Records that it lacks of partitions that the answering node leads; none if there are none.
+    /// The records that it lacks in partitions that the reporting node leads; none if there are none.
     pub lag_records: Option<i64>,
-    /// What only the node itself knows.
+    /// Present only for the reporting node itself.
     pub own: Option<OwnReport>,
 }
 
-/// What a node knows of itself.
+/// The figures that a node has only about itself.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnReport {
-    /// Since it opened its log.
+    /// The time since it opened its log.
     pub uptime_ms: u64,
-    /// Size of the file system of its data directory, and what is left of it; none if that does not tell.
+    /// The total and free bytes of the data directory's file system, if that reports them.
     pub disk: Option<(u64, u64)>,
 }
 

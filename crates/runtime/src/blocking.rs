@@ -19,14 +19,14 @@ impl Default for BlockingPool {
 }
 
 impl BlockingPool {
-    /// Runs `work`, which may take long, on another thread when it is its turn.
+    /// Runs `work`, which may take long, on another thread as soon as the pool has room.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let _turn = self.0.acquire().await;
         on_another_thread(work).await
     }
 }
 
-/// Runs `work` at once. For what needs no more memory than it was given.
+/// Runs `work` on another thread at once, without the pool's limit. For work that allocates little memory.
 pub async fn on_another_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     let done = run_blocking(Box::new(move || Box::new(work()))).await;
     *done.downcast().expect("`work` returns this type")

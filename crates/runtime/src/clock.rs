@@ -9,7 +9,7 @@ pub fn steady_ms() -> i64 {
     i64::try_from(BEGINNING.elapsed().as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Milliseconds since the Unix epoch: what records and files are dated with.
+/// Returns milliseconds since the Unix epoch. For the timestamps of records and files.
 pub fn now_ms() -> i64 {
     #[cfg(feature = "harness")]
     if let Some(now_ms) = crate::harness::now_ms() {

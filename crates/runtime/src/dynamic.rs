@@ -32,10 +32,12 @@ impl Dynamic {
         }
     }
 
+    /// Returns the current values.
     pub fn load(&self) -> Guard<Arc<DynamicSettings>> {
         self.settings.load()
     }
 
+    /// Replaces the values with those that `layers` resolve to.
     pub fn replace(&self, layers: BrokerLayers<'_>) {
         let settings = DynamicSettings::resolve(layers);
         let (wanted, limit) = (settings.connections_max, self.connections_ceiling);
@@ -53,10 +55,12 @@ impl Dynamic {
         self.load().connections_max.map_or(configured, |max| max.min(self.connections_ceiling))
     }
 
+    /// Returns the connection limit of `listener`, if it has one.
     pub fn connections_max_of(&self, listener: &ListenerConfig) -> Option<usize> {
         self.load().connections_max_of(&listener.name).or(listener.connections_max)
     }
 
+    /// Returns the most connections that `listener` accepts per second, if it has a limit.
     pub fn connection_rate_max_of(&self, listener: &ListenerConfig) -> Option<u32> {
         self.load().connection_rate_max_of(&listener.name).or(listener.connection_rate_max)
     }

@@ -24,13 +24,13 @@ struct Life {
     ids: u64,
 }
 
-/// Milliseconds since the Unix epoch, if this thread runs such a node.
+/// Returns milliseconds since the Unix epoch, if this thread has the test clock.
 pub fn now_ms() -> Option<i64> {
     let life = LIFE.get()?;
     Some(FIRST_LIFE_MS + life.number as i64 * LIFE_MS + life.began.elapsed().as_millis() as i64)
 }
 
-/// An id that no other one of this node's lives is, if this thread runs such a node.
+/// Returns an id that is unique over all starts of the node, if this thread has the test ids.
 pub fn next_id() -> Option<[u8; 16]> {
     let mut life = LIFE.get()?;
     life.ids += 1;

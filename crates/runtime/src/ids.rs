@@ -12,7 +12,7 @@ pub fn random_id() -> [u8; 16] {
     bytes
 }
 
-/// The 16 bytes of an id of 22 characters, as Kafka writes them (URL-safe base64 without padding).
+/// Parses an id in Kafka's text form: 22 characters of URL-safe base64 without padding.
 pub fn parse_id(text: &str) -> Option<[u8; 16]> {
     if text.len() != 22 {
         return None;
@@ -24,14 +24,14 @@ pub fn parse_id(text: &str) -> Option<[u8; 16]> {
     (last & 0b1111 == 0).then(|| (bits << 2 | last as u128 >> 4).to_be_bytes())
 }
 
-/// An id as Kafka writes it: 22 characters.
+/// Formats an id in Kafka's text form of 22 characters.
 pub fn format_id(id: [u8; 16]) -> String {
     let bits = u128::from_be_bytes(id);
     let first = (0..21).rev().map(|digit| (bits >> (6 * digit + 2)) as usize & 63);
     first.chain([(bits as usize & 0b11) << 4]).map(|digit| char::from(ID_DIGITS[digit])).collect()
 }
 
-/// A random id as Kafka writes it. Like Kafka's, it never begins with a dash, which tools would take for an option.
+/// Returns a random id in Kafka's text form. It never begins with a dash, which tools would take for an option.
 pub fn readable_id() -> String {
     loop {
         let id = format_id(random_id());

@@ -13,14 +13,14 @@ use crate::config::{Config, MetricsConfig};
 /// Topic defaults that the metadata leader decides by: every node of the cluster reads them at its start and goes on with them.
 const DECIDED_BY_CONTROLLER: &[&str] = &["chronik.sync", "min.insync.replicas", "unclean.leader.election.enable"];
 
-/// True for a setting with Kafka's name that [`Live::replace`] replaces: the defaults of topics, unless the
-/// metadata leader decides by them.
+/// Returns whether [`LiveConfig::replace`] replaces the setting with this Kafka name. It replaces the defaults of
+/// topics, except those that the controller uses.
 pub fn is_live(kafka_name: &str) -> bool {
     let mut broker_names = TOPIC_CONFIGS.iter().flat_map(|topic| topic.broker_names);
     broker_names.any(|known| known.name == kafka_name) && !DECIDED_BY_CONTROLLER.contains(&kafka_name)
 }
 
-/// The settings that hold now. [`Config`] has what the node was started with.
+/// The current values of the settings that a reload changes. [`Config`] has the values of the start.
 pub struct Live(ArcSwap<LiveSettings>, AclSwitch);
 
 /// Whether requests are checked against ACLs.
@@ -30,7 +30,7 @@ struct AclSwitch {
     is_on: AtomicBool,
 }
 
-/// One version of them.
+/// One version of the settings that a reload changes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LiveSettings {
     pub acl: AclSettings,
@@ -54,13 +54,14 @@ impl LiveSettings {
         self
     }
 
-    /// The layers below a topic on this node, whose name among the brokers is `broker`.
+    /// Returns the broker configs that a topic inherits on this node. `broker` is the node's config resource name.
     pub fn layers<'a>(&'a self, image: &'a Image, broker: &str) -> BrokerLayers<'a> {
         BrokerLayers { broker: image.broker_configs(broker), cluster: image.broker_configs(""), node: &self.kafka }
     }
 }
 
 impl Live {
+    /// Starts with the values of `config`.
     pub fn new(config: &Config) -> Self {
         let (metrics, connections_max, kafka) = (config.metrics, config.connections_max, config.kafka.clone());
         let settings = LiveSettings { acl: config.acl.clone(), metrics, connections_max, kafka }.describing_acls();
@@ -68,7 +69,7 @@ impl Live {
         Live(ArcSwap::from_pointee(settings), switch)
     }
 
-    /// Tells whether requests are checked against ACLs.
+    /// Returns whether requests are checked against ACLs.
     pub fn checks_acls(&self) -> bool {
         self.1.is_on.load(Ordering::Acquire)
     }
@@ -84,11 +85,12 @@ impl Live {
         self.1.is_on.store(enabled, Ordering::Release);
     }
 
+    /// Returns the current values.
     pub fn load(&self) -> Guard<Arc<LiveSettings>> {
         self.0.load()
     }
 
-    /// Takes over what can change from `config`. True if topics have other defaults now.
+    /// Applies the reloadable settings of `config`. Returns whether the defaults of topics have changed.
     pub fn replace(&self, config: &Config) -> bool {
         let before = self.0.load_full();
         let mut kafka = before.kafka.clone();

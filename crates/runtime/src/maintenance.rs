@@ -1,4 +1,4 @@
-//! Wakes the thread that writes segments and checkpoints, only when it has work or does not know yet that it will.
+//! Wakes the thread that writes segments and checkpoints, only when it has work or needs a new deadline.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;

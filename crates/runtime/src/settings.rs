@@ -1,4 +1,4 @@
-//! The settings that go by Kafka's names, parsed once into what the code asks for.
+//! The settings with Kafka's names, parsed once into typed values.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -14,13 +14,13 @@ use thiserror::Error;
 pub struct InvalidSetting {
     /// Kafka's name of the setting.
     pub name: String,
-    /// What was given.
+    /// The given value.
     pub value: String,
-    /// What would fit, in words.
+    /// A description of the valid values.
     pub expected: &'static str,
 }
 
-/// What the node itself asks for; what topics inherit is in [`chronik_state::metadata::configs`].
+/// The Kafka settings of the node itself. Those that topics inherit are in [`chronik_state::metadata::configs`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// `auto.create.topics.enable`
@@ -81,7 +81,7 @@ pub struct Settings {
     pub share_sessions_max: usize,
 }
 
-/// Names of the settings above, so that the command line knows what is heard.
+/// The Kafka names of the fields of [`Settings`], for the check of the configuration.
 pub const NAMES: &[&str] = &[
     "auto.create.topics.enable",
     "num.partitions",
@@ -126,7 +126,7 @@ pub const NAMES: &[&str] = &[
 ];
 
 impl Settings {
-    /// Parses `kafka`; what is not given has Kafka's default. Names it does not know belong to topics.
+    /// Parses `kafka`. Absent settings get Kafka's defaults. Unknown names belong to topics and are skipped.
     ///
     /// # Errors
     /// Every value that does not fit, not only the first.

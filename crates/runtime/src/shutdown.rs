@@ -38,7 +38,7 @@ impl Shutdown {
         self.maintenance.wake();
     }
 
-    /// Stops the node because it cannot keep its promises. Nothing is acknowledged from here on.
+    /// Stops the node after a fatal error. No request is acknowledged from here on.
     pub fn fail(&self, why: &dyn Display) {
         error!("the node stops because of an error: {why}");
         // Later reasons follow from the first.

@@ -1,5 +1,5 @@
-//! How long a request may keep its thread: work over many partitions stops between two of them, so that the other
-//! connections of the thread are served meanwhile.
+//! Limits the time for which a request keeps its thread. Work over many partitions yields between two of them, so that
+//! the thread serves its other connections meanwhile.
 
 use std::time::Duration;
 
@@ -9,13 +9,14 @@ use tokio::time::Instant;
 const TURN: Duration = Duration::from_millis(1);
 /// Steps between two looks at the clock, which costs as much as a small step.
 const STEPS_PER_LOOK: usize = 8;
-/// A turn has no more steps than this, whatever the clock says.
+/// The most steps between two yields, however fast they are.
 pub const STEPS_MAX: usize = 512;
 
-/// Partitions that one decision of the metadata is about where a request names more.
+/// The most partitions in one metadata change, where a request names more.
 pub const DECIDED_TOGETHER: usize = 1000;
 
-/// The turns of one request. A request with few steps never looks at the clock.
+/// Makes a long request yield to the other tasks of its thread. A turn is the work between two yields. A request with
+/// few steps never reads the clock.
 #[derive(Default)]
 pub struct Turns {
     steps: usize,
@@ -23,12 +24,12 @@ pub struct Turns {
 }
 
 impl Turns {
-    /// Ends a step. Returns at once, or after the other tasks of the thread have run.
+    /// Counts a step, and yields if the turn is used up.
     pub async fn step(&mut self) {
         self.steps(1).await;
     }
 
-    /// Ends small steps that were taken together.
+    /// Counts `count` small steps, and yields if the turn is used up.
     pub async fn steps(&mut self, count: usize) {
         #[cfg(feature = "harness")]
         crate::harness::STEPS.set(crate::harness::STEPS.get() + count);
@@ -39,7 +40,7 @@ impl Turns {
         }
     }
 
-    /// Ends the turn: returns after the other tasks of the thread have run.
+    /// Ends the turn: yields to the other tasks of the thread.
     pub async fn end(&mut self) {
         tokio::task::yield_now().await;
         *self = Turns::default();

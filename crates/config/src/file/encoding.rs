@@ -5,9 +5,9 @@ use crate::look_alike::{self, LookAlike};
 /// The error for a file that is not UTF-8 text.
 #[derive(Debug, PartialEq, Eq)]
 pub struct NotUtf8 {
-    /// What the file contains instead.
+    /// A description of the file's actual contents.
     pub why: String,
-    /// How to convert the file.
+    /// The advice for converting the file.
     pub fix: &'static str,
 }
 

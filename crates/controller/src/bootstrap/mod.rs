@@ -47,16 +47,16 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// How long a node has to answer a question.
 const ANSWER_WITHIN: Duration = Duration::from_millis(1000);
 
-/// Why a cluster was not founded.
+/// An error that keeps a cluster from being bootstrapped.
 #[derive(Debug, Error)]
 pub enum BootstrapError {
-    /// What the disk said.
+    /// The identity of the data directory could not be read or written.
     #[error("{0}")]
     Identity(#[from] IdentityError),
-    /// What the disk said.
+    /// The Raft vote could not be read or written.
     #[error("{0}")]
     Vote(#[from] VoteError),
-    /// What the disk said.
+    /// A metadata snapshot could not be read or written.
     #[error("{0}")]
     Snapshot(#[from] SnapshotError),
     /// The system gave no socket.
@@ -405,7 +405,7 @@ fn members(introduced: &[IntroduceResponse]) -> BTreeMap<u64, Member> {
     introductions(introduced).filter_map(member).collect()
 }
 
-/// Where a node is, as the metadata has it; nothing if it did not say so.
+/// Returns a node's endpoints in the form of the metadata; none if its introduction lacks them.
 pub fn endpoints(node: &Introduction) -> Option<Vec<Endpoint>> {
     let named = ENDPOINTS.into_iter().zip([&node.kafka, &node.wal, &node.raft]);
     let endpoint = |(name, address): (&str, &Option<Address>)| {

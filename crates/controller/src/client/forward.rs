@@ -23,7 +23,7 @@ const SEEN_WITHIN: Duration = Duration::from_millis(1000);
 /// The version of CreateTopics that nodes use among themselves.
 const CREATE_TOPICS: i16 = 5;
 
-/// Why a topic was not created.
+/// The reason why a topic was not created.
 #[derive(Debug, Error)]
 pub enum CreateTopicError {
     /// This node could not commit the change.

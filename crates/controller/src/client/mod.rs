@@ -27,7 +27,7 @@ use crate::metadata::{Metadata, SubmitError};
 
 pub use self::forward::{CreateTopicError, is_for_leader};
 
-/// How long an operator's unclean election waits for the replicas to report their logs.
+/// The longest time that an operator's unclean election waits for the replicas to report their logs.
 pub const LOG_REPORTS_WITHIN: Duration = Duration::from_secs(5);
 /// How long the sender of a committed change of a tiered log waits until it has applied it.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,5 +1,5 @@
-//! Which other members of the Raft group this node hears itself. While a node leads the metadata, its word on who lives holds; while none
-//! does, this is all that is known.
+//! Tracks this node's own contact with the other members of the Raft group. It decides on liveness only while there is
+//! no metadata leader.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ pub struct Contact {
     pub is_heard: bool,
     /// Its process has ended: connections are refused.
     pub has_ended: bool,
-    /// How long ago it was heard; none if it never was.
+    /// The time since the last message from it; none if there never was one.
     pub silent: Option<Duration>,
 }
 

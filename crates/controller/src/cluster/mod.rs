@@ -40,27 +40,27 @@ pub struct Cluster {
     /// Fresh at every start of the process.
     pub incarnation_id: [u8; 16],
     pub raft_id: u64,
-    /// What its directory is called.
+    /// The id of this node's data directory.
     pub directory_id: [u8; 16],
-    /// How the previous process of this node ended.
+    /// The way in which the previous process of this node ended.
     pub last_run: LastRun,
     /// The first offset of the metadata log that was not there when this process began.
     first_offset: Offset,
-    /// Where the configuration says that nodes are.
+    /// The configured addresses of the nodes.
     pub peers: BTreeMap<BrokerId, HostPort>,
     pub(crate) events: mpsc::UnboundedSender<Event>,
     pub(crate) inbox: Mutex<Option<Inbox>>,
-    /// Where the others are, by their ids in the Raft group.
+    /// The other members, by their ids in the Raft group.
     pub members: RwLock<BTreeMap<u64, Member>>,
     /// All that is committed and applied, also before this node shows it to anyone: what it decides for others upon.
     pub known: Arc<ArcSwap<Image>>,
     /// The voters and learners of the Raft group, as far as this node has applied them.
     quorum: ArcSwap<Membership>,
-    /// Who leads the metadata, as far as this node knows: an id in the Raft group.
+    /// The Raft id of the metadata leader, as far as this node knows.
     pub leader: watch::Sender<Option<u64>>,
     /// True once the node is registered and knows what the cluster knows.
     joined: watch::Sender<bool>,
-    /// Who is heard of, on the metadata leader.
+    /// The brokers' sessions, on the metadata leader.
     pub sessions: Mutex<Sessions>,
     /// A heartbeat came.
     pub heard: Notify,
@@ -75,7 +75,7 @@ pub struct Cluster {
     pub isolations: AtomicU32,
     /// The changes of the metadata leader, and the times without one.
     pub elections: Elections,
-    /// Whether the disk of this node answers.
+    /// The state of this node's disk: answering or hanging.
     pub disk: Arc<disk::DiskState>,
 }
 
@@ -312,7 +312,7 @@ impl Cluster {
         let _ = tokio::time::timeout(SEEN_WITHIN, seen).await;
     }
 
-    /// What the Raft member has come to, after each of its events.
+    /// Records the state of the Raft member, after each of its events.
     ///
     /// A leader that has not yet applied what came before it counts as none: it would tell brokers that it does not know them.
     pub fn observe(&self, standing: Standing, decides: bool, applied_index: u64) {

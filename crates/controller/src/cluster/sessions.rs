@@ -1,4 +1,5 @@
-//! Who is heard of: kept by the metadata leader, in memory only. A new leader grants everybody a whole session (KIP-631).
+//! The brokers' sessions, which the metadata leader keeps in memory only. A new leader grants each broker a whole
+//! session (KIP-631).
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -41,7 +42,7 @@ struct Session {
 }
 
 impl Sessions {
-    /// This node leads in `term`: nobody is held to what an earlier leader heard.
+    /// Begins this node's leadership in `term`. Heartbeats to an earlier leader do not count.
     pub fn begin(&mut self, term: u64) {
         if self.term != term {
             *self = Sessions { term, ..Sessions::default() };
@@ -123,7 +124,7 @@ impl Sessions {
             .is_some_and(|session| session.broker_epoch == broker_epoch && now.duration_since(session.heard) < timeout)
     }
 
-    /// When a broker was heard last.
+    /// Returns the time at which the broker was last heard.
     pub fn heard_at(&self, broker: BrokerId) -> Option<Instant> {
         self.heard.get(&broker).copied()
     }

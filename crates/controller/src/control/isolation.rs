@@ -1,4 +1,4 @@
-//! When a node that no metadata leader answers sends its clients away (ADR 0024).
+//! Decides when a node that reaches no metadata leader sends its clients away (ADR 0024).
 //!
 //! Others lead what it led, and it cannot say who. A client that knows no other node would ask it again and again.
 

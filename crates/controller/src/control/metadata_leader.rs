@@ -1,4 +1,4 @@
-//! What the metadata leader does for the other nodes: registers them, hears them, fences who is silent, and decides for them.
+//! The metadata leader's work for other nodes: registration, heartbeats, fencing of silent nodes, and their requests.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;

@@ -1,6 +1,7 @@
-//! What nodes of a cluster say to each other by gRPC. Fields are only ever added, with a meaning when they are absent, so that two versions of the
-//! program run together; who does not know a field passes over it. What must not be passed over is said only once a level of `chronik.version`
-//! is finalized that includes it: each node says which levels it understands ([`Levels`]).
+//! The gRPC messages between the nodes of a cluster. Fields are only ever added, with a meaning when they are absent,
+//! so that two versions of the program run together: a node skips unknown fields. A field that must not be skipped is
+//! sent only once a level of `chronik.version` that includes it is finalized. Each node reports the levels that it
+//! supports ([`Levels`]).
 //!
 //! - A value that is added to an enumeration needs a level: who does not know it takes it for 0, which means that all is well.
 //! - The number of what is spoken, in every message, stays as it is: the released version does not listen to any other.
@@ -33,7 +34,7 @@ pub(crate) fn not_understood(theirs: u32) -> Option<String> {
     (theirs != VERSION).then(text)
 }
 
-/// Where a node is reached.
+/// The address of a node.
 #[derive(Clone, PartialEq, Message)]
 pub struct Address {
     #[prost(string, tag = "1")]
@@ -42,7 +43,7 @@ pub struct Address {
     pub port: u32,
 }
 
-/// Who a node is.
+/// The identity of a node, as it presents it to others.
 #[derive(Clone, PartialEq, Message)]
 pub struct Introduction {
     #[prost(int32, tag = "1")]
@@ -135,7 +136,7 @@ pub(crate) struct RaftRequest {
     /// In the first batch of a stream: the cluster that the sender belongs to.
     #[prost(string, tag = "3")]
     pub cluster_id: String,
-    /// What the sender understands.
+    /// The levels of `chronik.version` that the sender supports.
     #[prost(message, optional, tag = "4")]
     pub levels: Option<Levels>,
     /// Lets a member answer a sender that joined while it was away.
@@ -191,13 +192,13 @@ pub(crate) struct RegisterRequest {
     pub(crate) stopped_epoch: Option<i64>,
     #[prost(string, tag = "6")]
     pub cluster_id: String,
-    /// What its own configuration says of when a record counts as acknowledged (`[storage] sync`): true for after it is on disk.
+    /// The node's `[storage] sync`: true if it acknowledges a record only after the sync.
     #[prost(bool, tag = "7")]
     pub syncs_first: bool,
     /// Where its metadata log ended when the process began.
     #[prost(int64, optional, tag = "8")]
     pub(crate) metadata_end_offset: Option<i64>,
-    /// What its own configuration says of `min.insync.replicas`; 0 for nothing.
+    /// The node's configured `min.insync.replicas`; 0 if it is unset.
     #[prost(int32, tag = "9")]
     pub min_in_sync_replicas: i32,
     #[prost(message, repeated, tag = "10")]
@@ -263,7 +264,7 @@ pub(crate) struct HeartbeatRequest {
     /// The last `sync_offset` that it has heard, once everything is on its disk that had been appended by then; 0 for none.
     #[prost(int64, tag = "6")]
     pub(crate) synced_offset: i64,
-    /// What the sender understands.
+    /// The levels of `chronik.version` that the sender supports.
     #[prost(message, optional, tag = "7")]
     pub levels: Option<Levels>,
     /// The version of its program, for people.
@@ -275,7 +276,8 @@ pub(crate) struct HeartbeatRequest {
     /// It is not on its way out, whatever the metadata says: its disk had not answered, and does again.
     #[prost(bool, tag = "21")]
     pub(crate) stays: bool,
-    /// Who is heard on the connections for records. A node that says this sends heartbeats on its own, several in a session.
+    /// The peers that the sender hears on the connections for records. A node that reports this sends heartbeats on its
+    /// own, several in a session.
     #[prost(message, optional, tag = "22")]
     pub hearing: Option<HearingReport>,
     /// Absent unless its disk has too little free space to take records.
@@ -475,6 +477,7 @@ pub(crate) struct Addressee {
     pub node_id: Option<i32>,
 }
 
+/// The metadata leader's response to a forwarded request.
 #[derive(Clone, PartialEq, Message)]
 pub struct ForwardResponse {
     #[prost(enumeration = "Refusal", tag = "1")]
@@ -482,7 +485,7 @@ pub struct ForwardResponse {
     /// The client's answer, as it goes over the wire.
     #[prost(bytes = "bytes", tag = "2")]
     pub frame: bytes::Bytes,
-    /// The entry of the metadata log that holds what was changed: whoever has applied it sees the change.
+    /// The index of the metadata entry with the change. A node that has applied it sees the change.
     #[prost(uint64, tag = "3")]
     pub applied_index: u64,
 }
@@ -510,6 +513,7 @@ pub struct CommittedOffsets {
     pub offsets: Vec<i64>,
 }
 
+/// The group lags that another node returns.
 #[derive(Clone, PartialEq, Message)]
 pub struct GroupLagsResponse {
     /// One for each offset, in the order of the request.

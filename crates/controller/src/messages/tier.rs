@@ -14,6 +14,7 @@ pub struct AlterTierRequest {
     pub change: TierChange,
 }
 
+/// The metadata leader's response to a change of tiered segments.
 #[derive(Clone, PartialEq, Message)]
 pub struct AlterTierResponse {
     /// False if the change was refused; absent if its fate is unknown.

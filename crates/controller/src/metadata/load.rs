@@ -40,10 +40,10 @@ use super::{Metadata, raft_id};
 use crate::cluster::Cluster;
 use crate::endpoints::{RAFT_ENDPOINT, peer_endpoints, wal_address};
 
-/// Why the metadata could not be had.
+/// An error in loading the metadata.
 #[derive(Debug, Error)]
 pub enum LoadError {
-    /// What the disk holds cannot be believed.
+    /// The metadata on disk could not be opened.
     #[error("{0}")]
     Open(#[from] OpenError),
     /// The snapshot cannot be written.
@@ -61,10 +61,10 @@ pub enum LoadError {
     /// The vote cannot be written.
     #[error("{0}")]
     Vote(#[from] VoteError),
-    /// What the group had agreed on could not be applied.
+    /// Committed entries could not be applied.
     #[error("{0}")]
     MetadataRaft(#[from] MetadataRaftError),
-    /// A bug: nobody else could have refused.
+    /// A bug: the Raft group of a single node refused a step.
     #[error("the single node could not commit its own metadata: {0}")]
     Alone(String),
     /// This node may not join.
@@ -76,7 +76,7 @@ pub enum LoadError {
     /// The disk failed.
     #[error("{0}")]
     Fatal(#[from] Fatal),
-    /// What the metadata no longer knows could not be removed.
+    /// Logs that are no longer in the metadata could not be removed.
     #[error("{0}")]
     Upkeep(#[from] UpkeepError),
 }

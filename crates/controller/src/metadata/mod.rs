@@ -1,4 +1,4 @@
-//! What topics there are: the metadata log, the machine that decides upon it, and the image that everyone reads.
+//! The cluster's metadata: its log, the controller that decides on changes, and the image that all parts read.
 //!
 //! A change is decided by [`Controller`] on the node that leads the metadata's Raft group, appended to the metadata log as one
 //! entry, and told once that entry is committed and applied. A single node is a group of one: the same code.
@@ -93,7 +93,7 @@ pub struct LogProgress {
     pub high_watermark: Offset,
 }
 
-/// Why a metadata change was not committed, or is not known to be.
+/// The reason why a metadata change was not committed, or is not known to be.
 #[derive(Debug, Error)]
 pub enum SubmitError {
     #[error("this node is not the metadata leader")]

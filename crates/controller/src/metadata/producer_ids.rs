@@ -15,7 +15,7 @@ pub(super) struct ProducerIds {
     block: Mutex<Option<ProducerIdBlock>>,
 }
 
-/// Why no producer id could be allocated.
+/// An error in allocating a producer id.
 #[derive(Debug, Error)]
 pub enum ProducerIdError {
     #[error(transparent)]

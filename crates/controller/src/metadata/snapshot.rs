@@ -1,5 +1,5 @@
-//! When snapshots of the metadata are taken: on progress since the last one, never because some condition stays true. What is
-//! in one, and what is on disk before what: `chronik_metadata_raft::snapshot`.
+//! Takes snapshots of the metadata: on progress since the last one, never because some condition stays true.
+//! `chronik_metadata_raft::snapshot` has their contents and the order of writes.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 

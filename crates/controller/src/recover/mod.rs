@@ -22,7 +22,7 @@ use thiserror::Error;
 
 use directory::Directory;
 
-/// Why a recovery did not begin, or did not end.
+/// An error that keeps a recovery from starting or finishing.
 #[derive(Debug, Error)]
 pub enum RecoverError {
     #[error("{} is not the data directory of a node", .0.display())]

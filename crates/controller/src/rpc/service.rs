@@ -40,7 +40,7 @@ pub(crate) struct Service {
     pub cluster_id: String,
     /// This node, as a member of the Raft group.
     pub raft_id: u64,
-    /// What is committed and applied here.
+    /// The image that this node has committed and applied.
     pub known: Arc<ArcSwap<Image>>,
 }
 

@@ -25,7 +25,7 @@ const FLEXIBLE_VERSION: i16 = 4;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     pub record: GroupRecord,
-    /// Which topic a committed offset is of, if that was written down.
+    /// The topic id of a committed offset, if the record has one.
     pub topic_id: Option<TopicId>,
 }
 

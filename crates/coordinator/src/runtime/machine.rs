@@ -48,7 +48,7 @@ pub trait Machine: Send + Sized + 'static {
     }
 }
 
-/// Why a shard could not be read from its log.
+/// An error in loading a shard from its log.
 #[derive(Debug, Error)]
 pub enum LoadError {
     #[error("another request is loading the partition")]

@@ -63,7 +63,7 @@ pub struct Answer<R> {
     pub(super) end_offset: Offset,
 }
 
-/// Why a shard accepts no request.
+/// The reason why a shard accepts no request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum NotActive {
     Unloaded,

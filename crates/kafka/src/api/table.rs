@@ -1,4 +1,4 @@
-//! Which APIs this node serves. What ApiVersions answers is computed from here.
+//! The table of the APIs that this node serves. The response to ApiVersions is computed from it.
 
 use chronik_wire::ApiKey;
 

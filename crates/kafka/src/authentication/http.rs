@@ -40,7 +40,7 @@ pub enum HttpLogin {
     Bearer(Secret),
 }
 
-/// Why a request is not served.
+/// The reason why an HTTP request is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HttpRefusal {
     /// The node has not read its users and ACLs yet.

@@ -1,5 +1,5 @@
-//! What concerns groups is passed on by a follower of a node that leads everything: members and offsets are the leader's, wherever records are
-//! read. Clients do not notice: one that was sent to the leader for its group would go on to read there.
+//! A read-only follower forwards group requests to its leader, which owns members and offsets. Clients do not notice:
+//! one that was redirected to the leader for its group would go on to read there.
 
 use std::time::Duration;
 

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 const PENDING_MAX: usize = 2048;
 
+/// The connections of a listener that have not authenticated yet.
 #[derive(Default)]
 pub struct PendingLogins(Mutex<Queue>);
 

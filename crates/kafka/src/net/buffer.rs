@@ -1,4 +1,4 @@
-//! Where the bytes of one connection arrive, and how frames are found in them.
+//! The receive buffer of one connection, and the framing of its bytes.
 //!
 //! An idle connection holds no buffer: one is taken from its reactor's [`BufferPool`] when bytes are
 //! there and goes back when all of them were used. A buffer grows with bytes that really came, never

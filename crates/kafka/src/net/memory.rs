@@ -1,4 +1,4 @@
-//! How much memory requests may hold while they arrive, over all connections.
+//! Limits the memory that requests hold while they arrive, over all connections.
 //!
 //! The ordinary buffers of the reactors are not counted: they are few. What is counted is growth, that
 //! is, bytes that a peer really sent for one large request. A peer that finds no room waits a little

@@ -1,30 +1,29 @@
-//! The one table of metrics: what is emitted, the reference page, and what dashboards and alerts may speak of. A metric that is not
-//! here does not exist.
+//! The table of all metrics. Scrapes and the reference page come from it, and dashboards and alerts may use only these.
 
 pub use chronik_runtime::config::Detail;
 
-/// A metric.
+/// The definition of a metric.
 #[derive(Debug)]
 pub struct Metric {
     /// Its name, as scrapers see it.
     pub name: &'static str,
-    /// How it counts.
+    /// Its Prometheus type.
     pub kind: Kind,
     /// The names of its labels; a summary has `quantile` besides, a histogram `le`.
     pub labels: &'static [&'static str],
-    /// What it is counted in; empty for things.
+    /// Its unit; empty for plain counts.
     pub unit: &'static str,
     /// Below this level it is not emitted.
     pub detail: Detail,
-    /// Whether it stays as it is.
+    /// Its compatibility promise.
     pub stability: Stability,
-    /// Told only where the names of other exporters are asked for.
+    /// It is emitted only with `metrics.exporter_names`.
     pub of_exporters: bool,
-    /// What it says.
+    /// Its help text.
     pub help: &'static str,
 }
 
-/// How a metric counts.
+/// The Prometheus type of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// It only grows, until the process ends.
@@ -37,17 +36,17 @@ pub enum Kind {
     Summary,
 }
 
-/// Whether a metric stays as it is.
+/// The compatibility promise of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stability {
     /// Name, labels and meaning stay within a major version.
     Stable,
-    /// May change with a minor version, with a word in the changelog.
+    /// May change with a minor version, with an entry in the changelog.
     Evolving,
 }
 
 impl Kind {
-    /// As the text format names it.
+    /// Returns the name in the Prometheus text format.
     pub fn as_str(self) -> &'static str {
         match self {
             Kind::Counter => "counter",
@@ -59,7 +58,7 @@ impl Kind {
 }
 
 impl Stability {
-    /// In the reference page's words.
+    /// Returns the name on the reference page.
     pub fn as_str(self) -> &'static str {
         match self {
             Stability::Stable => "stable",

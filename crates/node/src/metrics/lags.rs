@@ -1,4 +1,4 @@
-//! How far groups are behind.
+//! Metrics of consumer lag.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -14,9 +14,9 @@ pub struct ProcessUsage {
     pub virtual_memory_bytes: u64,
     /// File descriptors that are open.
     pub open_fds: u64,
-    /// How many there may be; none for no limit.
+    /// The limit of open file descriptors, if there is one.
     pub max_fds: Option<u64>,
-    /// When it began, in seconds since the Unix epoch.
+    /// The start of the process, in seconds since the Unix epoch.
     pub start_time_seconds: f64,
 }
 

@@ -43,14 +43,14 @@ pub(crate) struct Node {
     reactors: ReactorIndexes,
 }
 
-/// A node that is up: what its user wants to know.
+/// The facts that a node reports once clients can connect.
 #[derive(Clone, Debug)]
 pub struct Ready {
-    /// Where it listens, with the ports that the system gave.
+    /// The bound addresses, with the ports that the system chose.
     pub listening: Vec<SocketAddr>,
     /// The cluster this data directory belongs to.
     pub cluster_id: String,
-    /// Its number, also where nobody has chosen one.
+    /// The node id, also if the configuration sets none.
     pub node_id: i32,
     /// Entries that had to be replayed from the write-ahead log.
     pub recovered_entries: u64,

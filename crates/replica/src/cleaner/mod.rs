@@ -77,7 +77,7 @@ pub struct CleanerHandles {
 pub struct TopicsCompacted {
     /// Their number.
     pub partitions: u64,
-    /// How many of them could not be compacted.
+    /// The number of partitions that could not be compacted.
     pub failed_partitions: u64,
     /// The bytes that were removed.
     pub removed_bytes: u64,
@@ -101,7 +101,7 @@ pub struct CleanerStatus {
 pub struct PartitionStatus {
     pub dirty_bytes: u64,
     pub clean_bytes: u64,
-    /// When its last pass failed, if it did.
+    /// The time at which its last pass failed, if it did.
     pub failed_at: Option<Instant>,
 }
 

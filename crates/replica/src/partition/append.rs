@@ -170,7 +170,7 @@ impl From<AppendError> for ProduceError {
     }
 }
 
-/// What of a topic's settings the log itself needs.
+/// Returns the topic settings that the log itself needs.
 pub fn log_config(settings: &TopicSettings) -> LogConfig {
     LogConfig {
         segment_bytes: settings.segment_bytes,

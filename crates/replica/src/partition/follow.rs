@@ -1,4 +1,4 @@
-//! A follower's work: what its machine decides is done to its log, and what the log says is told to the machine.
+//! A follower's work: applies the decisions of its state machine to the log, and reports the results back.
 //!
 //! What it has to say waits here, one question and one confirmation at most, until the connection from its leader takes it: a
 //! later one says all that an earlier one did.
@@ -58,7 +58,7 @@ pub(crate) enum Says {
 /// What came of a frame.
 #[derive(Debug, Default)]
 pub(crate) struct Followed {
-    /// What was appended: when it may be confirmed, and up to which offset.
+    /// The last append: the position at which it may be confirmed, and its end offset.
     pub appended: Option<(Position, Offset)>,
     /// It did not fit, and the leader is asked anew.
     pub(crate) misfit: Option<Misfit>,

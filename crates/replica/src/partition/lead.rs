@@ -132,7 +132,7 @@ impl Partition {
         }
     }
 
-    /// Whether records wait for other replicas.
+    /// Returns whether records wait for other replicas.
     pub fn is_replicated(&self) -> bool {
         self.link.get().is_some()
     }
@@ -172,7 +172,7 @@ impl Partition {
         !has_come_back
     }
 
-    /// How far each follower is behind that has confirmed anything, if this node leads.
+    /// Returns the lag of each follower that has confirmed anything, if this node leads.
     pub fn lags(&self) -> Vec<(BrokerId, Lag)> {
         let Role::Leader(leader) = &*self.role.lock() else { return Vec::new() };
         let now_ms = steady_ms();
@@ -241,7 +241,7 @@ impl Partition {
         });
     }
 
-    /// The log's start has moved: followers are told at once.
+    /// Sends the followers the log start offset at once, after it has moved.
     pub fn on_log_start(self: &Arc<Self>) {
         let Some(link) = self.link.get() else { return };
         if let Role::Leader(leader) = &mut *self.role.lock() {

@@ -109,7 +109,7 @@ struct Aftermath {
 }
 
 impl Partition {
-    /// A log that nobody is known to lead: all that recovery kept is on disk.
+    /// Creates a partition without a known leader. All records that recovery kept are on disk.
     pub fn open(id: LogId, log: Arc<PartitionLog>, settings: Arc<TopicSettings>) -> Arc<Self> {
         Arc::new(Partition {
             id,

@@ -1,4 +1,4 @@
-//! What a reader gets of a partition, and when it has to be told that it asks the wrong one.
+//! Reads a partition, and refuses a reader that asks the wrong replica.
 //!
 //! Readers see what is below the high watermark of the replica that they read, be it the leader's or a follower's, whose own is
 //! never above what is committed (KIP-392).
@@ -43,7 +43,7 @@ pub struct FetchParams {
 pub struct FetchedData {
     pub pieces: Vec<Piece>,
     pub bytes: usize,
-    /// Where the next read of this partition begins.
+    /// The offset of the next read of this partition.
     pub next_offset: Offset,
     /// Readers may see more, and a limit of the request keeps it out of this answer.
     pub is_limited: bool,
@@ -54,7 +54,7 @@ pub struct FetchedData {
     /// The aborted transactions that overlap the pieces; only for `read_committed`.
     pub aborted: Vec<AbortedTransaction>,
     pub log_start_offset: Offset,
-    /// Where the reader's log leaves this one: epoch and end offset.
+    /// The epoch and end offset at which the reader's log diverges from this one.
     pub diverging: Option<(LeaderEpoch, Offset)>,
     /// The preferred read replica (KIP-392).
     pub preferred: Option<BrokerId>,

@@ -1,4 +1,4 @@
-//! Which partitions this node holds. Looked up by every produce and fetch, changed rarely.
+//! The partitions that this node holds. Looked up by every produce and fetch, changed rarely.
 
 use std::sync::Arc;
 
@@ -83,6 +83,7 @@ impl PartitionRegistry {
         self.shard(&id).read().get(&id).map(Arc::clone)
     }
 
+    /// Adds the partition, or replaces the one with its id.
     pub fn insert(&self, partition: Arc<Partition>) {
         self.shard(&partition.id).write().insert(partition.id, partition);
     }

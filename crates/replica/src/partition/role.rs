@@ -1,4 +1,4 @@
-//! What this node is to a partition, by the metadata.
+//! This node's role in a partition, as the metadata assigns it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
@@ -35,7 +35,7 @@ pub struct Assignment<'a> {
     pub broker_id: BrokerId,
     /// Its incarnation.
     pub broker_epoch: i64,
-    /// Who leads, or [`NO_LEADER`].
+    /// The leader, or [`NO_LEADER`].
     pub leader: BrokerId,
     pub agreed: AgreedPartition,
     /// A follower may truncate committed records of earlier leader epochs only.
@@ -78,8 +78,8 @@ impl Role {
 }
 
 impl Partition {
-    /// Takes the role that the metadata gives it, or goes on in the one that it has. A leadership that is over does not come
-    /// back: who waited for it is told.
+    /// Takes the role that the metadata assigns, or keeps the current one. A leadership that has ended does not come
+    /// back, and its waiters are woken.
     pub fn assign(self: &Arc<Self>, assignment: Assignment<'_>) {
         let was_alone = self.link.get().is_none();
         if assignment.agreed.replicas.len() > 1 {

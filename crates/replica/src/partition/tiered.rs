@@ -29,6 +29,7 @@ pub(super) enum Source {
 }
 
 impl Partition {
+    /// Returns the partition's state in tiered storage, if it has any.
     pub fn tiered(&self) -> Option<Arc<Tiered>> {
         self.used.get()?.tiered.load_full()
     }
@@ -50,6 +51,7 @@ impl Partition {
         self.tiered().map_or(local_start, |tiered| tiered.log.readable_from(local_start))
     }
 
+    /// Returns the first local offset that is not in tiered storage.
     pub fn first_untiered_offset(&self) -> Offset {
         self.log.log_start_offset().max(self.tiered_log().end_offset())
     }
@@ -60,6 +62,7 @@ impl Partition {
         self.tiered().map(|tiered| Arc::new(tiered.log.epochs_with(&local))).unwrap_or(local)
     }
 
+    /// Returns the end offset of a leader epoch, over local and tiered records.
     pub fn epoch_end_offset(&self, epoch: LeaderEpoch) -> Option<EpochEnd> {
         match self.tiered() {
             Some(tiered) => self.epochs().end_offset_for(epoch, self.log.log_end_offset().max(tiered.log.end_offset())),

@@ -16,7 +16,7 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    /// A waiter that is told which of its partitions have changed: they have the numbers below `count`.
+    /// Creates a waiter that records which of its partitions have changed. They have the numbers below `count`.
     pub fn of_partitions(count: usize) -> Self {
         Waiter { is_noted: (0..count).map(|_| AtomicBool::new(false)).collect(), ..Waiter::default() }
     }
@@ -48,6 +48,7 @@ impl Waiter {
     }
 }
 
+/// The requests that wait for a change of one partition.
 #[derive(Default)]
 pub struct Waiters {
     /// So that an append to a partition nobody waits for takes no lock.
@@ -57,6 +58,7 @@ pub struct Waiters {
 }
 
 impl Waiters {
+    /// Registers `waiter`, which knows this partition by `number`.
     pub fn add(&self, waiter: &Arc<Waiter>, number: usize) {
         let mut waiting = self.waiting.lock();
         waiting.push((Arc::clone(waiter), number));

@@ -11,12 +11,14 @@ pub struct PartitionWatch<'a> {
 }
 
 impl<'a> PartitionWatch<'a> {
+    /// Starts to watch `partition`.
     pub fn begin(partition: &'a Partition) -> Self {
         let waiter = Arc::default();
         partition.wait(&waiter, 0);
         PartitionWatch { partition, waiter }
     }
 
+    /// Waits for a change of the partition.
     pub async fn changed(&self) {
         self.waiter.notified().await;
     }

@@ -1,5 +1,6 @@
-//! A node that leads everything looks after its followers: it finds each where it was told, has it hold everything, and keeps its copy of the
-//! metadata up to date. Records go their usual way from there on. One that is away is waited for by nobody, and taken back when it comes.
+//! Serves the read-only followers of a configured leader: connects to each at its configured address, assigns it all
+//! partitions, and keeps its copy of the metadata up to date. Records are replicated as in a cluster. Produce does not
+//! wait for an absent follower, which rejoins when it returns.
 
 use std::convert::Infallible;
 use std::io;

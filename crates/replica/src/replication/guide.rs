@@ -1,5 +1,4 @@
-//! What a leader of everything and its follower say to each other before any record goes between them, and beside the records: who they are,
-//! and what topics there are.
+//! The control messages between a configured leader and its read-only follower: their identities, and the topics.
 //!
 //! ```text
 //!   leader                                             follower

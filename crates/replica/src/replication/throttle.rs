@@ -1,5 +1,5 @@
-//! How much this node sends to followers that are not in sync, where somebody wants that bounded (KIP-73): a move is not to take the network
-//! from those who write and read.
+//! Throttles replication to followers that are not in sync (KIP-73), so that a reassignment leaves bandwidth for
+//! producers and consumers.
 
 use std::cell::Cell;
 use std::time::Duration;

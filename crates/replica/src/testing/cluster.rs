@@ -153,7 +153,7 @@ impl<N> Cluster<N> {
         self.decide(fenced.records);
     }
 
-    /// Ends a process; nobody notices yet.
+    /// Stops a node without fencing it.
     pub fn stop(&mut self, id: BrokerId) {
         let seat = self.seats.get_mut(&id).unwrap();
         seat.proxy.leads_to(None);

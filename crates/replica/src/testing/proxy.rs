@@ -1,4 +1,4 @@
-//! What lies between two nodes: passes bytes on, or holds them, damages them, cuts the connection.
+//! A proxy between two nodes that forwards, holds or damages bytes, or cuts the connection.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};

@@ -57,8 +57,10 @@ struct Failure {
 }
 
 impl TierWork {
+    /// All kinds of work.
     pub const ALL: [TierWork; 3] = [TierWork::Upload, TierWork::Read, TierWork::Delete];
 
+    /// Returns the name in metrics and reports.
     pub fn as_str(self) -> &'static str {
         match self {
             TierWork::Upload => "upload",

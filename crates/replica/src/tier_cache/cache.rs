@@ -70,6 +70,7 @@ pub struct Loaded {
 }
 
 impl TierCache {
+    /// Creates a cache whose indexes and chunks share `cache_bytes`.
     pub fn new(cache_bytes: usize, concurrency: usize) -> TierCache {
         let state = State {
             indexes: Cache::new(cache_bytes / INDEX_SHARE, INDEXES_MAX),

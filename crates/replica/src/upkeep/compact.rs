@@ -12,15 +12,15 @@ use crate::cleaner::TopicsCompacted;
 /// The result of `chronik-server compact` on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Compaction {
-    /// Whose log it is.
+    /// The node that owns the log.
     pub node_id: i32,
-    /// What the write-ahead log took before.
+    /// The size of the write-ahead log before the compaction.
     pub before: WalUse,
     /// And after.
     pub after: WalUse,
     /// `None` for a stopped node, and for a cluster whose `chronik.version` is below 4.
     pub topics: Option<TopicsCompacted>,
-    /// How long it took.
+    /// The duration of the compaction.
     pub duration: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! What happens when nobody asks: young records move to segments, checkpoints are taken, old data goes.
+//! Background maintenance: moves recent records to segments, takes checkpoints and applies retention.
 //!
 //! One thread that sleeps while nothing is to be done. A commit wakes it when the storage is under
 //! pressure, or when the thread sleeps without a deadline and should know that there is work again.

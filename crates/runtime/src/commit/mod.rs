@@ -38,7 +38,7 @@ pub struct GroupCommit {
 }
 
 impl GroupCommit {
-    /// Creates it for as many reactors as `metrics` has threads.
+    /// Creates the group commit for as many reactors as `metrics` has threads.
     pub fn new(
         storage: Arc<Storage>,
         shutdown: Arc<Shutdown>,
@@ -80,7 +80,8 @@ impl GroupCommit {
         &self.signals
     }
 
-    /// Returns how far the log is on disk, or only written; `with_segments` also the batches that it refers to.
+    /// Returns the synced position of the log if `durable`, else the written one. With `with_segments`, the batches
+    /// that the log refers to must have come as far.
     #[inline]
     pub fn reached(&self, durable: bool, with_segments: bool) -> Lsn {
         match (with_segments, durable) {
@@ -101,7 +102,7 @@ impl GroupCommit {
         }
     }
 
-    /// Lets the tasks in [`GroupCommit::wait_for_room`] look again.
+    /// Wakes the tasks in [`GroupCommit::wait_for_room`], so that they check again.
     pub fn announce_room(&self) {
         self.room.notify_waiters();
     }

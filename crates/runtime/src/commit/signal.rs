@@ -23,26 +23,26 @@ pub struct Signal {
 }
 
 impl Signal {
-    /// Wakes the reactor's committer if it has something to wait for.
+    /// Wakes the reactor's commit task if it waits for a commit.
     pub fn wake_if_waiting(&self) {
         if self.waiting.load(Ordering::SeqCst) {
             self.wake.notify_one();
         }
     }
 
-    /// Whether the thread waits for the disk now.
+    /// Returns whether the reactor is blocked on the disk.
     pub fn is_at_disk(&self) -> bool {
         self.at_disk.load(Ordering::Relaxed)
     }
 
-    /// Asks its thread whether it lives: the number of the question.
+    /// Sends a liveness probe to the reactor, and returns the number of the probe.
     pub fn ask_for_life(&self) -> u64 {
         let number = self.asked.fetch_add(1, Ordering::SeqCst) + 1;
         self.wake.notify_one();
         number
     }
 
-    /// Whether the thread has answered that question, or a later one.
+    /// Returns whether the reactor has answered the probe with this number, or a later one.
     pub fn has_answered(&self, number: u64) -> bool {
         self.answered.load(Ordering::SeqCst) >= number
     }

@@ -16,18 +16,18 @@ pub struct HttpSecurity {
     pub tls: Option<bool>,
     /// Requests need credentials.
     pub authentication: Option<bool>,
-    /// `/livez` and `/readyz` need neither.
+    /// `/livez` and `/readyz` need neither TLS nor credentials.
     pub has_open_probes: bool,
 }
 
 impl Config {
-    /// Tells whether the HTTP port at `address` demands credentials.
+    /// Returns whether the HTTP port at `address` demands credentials.
     pub fn http_authenticates(&self, address: SocketAddr) -> bool {
         let by_default = || !is_local(&address) && self.remote_clients_need(ListenerConfig::authenticates);
         self.security.http.authentication.unwrap_or_else(by_default)
     }
 
-    /// Tells whether the HTTP port at `address` demands TLS.
+    /// Returns whether the HTTP port at `address` demands TLS.
     pub fn http_has_tls(&self, address: SocketAddr) -> bool {
         let is_needed =
             self.http_authenticates(address) || self.remote_clients_need(|listener| listener.protocol.has_tls());
@@ -54,7 +54,7 @@ fn is_local(address: &SocketAddr) -> bool {
     address.ip().to_canonical().is_loopback()
 }
 
-/// Tells whether the listener accepts the client certificates that these files accept.
+/// Returns whether the listener accepts the client certificates that these files accept.
 pub fn verifies_like(listener: &ListenerConfig, files: &TlsFiles) -> bool {
     let has_same_trust = |own: &TlsFiles| (&own.ca_file, &own.crl_file) == (&files.ca_file, &files.crl_file);
     listener.protocol.has_tls()

@@ -1,4 +1,4 @@
-//! What a node is told at its start. Parsed and checked by the command line; plain data here.
+//! The configuration that a node starts with. Plain data: `chronik-config` parses and checks it.
 
 pub mod http;
 pub mod security;
@@ -14,37 +14,38 @@ use crate::config::security::SecurityConfig;
 /// Everything that a node needs to know before it opens its files and ports.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The version of the program, with its commit: what other nodes are told.
+    /// The version of the program, with its commit, as the node reports it to other nodes.
     pub program: String,
-    /// This node's number: what clients see as the broker id.
+    /// The node id, which clients see as the broker id.
     pub node_id: i32,
-    /// Somebody has said so. Else a data directory that has a number keeps it, and a new follower ([`Part::Follows`]) draws one.
+    /// The operator has set `node_id`. Otherwise a data directory that has an id keeps it, and a new follower
+    /// ([`Part::Follows`]) draws one.
     pub node_id_is_chosen: bool,
-    /// Where the log, the metadata and the identity of this node live. Created when absent.
+    /// The directory of the log, the metadata and the identity of this node. Created when absent.
     pub data_dir: PathBuf,
     /// The addresses to listen on for Kafka clients; port 0 lets the system choose.
     pub listen: Vec<SocketAddr>,
-    /// What clients are told to connect to.
+    /// The address that clients get in metadata responses.
     pub advertise: Advertise,
     /// Further listeners, TLS and SASL.
     pub security: SecurityConfig,
-    /// When an acknowledged record is on disk.
+    /// The sync policy for acknowledged records.
     pub sync: SyncPolicy,
     /// With [`SyncPolicy::Interval`]: the longest time an acknowledged record stays unsynced.
     pub sync_interval_ms: u64,
     /// Size of one file of the write-ahead log.
     pub wal_file_bytes: u64,
-    /// How much write-ahead log may lie behind the last checkpoint: what a restart has to replay.
+    /// The most write-ahead log after the last checkpoint, which a restart has to replay.
     pub checkpoint_distance_bytes: u64,
     /// Produce is refused while the data directory's file system has less than this left.
     pub disk_reserve_bytes: u64,
-    /// So much a second is read of old records, to find damage before a consumer does; 0 for nothing.
+    /// The rate at which old records are read, to find damage before a consumer does; 0 disables it.
     pub scrub_bytes_per_second: u64,
     /// Connections at one time; a further one is closed at once. Kafka's `max.connections`.
     pub connections_max: usize,
     /// The most connections for which the process has file descriptors: the bound of a dynamic `max.connections`.
     pub connections_ceiling: usize,
-    /// How many file descriptors may be held for segments.
+    /// The most file descriptors that may be held for segments.
     pub segment_descriptors_max: usize,
     /// Memory that requests may hold while they arrive, over all connections.
     pub request_memory_bytes: usize,
@@ -54,33 +55,33 @@ pub struct Config {
     pub reactors: usize,
     /// The cluster that this node is part of; none for a node on its own.
     pub cluster: Option<ClusterConfig>,
-    /// Its part where one node leads everything and others copy it, without elections; none for a node that has nothing to do with that.
+    /// The node's role where one configured leader is copied without elections; none in any other setup.
     pub one_leader: Option<OneLeader>,
-    /// Whether SIGHUP stops the node like SIGTERM, as where its terminal has closed. Else the signal is left to the caller.
+    /// SIGHUP stops the node like SIGTERM, as when its terminal has closed. Otherwise the caller handles the signal.
     pub stops_on_hangup: bool,
     /// The object store and its use.
     pub tier: TierConfig,
-    /// What it tells of itself in numbers.
+    /// The detail and size of `/metrics`.
     pub metrics: MetricsConfig,
-    /// Settings by Kafka's own names, checked: what DescribeConfigs answers and topics inherit.
+    /// Checked settings by Kafka's names. DescribeConfigs returns them and topics inherit them.
     pub kafka: BTreeMap<String, String>,
 }
 
-/// One node leads everything and others copy it, until somebody starts them otherwise.
+/// Replication without elections: one configured node leads all partitions, and read-only followers copy it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OneLeader {
-    /// What this node does.
+    /// The role of this node.
     pub part: Part,
-    /// A follower that has not had everything for this long leaves the in-sync set, as one does that does not answer for as long.
+    /// A follower that has not caught up, or not answered, for this long leaves the in-sync set.
     pub replica_lag_max_ms: u64,
 }
 
-/// What a node does where one leads everything.
+/// The role of a node in replication without elections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// It leads, and looks for its followers at these addresses.
+    /// The node leads, and connects to its followers at these addresses.
     Leads { followers: Vec<HostPort> },
-    /// It copies what its leader has, who comes to it here, and is only read from.
+    /// The node is a read-only follower. Its leader connects to this address.
     Follows { listen: SocketAddr },
 }
 
@@ -99,14 +100,14 @@ impl Default for TierConfig {
     }
 }
 
-/// How much a node tells of itself in numbers.
+/// The settings of `[metrics]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MetricsConfig {
-    /// Down to what.
+    /// The finest level of series.
     pub detail: Detail,
-    /// Whether it also tells by the names that kafka_exporter and kafka-lag-exporter have.
+    /// Metrics are also emitted under the names of kafka_exporter and kafka-lag-exporter.
     pub of_exporters: bool,
-    /// Lines of one answer; what tells of topics, groups and partitions is left out beyond it.
+    /// The most series in one scrape. Beyond it, those of topics, groups and partitions are left out.
     pub series_max: usize,
 }
 
@@ -122,7 +123,7 @@ pub enum Detail {
 }
 
 impl Detail {
-    /// As the configuration names it.
+    /// Returns the name that the configuration uses.
     pub fn as_str(self) -> &'static str {
         match self {
             Detail::Node => "node",
@@ -135,47 +136,47 @@ impl Detail {
 /// A cluster, as the file of one of its nodes describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// Every node that the cluster is founded with, this one among them, by ascending number.
+    /// The founding nodes of the cluster, including this one, by ascending id.
     pub peers: Vec<Peer>,
-    /// Where this node listens for the records of leaders.
+    /// The address on which this node receives records from leaders.
     pub wal_listen: SocketAddr,
-    /// Where this node listens for the metadata's Raft group and for other nodes' requests.
+    /// The address for the metadata's Raft group and for other nodes' requests.
     pub raft_listen: SocketAddr,
-    /// Where the peers are looked for before the list; none if they are where the list has them.
+    /// The DNS service that is asked for peers' addresses before the list; none if only the list applies.
     pub dns: Option<Dns>,
-    /// Where this node stands, by the operator's own names (KIP-36).
+    /// The rack of this node (KIP-36).
     pub rack: Option<String>,
-    /// A follower of the metadata that hears nothing of its leader for one to two times this would be leader.
+    /// A follower of the metadata that hears nothing from its leader for one to two times this starts an election.
     pub election_timeout_ms: u64,
-    /// The metadata leader's words come at least this often.
+    /// The longest time between two heartbeats of the metadata leader.
     pub heartbeat_interval_ms: u64,
     /// A broker that the metadata leader has not heard for this long is fenced: others lead its partitions.
     pub session_timeout_ms: u64,
     /// A snapshot of the metadata is due when its log has grown by this many bytes.
     pub snapshot_max_log_bytes: u64,
-    /// But not before it has grown by this many entries.
+    /// The fewest entries between two snapshots.
     pub snapshot_min_interval_entries: u64,
-    /// How a snapshot of the metadata is compressed.
+    /// The compression of metadata snapshots.
     pub snapshot_compression: SnapshotCompression,
-    /// Messages to one follower of the metadata that may be on their way unanswered.
+    /// The most unanswered messages to one follower of the metadata.
     pub max_inflight_messages: usize,
-    /// Bytes of entries in one of them, unless one entry alone has more.
+    /// The most bytes of entries in one such message, unless one entry alone has more.
     pub max_append_entries_bytes: u64,
     /// A request to another node that takes longer has failed.
     pub rpc_timeout_ms: u64,
-    /// A follower that has not had everything for this long leaves the in-sync set.
+    /// A follower that has not caught up for this long leaves the in-sync set.
     pub replica_lag_max_ms: u64,
-    /// Whether a node that stops hands the metadata's leadership over first.
+    /// A node that stops transfers the metadata's leadership first.
     pub enable_leadership_transfer: bool,
-    /// How long it waits for that.
+    /// The longest wait for that transfer.
     pub leadership_transfer_timeout_ms: u64,
-    /// Whether leaders send consumers to followers (KIP-392).
+    /// Leaders may redirect consumers to followers (KIP-392).
     pub fetch_from_followers: bool,
-    /// Changes arrive as events; this often it is looked whether one was missed.
+    /// The interval of the check for missed changes. Changes normally arrive as events.
     pub discovery_interval_ms: u64,
-    /// Nodes that have no records for each other say so at least this often.
+    /// The longest time between two heartbeats on an idle connection for records.
     pub wal_heartbeat_interval_ms: u64,
-    /// A connection over which nothing came for this long is closed, and made anew.
+    /// A connection that has been silent for this long is closed and opened again.
     pub wal_silence_max_ms: u64,
     /// At most so many nodes vote in the Raft group of the metadata. The others are observers.
     pub voters_max: usize,
@@ -189,10 +190,10 @@ pub struct ClusterConfig {
     pub shared_settings: String,
 }
 
-/// How a snapshot of the metadata is compressed.
+/// The compression of metadata snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotCompression {
-    /// Not at all.
+    /// No compression.
     None,
     /// Zstandard.
     Zstd,
@@ -201,7 +202,7 @@ pub enum SnapshotCompression {
 /// A node of the cluster, as others reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// Its number.
+    /// The node id.
     pub id: i32,
     /// For Kafka clients.
     pub kafka: HostPort,
@@ -228,19 +229,19 @@ impl std::fmt::Display for HostPort {
     }
 }
 
-/// The name under which DNS knows the nodes of a cluster, and who is asked for it.
+/// The DNS name of a cluster's nodes, and the name servers that resolve it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dns {
-    /// A whole name, such as that of a headless service of Kubernetes.
+    /// A fully qualified name, such as that of a headless service of Kubernetes.
     pub service: String,
-    /// Name servers, the first one first.
+    /// The name servers, in the order in which they are asked.
     pub servers: Vec<SocketAddr>,
     /// The ID of the node in pod 0 of a StatefulSet: 0 if the peers include a node 0, else 1.
     pub first_node_id: i32,
 }
 
 impl ClusterConfig {
-    /// With everything that a file may leave out.
+    /// Creates the configuration with defaults for all other settings.
     pub fn new(peers: Vec<Peer>, wal_listen: SocketAddr, raft_listen: SocketAddr) -> Self {
         ClusterConfig {
             peers,
@@ -273,22 +274,22 @@ impl ClusterConfig {
     }
 }
 
-/// How a client learns where this node is.
+/// The source of the address that a node advertises to clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Advertise {
     /// The local address on which the client's own connection arrived: right for loopback, for every
     /// interface of a multi-homed host, and inside a container network.
     FollowConnection,
-    /// This host and port, for everyone.
+    /// This host and port, for all clients.
     Fixed { host: String, port: u16 },
 }
 
-/// When a record counts as acknowledged.
+/// The point at which a record is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SyncPolicy {
-    /// After it is on disk: one sync for all that waits.
+    /// After it is synced. All waiting records share one sync.
     Commit,
-    /// After it is written; the sync follows within `sync_interval_ms`. Kafka's own habit.
+    /// After it is written, as in Kafka. The sync follows within `sync_interval_ms`.
     Interval,
 }
 
@@ -301,17 +302,17 @@ impl Config {
         }
     }
 
-    /// Whether this node only copies what another one leads.
+    /// Returns whether this node is a read-only follower.
     pub fn follows(&self) -> bool {
         matches!(&self.one_leader, Some(OneLeader { part: Part::Follows { .. }, .. }))
     }
 
-    /// What it says of `min.insync.replicas`; 0 for nothing.
+    /// Returns the configured `min.insync.replicas`, or 0 if it is unset.
     pub fn min_in_sync_replicas(&self) -> i32 {
         self.kafka.get("min.insync.replicas").and_then(|said| said.parse().ok()).unwrap_or(0)
     }
 
-    /// Where this node looks for its followers, if it leads without elections.
+    /// Returns the addresses of this node's followers, if it leads without elections.
     pub fn followers(&self) -> &[HostPort] {
         match &self.one_leader {
             Some(OneLeader { part: Part::Leads { followers }, .. }) => followers,
@@ -319,7 +320,7 @@ impl Config {
         }
     }
 
-    /// The data directory from the root on, as clients are told of it.
+    /// Returns the absolute path of the data directory, as clients see it.
     pub fn absolute_data_dir(&self) -> PathBuf {
         absolute(&self.data_dir).unwrap_or_else(|_| self.data_dir.clone())
     }

@@ -16,7 +16,7 @@ use crate::config::{Advertise, Config, OneLeader, Part};
 /// The name of the listener at the `kafka` address in metadata and metrics, whatever its protocol.
 pub const DEFAULT_LISTENER: &str = "PLAINTEXT";
 
-/// How clients connect and prove their identity.
+/// The settings of listeners, TLS and authentication.
 #[derive(Clone, Debug, Default)]
 pub struct SecurityConfig {
     /// The protocol at the `kafka` address.
@@ -98,7 +98,7 @@ impl SecurityConfig {
 }
 
 impl ListenerConfig {
-    /// Tells whether every client has to prove an identity.
+    /// Returns whether every client has to authenticate.
     pub fn authenticates(&self) -> bool {
         self.protocol.has_sasl()
             || (self.protocol.has_tls() && self.client_certificates == ClientCertificates::Required)

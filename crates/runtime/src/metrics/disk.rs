@@ -1,4 +1,4 @@
-//! When the disk will be full, by what it had left at earlier scrapes: nothing is done in between.
+//! Estimates when the disk will be full, from its free space at earlier scrapes.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ const PERIOD: Duration = Duration::from_secs(15 * 60);
 /// Files of the write-ahead log are made ready in one piece: over less time than this that would look like a disk that fills.
 const PERIOD_MIN: Duration = Duration::from_secs(5 * 60);
 
-/// What was left, and when that was: the later of two, and the one before it.
+/// Two earlier samples of the disk's free space, with their times.
 #[derive(Default)]
 pub struct DiskTrend(Mutex<Marks>);
 
@@ -20,7 +20,7 @@ struct Marks {
 }
 
 impl DiskTrend {
-    /// Seconds until nothing is left of what is `left` now, if it goes on like this; infinite if it does not get less.
+    /// Returns the seconds until the `left` free bytes are used up at the current rate; infinite if they do not shrink.
     pub fn full_in_s(&self, now: Instant, left: u64) -> f64 {
         if left == 0 {
             return 0.0;

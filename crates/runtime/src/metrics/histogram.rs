@@ -1,10 +1,10 @@
-//! How long something took, how often: counts in fixed buckets.
+//! Histograms of durations, with fixed buckets.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// Upper bounds of the buckets in nanoseconds, inclusive; behind them is one without a bound.
+/// The inclusive upper bounds of the buckets, in nanoseconds. One more bucket has no bound.
 pub const BOUNDS_NS: [u64; 18] = [
     50_000,
     100_000,
@@ -35,7 +35,7 @@ pub struct Histogram {
     sum_ns: AtomicU64,
 }
 
-/// What a histogram held at some moment, or several of them together.
+/// The counts of one histogram at one moment, or the sum of several.
 #[derive(Clone, Default)]
 pub struct Snapshot {
     counts: [u64; BUCKETS],
@@ -50,14 +50,14 @@ impl Histogram {
         self.sum_ns.fetch_add(ns, Relaxed);
     }
 
-    /// Counts one duration, from the one thread that ever does: costs no locked instruction.
+    /// Counts one duration without a locked instruction. Only for a histogram that a single thread changes.
     pub fn observe_alone(&self, took: Duration) {
         let ns = nanoseconds(took);
         add_alone(&self.counts[bucket(ns)], 1);
         add_alone(&self.sum_ns, ns);
     }
 
-    /// Adds what is counted here to `snapshot`.
+    /// Adds the counts of this histogram to `snapshot`.
     pub fn add_to(&self, snapshot: &mut Snapshot) {
         for (sum, count) in snapshot.counts.iter_mut().zip(&self.counts) {
             *sum += count.load(Relaxed);
@@ -65,7 +65,7 @@ impl Histogram {
         snapshot.sum_ns += self.sum_ns.load(Relaxed);
     }
 
-    /// What is counted now.
+    /// Returns the current counts.
     pub fn snapshot(&self) -> Snapshot {
         let mut snapshot = Snapshot::default();
         self.add_to(&mut snapshot);
@@ -87,17 +87,17 @@ fn bucket(ns: u64) -> usize {
 }
 
 impl Snapshot {
-    /// How many were counted.
+    /// Returns the number of durations.
     pub fn count(&self) -> u64 {
         self.counts.iter().sum()
     }
 
-    /// All of them together, in seconds.
+    /// Returns the sum of the durations, in seconds.
     pub fn sum_seconds(&self) -> f64 {
         self.sum_ns as f64 / 1e9
     }
 
-    /// Upper bound in seconds of each bucket that has one, with how many lie at or below it.
+    /// Returns each finite upper bound in seconds, with the number of durations at or below it.
     pub fn cumulative(&self) -> impl Iterator<Item = (f64, u64)> {
         let mut below = 0;
         BOUNDS_NS.iter().zip(&self.counts).map(move |(bound, count)| {
@@ -106,8 +106,8 @@ impl Snapshot {
         })
     }
 
-    /// The duration in seconds that a share of all stays within, taken to be spread evenly within its bucket; NaN of none.
-    /// What lies behind the last bound counts as that bound.
+    /// Returns the quantile `share` in seconds, interpolated within its bucket; NaN if nothing was counted. Durations
+    /// above the last bound count as that bound.
     pub fn quantile_seconds(&self, share: f64) -> f64 {
         let rank = share * self.count() as f64;
         let mut below = 0.0;

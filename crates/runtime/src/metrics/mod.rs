@@ -23,7 +23,7 @@ const APIS: usize = 128;
 /// gRPC's codes.
 const RPC_CODES: usize = 17;
 
-/// What a node counts.
+/// All counters and histograms of a node.
 pub struct Metrics {
     pub began: Instant,
     /// One for each thread that serves requests.
@@ -44,7 +44,7 @@ pub struct Metrics {
 #[derive(Default)]
 pub struct Counter(AtomicU64);
 
-/// What one thread counts. Only that thread does.
+/// The counters of one thread. Only that thread changes them.
 #[derive(Default)]
 #[repr(align(128))]
 pub struct ThreadMetrics {
@@ -59,17 +59,17 @@ struct Table([OnceLock<Box<ByResult>>; APIS]);
 
 type ByResult = [Histogram; Outcome::ALL.len()];
 
-/// What became of a request.
+/// The result of a request, as a label of metrics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     Ok,
-    /// Of produce and fetch: a partition was refused.
+    /// Produce or Fetch returned an error for a partition.
     Error,
-    /// It ended its connection.
+    /// The request closed its connection.
     Closed,
 }
 
-/// What came to a partition, and went.
+/// The bytes and records into and out of a partition.
 #[derive(Default)]
 pub struct Traffic {
     pub bytes_in: Counter,
@@ -77,7 +77,7 @@ pub struct Traffic {
     pub records_in: Counter,
 }
 
-/// Snapshots of the metadata.
+/// The counters of metadata snapshots.
 #[derive(Default)]
 pub struct SnapshotMetrics {
     pub taken: Counter,
@@ -86,7 +86,7 @@ pub struct SnapshotMetrics {
     pub apply: Histogram,
 }
 
-/// Requests between nodes.
+/// The kinds of requests between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rpc {
     Register,
@@ -107,7 +107,7 @@ pub struct RpcMetrics {
     pub failed: [Counter; RPC_CODES],
 }
 
-/// Who leads the metadata, as a node of several sees it.
+/// The changes of the metadata leader that this node has seen, and the times without one.
 #[derive(Default)]
 pub struct Elections {
     pub leaders: Counter,
@@ -117,7 +117,7 @@ pub struct Elections {
 }
 
 impl Metrics {
-    /// Of a node that serves with so many threads.
+    /// Creates the counters for this number of threads.
     pub fn new(threads: usize) -> Self {
         Metrics {
             began: Instant::now(),
@@ -138,7 +138,7 @@ impl Metrics {
         self.threads.len()
     }
 
-    /// The numbers of a thread, for it alone.
+    /// Returns the counters of a thread. Only that thread may change them.
     pub fn thread(&self, index: usize) -> &ThreadMetrics {
         &self.threads[index]
     }
@@ -152,12 +152,12 @@ impl Metrics {
         }
     }
 
-    /// All threads together.
+    /// Returns the sum of one counter over all threads.
     pub fn sum(&self, number: impl Fn(&ThreadMetrics) -> &AtomicU64) -> u64 {
         self.threads.iter().map(|thread| number(thread).load(Relaxed)).sum()
     }
 
-    /// The requests of an API that had this outcome, of all threads; none if there were none.
+    /// Returns the durations of an API's requests with this outcome, over all threads; none if there were none.
     pub fn requests(&self, api: ApiKey, outcome: Outcome) -> Option<Snapshot> {
         let mut snapshot = Snapshot::default();
         let of_api = self.threads.iter().filter_map(|thread| thread.apis.0[slot(api)].get());
@@ -167,18 +167,18 @@ impl Metrics {
 }
 
 impl ThreadMetrics {
-    /// A request has been served.
+    /// Counts a served request and its duration.
     pub fn served(&self, api: ApiKey, outcome: Outcome, took: Duration) {
         self.apis.0[slot(api)].get_or_init(Box::default)[outcome as usize].observe_alone(took);
     }
 
-    /// A batch was taken from a producer.
+    /// Counts a batch from a producer.
     pub fn taken(&self, bytes: u64, records: u64) {
         add_alone(&self.bytes_in, bytes);
         add_alone(&self.records_in, records);
     }
 
-    /// Batches were given to a consumer.
+    /// Counts bytes that were sent to a consumer.
     pub fn given(&self, bytes: u64) {
         add_alone(&self.bytes_out, bytes);
     }
@@ -195,18 +195,22 @@ impl Default for Table {
 }
 
 impl Counter {
+    /// Adds to the counter, from any thread.
     pub fn add(&self, more: u64) {
         self.0.fetch_add(more, Relaxed);
     }
 
+    /// Returns the current value.
     pub fn value(&self) -> u64 {
         self.0.load(Relaxed)
     }
 }
 
 impl Outcome {
+    /// All outcomes.
     pub const ALL: [Outcome; 3] = [Outcome::Ok, Outcome::Error, Outcome::Closed];
 
+    /// Returns the value of the label.
     pub fn as_str(self) -> &'static str {
         match self {
             Outcome::Ok => "ok",
@@ -217,9 +221,11 @@ impl Outcome {
 }
 
 impl Rpc {
+    /// All kinds.
     pub const ALL: [Rpc; 9] =
         [Rpc::Register, Rpc::Heartbeat, Rpc::AlterPartitions, Rpc::AllocateProducerIds, Rpc::Forward, Rpc::GroupLags, Rpc::PeerRequest, Rpc::ShareState, Rpc::AlterTier];
 
+    /// Returns the value of the label.
     pub fn as_str(self) -> &'static str {
         match self {
             Rpc::Register => "register",
@@ -236,7 +242,7 @@ impl Rpc {
 }
 
 impl Elections {
-    /// Somebody else leads from now on, or nobody.
+    /// Counts a change of the metadata leader: to a new one if `has_leader`, else to none.
     pub fn changed(&self, somebody: bool) {
         let mut since = self.since.lock();
         if !somebody {

@@ -20,7 +20,8 @@ use crate::task::{contained, spawn_local};
 
 /// A partition, as far as the commit task needs it. It is a type parameter, so that the path of a record has no virtual call.
 pub trait Confirm: 'static {
-    /// The log has the partition's records below `end_offset`, up to `lsn`: synced if `durable`, else written.
+    /// Confirms that the log has the partition's records below `end_offset`, up to `lsn`: synced if `durable`, else
+    /// written.
     fn confirm(self: &Arc<Self>, lsn: Lsn, end_offset: i64, durable: bool);
 }
 
@@ -68,7 +69,7 @@ impl<P: Confirm> CommitQueue<P> {
         &self.reactor
     }
 
-    /// Readers of `partition` may see up to `end_offset` once the log has come to `position`.
+    /// Confirms the records of `partition` below `end_offset` ([`Confirm`]) once the log has reached `position`.
     pub fn show_at(&self, position: Position, partition: &Arc<P>, end_offset: i64) {
         self.appends().show_at(position, partition, end_offset);
     }
@@ -192,14 +193,14 @@ impl<P: Confirm> CommitQueue<P> {
     }
 }
 
-/// The appends of one request. Their commit is asked for when this is dropped, so also after a panic.
+/// The appends of one request. Dropping this requests their commit, also after a panic.
 pub struct Appends<'a, P> {
     queue: &'a CommitQueue<P>,
     need_commit: bool,
 }
 
 impl<P> Appends<'_, P> {
-    /// Readers of `partition` may see up to `end_offset` once the log has come to `position`.
+    /// Confirms the records of `partition` below `end_offset` ([`Confirm`]) once the log has reached `position`.
     pub fn show_at(&mut self, position: Position, partition: &Arc<P>, end_offset: i64) {
         self.queue.partitions.push(position, (Arc::clone(partition), end_offset));
         self.need_commit = true;

@@ -22,23 +22,24 @@ use crate::metrics::ThreadMetrics;
 
 pub use self::commit_queue::{Appends, CommitQueue, Confirm};
 
-/// How far the log must have come before something may be told.
+/// The position that the write-ahead log must reach before an append is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
     /// The log position behind the append.
     pub lsn: Lsn,
-    /// Whether it must be on disk, or only written.
+    /// The log must be synced up to there. Otherwise written is enough.
     pub durable: bool,
-    /// Whether the large batches before it must have come as far, in their segments.
+    /// The large batches before the position must have come as far in their segments.
     pub needs_segments: bool,
 }
 
 impl Position {
+    /// Returns the position that covers `appended`.
     pub fn of(appended: &Appended, durable: bool) -> Self {
         Position { lsn: appended.lsn, durable, needs_segments: appended.needs_segments }
     }
 
-    /// A position that is not reached before both are.
+    /// Returns a position that is reached only when both are.
     pub fn and(self, other: Position) -> Self {
         Position {
             lsn: self.lsn.max(other.lsn),
@@ -48,7 +49,7 @@ impl Position {
     }
 }
 
-/// The node can no longer keep its promises and goes down.
+/// The error of a wait on a node that has failed and is stopping.
 #[derive(Debug)]
 pub struct NodeFailed;
 
@@ -73,19 +74,19 @@ impl Reactor {
         self.commit.metrics.thread(self.index)
     }
 
-    /// Wakes `waiter` once the log has come to `position`.
+    /// Wakes `waiter` once the log has reached `position`.
     pub fn wake_at(&self, position: Position, waiter: &Rc<Notify>) {
         self.waiters.push(position, Rc::clone(waiter));
         self.ask_for_commit();
     }
 
-    /// True once the log has come to `position`.
+    /// Returns whether the log has reached `position`.
     #[inline]
     pub fn reached(&self, position: Position) -> bool {
         position.lsn <= self.commit.reached(position.durable, position.needs_segments)
     }
 
-    /// Returns once the log has come to `position`.
+    /// Waits until the log has reached `position`.
     ///
     /// # Errors
     /// If the node failed: it never will.

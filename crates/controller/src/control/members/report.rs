@@ -26,6 +26,7 @@ pub fn raft_role(broker: &BrokerRecord, quorum: &Membership, voters_max: usize) 
     }
 }
 
+/// Describes the members of the cluster for a membership report.
 pub fn nodes(image: &Image, quorum: &Membership, voters_max: usize) -> Vec<MemberNode> {
     let mut counts: FxHashMap<BrokerId, (u64, u64)> = FxHashMap::default();
     for (_, partition) in image.partitions() {

@@ -1,4 +1,4 @@
-//! Who leads instead, told together with the refusal, so that a client need not ask for metadata first (KIP-951).
+//! Adds the current leader to an error response, so that a client need not ask for metadata first (KIP-951).
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What the config APIs share: the layers in which configs stand, and whom a request means by a resource.
+//! Code that the config APIs share: the layers of configs, and the resolution of a request's resources.
 
 use chronik_controller::metadata::SubmitError;
 use chronik_coordinator::pattern::Pattern;

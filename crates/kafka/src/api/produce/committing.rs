@@ -26,7 +26,7 @@ const LEADERS_VERSION: i16 = 10;
 
 /// One batch that waits.
 pub(crate) struct Open {
-    /// Which of the response's partitions.
+    /// The index among the response's partitions.
     pub index: usize,
     pub partition: Arc<Partition>,
     pub(crate) end_offset: Offset,
@@ -36,7 +36,7 @@ pub(crate) struct Open {
 /// What an answer waits for.
 pub(crate) struct Waits {
     pub open: Vec<Open>,
-    /// What of the request needs no other node.
+    /// The log position for the part of the request that needs no other node.
     pub position: Option<Position>,
     pub(crate) deadline: Instant,
     /// Known to every partition that is open.
