@@ -21,9 +21,9 @@ use crate::wal::commit::Commit;
 
 mod checkpointer;
 mod compact;
-mod ease;
 mod flush;
 mod frugal;
+mod incremental_flush;
 mod open;
 mod references;
 mod remove;

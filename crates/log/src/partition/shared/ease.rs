@@ -1,4 +1,4 @@
-//! The progress of upkeep in small steps, which `storage/ease.rs` takes.
+//! The progress of upkeep in small steps, which `storage/incremental_flush.rs` takes.
 
 use std::sync::atomic::Ordering;
 
