@@ -58,7 +58,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
                 "topic" => Detail::Topic,
                 _ => Detail::Partition,
             },
-            of_exporters: settings.entry(&schema::METRICS_EXPORTERS).value == Some(Value::Boolean(true)),
+            exporter_names: settings.entry(&schema::METRICS_EXPORTERS).value == Some(Value::Boolean(true)),
             series_max: number(settings.integer(&schema::METRICS_SERIES)),
         },
         kafka: kafka(settings),

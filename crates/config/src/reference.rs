@@ -61,7 +61,7 @@ fn keys() -> String {
 }
 
 fn live_keys() -> String {
-    KEYS.iter().filter(|key| key.is_live()).map(|key| format!("- `{}`\n", key.toml_path())).collect()
+    KEYS.iter().filter(|key| key.is_reloadable()).map(|key| format!("- `{}`\n", key.toml_path())).collect()
 }
 
 fn row(key: &Key) -> String {

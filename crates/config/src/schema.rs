@@ -840,10 +840,10 @@ impl Key {
     }
 
     /// Returns whether a running node applies a change of the key on SIGHUP.
-    pub fn is_live(&self) -> bool {
+    pub fn is_reloadable(&self) -> bool {
         let own = [&LOG_LEVEL, &METRICS_DETAIL, &METRICS_EXPORTERS, &METRICS_SERIES, &MAX_CONNECTIONS];
         let of_acls = [&acl::SUPER_USERS, &acl::ALLOW_EVERYONE, &acl::LOG_ONLY, &acl::KAFKA_SUPER_USERS, &acl::KAFKA_ALLOW_EVERYONE];
-        own.iter().chain(&of_acls).any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_runtime::live::is_live(self.name))
+        own.iter().chain(&of_acls).any(|key| (key.table, key.name) == (self.table, self.name)) || (self.is_kafka() && chronik_runtime::live::is_reloadable(self.name))
     }
 
     /// Whether the key carries Kafka's name and unit.

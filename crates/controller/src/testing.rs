@@ -10,9 +10,9 @@ use chronik_log::{Identity, Storage, StorageOptions};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::ids::{random_id, readable_id};
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::reactor::{CommitQueue, Reactor};
@@ -32,8 +32,8 @@ use crate::metadata::{LoadError, Metadata, MetadataHandles, directory_id};
 pub struct MetadataFixture {
     pub config: Arc<Config>,
     pub settings: Arc<Settings>,
-    pub live: Arc<Live>,
-    pub dynamic: Arc<Dynamic>,
+    pub live: Arc<LiveConfig>,
+    pub dynamic: Arc<DynamicBrokerConfig>,
     pub storage: Arc<Storage>,
     pub shutdown: Arc<Shutdown>,
     pub metrics: Arc<Metrics>,
@@ -125,8 +125,8 @@ impl MetadataFixture {
                 Arc::clone(&metrics),
                 Arc::clone(&maintenance),
             ),
-            live: Arc::new(Live::new(&config)),
-            dynamic: Arc::new(Dynamic::new(&config)),
+            live: Arc::new(LiveConfig::new(&config)),
+            dynamic: Arc::new(DynamicBrokerConfig::new(&config)),
             config: Arc::new(config),
             settings: Arc::new(settings),
             storage,

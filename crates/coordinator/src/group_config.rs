@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::configs::{
     BrokerLayers, ConfigMap, ConsumerGroupSettings, ShareGroupSettings, StreamsGroupSettings,
@@ -13,12 +13,12 @@ use chronik_state::metadata::configs::{
 /// Returns the current settings of any group, whichever node coordinates it.
 pub struct GroupConfigManager {
     config: Arc<Config>,
-    live: Arc<Live>,
+    live: Arc<LiveConfig>,
     metadata: Arc<Metadata>,
 }
 
 impl GroupConfigManager {
-    pub fn new(config: Arc<Config>, live: Arc<Live>, metadata: Arc<Metadata>) -> Self {
+    pub fn new(config: Arc<Config>, live: Arc<LiveConfig>, metadata: Arc<Metadata>) -> Self {
         GroupConfigManager { config, live, metadata }
     }
 

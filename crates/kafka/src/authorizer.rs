@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use chronik_controller::metadata::Metadata;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_state::access::Principal;
 use chronik_state::access::acl::{AclSettings, Client, ResourceType, Verdict};
 use chronik_state::ids::TopicId;
@@ -30,7 +30,7 @@ const METADATA_WAIT: Duration = Duration::from_secs(3);
 
 /// Decides whether a principal may run an operation on a resource, and reports denials.
 pub struct Authorizer {
-    live: Arc<Live>,
+    live: Arc<LiveConfig>,
     metadata: Arc<Metadata>,
     audit: Arc<Audit>,
     /// The configuration enables or disables ACLs, whatever the cluster has stored.
@@ -49,7 +49,7 @@ pub struct Access<'a> {
 
 impl Authorizer {
     /// Creates an authorizer that finds the ACLs in `metadata`, and the super users in `live`.
-    pub fn new(config: &Config, live: &Arc<Live>, metadata: &Arc<Metadata>, audit: &Arc<Audit>) -> Self {
+    pub fn new(config: &Config, live: &Arc<LiveConfig>, metadata: &Arc<Metadata>, audit: &Arc<Audit>) -> Self {
         Authorizer {
             live: Arc::clone(live),
             metadata: Arc::clone(metadata),

@@ -12,7 +12,7 @@ use chronik_log::Storage;
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_runtime::config::Config;
 use chronik_runtime::config::security::{DEFAULT_LISTENER, ListenerConfig};
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_security::nodes::Mode;
 use chronik_security::tls::ClientCertificates;
 use chronik_state::access::acl::AclSettings;
@@ -27,7 +27,7 @@ const FILE_BYTES_MAX: usize = 64 << 10;
 /// Warns about protections that a change of the configuration has ended, and about stored ACLs and users without effect.
 pub struct ProtectionMonitor {
     config: Arc<Config>,
-    live: Arc<Live>,
+    live: Arc<LiveConfig>,
     storage: Arc<Storage>,
     metadata: Arc<Metadata>,
     audit: Arc<Audit>,
@@ -44,7 +44,7 @@ impl ProtectionMonitor {
     /// Creates a monitor without findings. [`ProtectionMonitor::review`] reads those of the last run.
     pub fn new(
         config: &Arc<Config>,
-        live: &Arc<Live>,
+        live: &Arc<LiveConfig>,
         storage: &Arc<Storage>,
         metadata: &Arc<Metadata>,
         audit: &Arc<Audit>,

@@ -20,7 +20,7 @@ pub struct StorageOptions {
     pub wal_bytes_max: u64,
     /// The tail is moved to segments when it is this large.
     pub materialise_bytes: u64,
-    /// What one step of [`Storage::ease`] writes at least.
+    /// What one step of [`Storage::flush_step`] writes at least.
     pub step_bytes_min: u64,
     /// Appends wait when the tail is this large.
     pub tail_bytes_max: u64,

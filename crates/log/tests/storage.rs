@@ -358,12 +358,12 @@ fn tails_are_moved_step_by_step_while_records_come_in() {
         logs[number as usize % 2].append(batch(&[&number.to_string().repeat(2_000)]).as_valid(), at(number)).unwrap();
         storage.commit().unwrap();
     };
-    assert!(!storage.ease(1, false).unwrap(), "there is nothing to do");
+    assert!(!storage.flush_step(1, false).unwrap(), "there is nothing to do");
     (0..60).for_each(append);
     assert_eq!((storage.pressure().due, storage.pressure().urgent), (true, false));
     let before = logs.each_ref().map(|log| all_bytes(log));
     let mut steps = 0;
-    while storage.ease(60_000 + steps, false).unwrap() {
+    while storage.flush_step(60_000 + steps, false).unwrap() {
         steps += 1;
         assert!(steps < 100, "there is an end to it");
         if steps < 5 {
@@ -374,7 +374,7 @@ fn tails_are_moved_step_by_step_while_records_come_in() {
     assert_eq!(storage.pressure(), Pressure { dirty: true, ..Pressure::default() });
     // What is little is moved for a checkpoint only.
     let replay_bytes = storage.replay_bytes();
-    while storage.ease(120_000, true).unwrap() {}
+    while storage.flush_step(120_000, true).unwrap() {}
     storage.upkeep(120_001, true).unwrap();
     assert!(replay_bytes > 0 && storage.replay_bytes() == 0);
     for (log, before) in logs.iter().zip(before) {

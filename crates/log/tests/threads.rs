@@ -97,7 +97,7 @@ fn what_many_threads_were_told_is_there() {
         let upkeep = scope.spawn(|| {
             while !done.load(Ordering::Acquire) {
                 let pressure = storage.pressure();
-                if pressure.urgent || !storage.ease(0, pressure.due).unwrap() {
+                if pressure.urgent || !storage.flush_step(0, pressure.due).unwrap() {
                     storage.upkeep(0, pressure.due).unwrap();
                 }
                 thread::yield_now();

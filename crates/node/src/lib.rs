@@ -38,7 +38,7 @@ pub use chronik_kafka::authentication::http::{HttpClient, HttpLogin, HttpRefusal
 pub use chronik_replica::cleaner::TopicsCompacted;
 pub use chronik_replica::repair::offline::Damage;
 pub use chronik_replica::upkeep::compact::{Compaction, WalUse};
-pub use chronik_runtime::live::is_live;
+pub use chronik_runtime::live::is_reloadable;
 pub use chronik_runtime::socket::bind;
 pub use chronik_runtime::text::is_unprintable;
 pub use chronik_runtime::{config, settings};

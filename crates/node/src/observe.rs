@@ -140,9 +140,9 @@ impl Observer {
             return Vec::new();
         };
         let deadline = Instant::now() + patience;
-        let asked: Vec<u64> = node.commit.signals().iter().map(|signal| signal.ask_for_life()).collect();
+        let asked: Vec<u64> = node.commit.signals().iter().map(|signal| signal.send_probe()).collect();
         loop {
-            let answered = |(index, number): (usize, &u64)| node.commit.signals()[index].has_answered(*number);
+            let answered = |(index, number): (usize, &u64)| node.commit.signals()[index].has_answered_probe(*number);
             let silent: Vec<usize> =
                 asked.iter().enumerate().filter(|found| !answered(*found)).map(|(index, _)| index).collect();
             if silent.is_empty() || Instant::now() >= deadline {
@@ -184,7 +184,7 @@ impl Observer {
     /// Applies the reloadable settings of `config`: `metrics`, `connections_max`, and the Kafka settings for which
     /// [`is_reloadable`] is true. Returns false if no node runs yet.
     ///
-    /// [`is_live`]: crate::is_live
+    /// [`is_reloadable`]: crate::is_reloadable
     pub async fn reconfigure(&self, config: &Config) -> bool {
         let Some(node) = self.node() else { return false };
         node.authenticator.reconfigure(config);

@@ -40,7 +40,7 @@ pub(crate) struct Prepared {
 }
 
 impl Prepared {
-    pub(crate) fn of(disk: Arc<dyn Disk>, config: Config) -> Result<Self, StartError> {
+    pub(crate) fn open(disk: Arc<dyn Disk>, config: Config) -> Result<Self, StartError> {
         let mut config = config;
         let settings = Settings::parse(&config.kafka).map_err(StartError::Settings)?;
         // Ports first: one that is taken must not leave a half-made data directory behind.

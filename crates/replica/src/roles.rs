@@ -5,7 +5,7 @@ use std::sync::Arc;
 use chronik_controller::metadata::LoadError;
 use chronik_log::Storage;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::turn::Turns;
 use chronik_state::ids::{LeaderEpoch, LogId, PartitionIndex, TopicId};
 use chronik_state::metadata::configs::{ConfigMap, TopicSettings};
@@ -27,7 +27,7 @@ mod tests;
 /// Keeps this node's replicas as the metadata says, as the part of Kafka's `ReplicaManager` that applies a metadata delta does.
 pub struct ReplicaManager {
     config: Arc<Config>,
-    live: Arc<Live>,
+    live: Arc<LiveConfig>,
     storage: Arc<Storage>,
     partitions: Arc<PartitionRegistry>,
     replication: Arc<Replication>,
@@ -43,7 +43,7 @@ impl ReplicaManager {
     /// Creates the manager, which holds no replica before [`ReplicaManager::load`].
     pub fn new(
         config: Arc<Config>,
-        live: Arc<Live>,
+        live: Arc<LiveConfig>,
         storage: Arc<Storage>,
         partitions: Arc<PartitionRegistry>,
         replication: Arc<Replication>,

@@ -37,7 +37,7 @@ async fn written(fixture: &ReplicaFixture, appender: &Appender, policy: &str, fi
         batch.record(timestamp_ms, Some(b"key"), Some(&[b'x'; 1000]), &[]);
         let taken =
             partition.append_internal(batch.build().as_valid(), now_ms(), false, partition.leader_epoch()).unwrap();
-        appender.show_at(taken.position, &partition, taken.end_offset);
+        appender.confirm_at(taken.position, &partition, taken.end_offset);
         appender.until(taken.position).await.unwrap();
     }
     assert_eq!(partition.high_watermark(), 3);

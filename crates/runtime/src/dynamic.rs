@@ -16,16 +16,16 @@ use crate::config::security::ListenerConfig;
 const TIERED_BURST_MS: f64 = 1000.0;
 
 /// The current values of the dynamic broker configs (KIP-226).
-pub struct Dynamic {
+pub struct DynamicBrokerConfig {
     settings: ArcSwap<DynamicSettings>,
     connections_ceiling: usize,
     tiered_usage: Mutex<Bucket>,
 }
 
-impl Dynamic {
+impl DynamicBrokerConfig {
     /// Starts with the node's own configs, which apply until it has its metadata.
     pub fn new(config: &Config) -> Self {
-        Dynamic {
+        DynamicBrokerConfig {
             settings: ArcSwap::from_pointee(DynamicSettings::resolve(BrokerLayers::of_node(&config.kafka))),
             connections_ceiling: config.connections_ceiling,
             tiered_usage: Mutex::default(),

@@ -15,13 +15,13 @@ const DECIDED_BY_CONTROLLER: &[&str] = &["chronik.sync", "min.insync.replicas", 
 
 /// Returns whether [`LiveConfig::replace`] replaces the setting with this Kafka name. It replaces the defaults of
 /// topics, except those that the controller uses.
-pub fn is_live(kafka_name: &str) -> bool {
+pub fn is_reloadable(kafka_name: &str) -> bool {
     let mut broker_names = TOPIC_CONFIGS.iter().flat_map(|topic| topic.broker_names);
     broker_names.any(|known| known.name == kafka_name) && !DECIDED_BY_CONTROLLER.contains(&kafka_name)
 }
 
 /// The current values of the settings that a reload changes. [`Config`] has the values of the start.
-pub struct Live(ArcSwap<LiveSettings>, AclSwitch);
+pub struct LiveConfig(ArcSwap<LiveSettings>, AclSwitch);
 
 /// Whether requests are checked against ACLs.
 struct AclSwitch {
@@ -60,13 +60,13 @@ impl LiveSettings {
     }
 }
 
-impl Live {
+impl LiveConfig {
     /// Starts with the values of `config`.
     pub fn new(config: &Config) -> Self {
         let (metrics, connections_max, kafka) = (config.metrics, config.connections_max, config.kafka.clone());
         let settings = LiveSettings { acl: config.acl.clone(), metrics, connections_max, kafka }.describing_acls();
         let switch = AclSwitch { is_configured: config.acl.enabled, is_on: config.acl.enabled.into() };
-        Live(ArcSwap::from_pointee(settings), switch)
+        LiveConfig(ArcSwap::from_pointee(settings), switch)
     }
 
     /// Returns whether requests are checked against ACLs.
@@ -94,7 +94,7 @@ impl Live {
     pub fn replace(&self, config: &Config) -> bool {
         let before = self.0.load_full();
         let mut kafka = before.kafka.clone();
-        for name in BROKER_CONFIGS.iter().map(|known| known.name).filter(|name| is_live(name)) {
+        for name in BROKER_CONFIGS.iter().map(|known| known.name).filter(|name| is_reloadable(name)) {
             match config.kafka.get(name) {
                 Some(value) => kafka.insert(name.to_owned(), value.clone()),
                 None => kafka.remove(name),
@@ -131,7 +131,7 @@ mod tests {
             ("num.partitions", "1"),
             ("node.id", "1"),
         ]);
-        let live = Live::new(&Config { kafka: start, ..Config::default() });
+        let live = LiveConfig::new(&Config { kafka: start, ..Config::default() });
         let changed = kafka(&[("min.insync.replicas", "2"), ("log.retention.ms", "5"), ("num.partitions", "2")]);
         assert!(live.replace(&Config { kafka: changed.clone(), connections_max: 7, ..Config::default() }));
         assert_eq!(live.load().connections_max, 7);

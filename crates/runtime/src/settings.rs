@@ -186,7 +186,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Checks the settings that [`Dynamic`](crate::dynamic::Dynamic) reads whenever the configs of the broker change.
+    /// Checks the settings that [`DynamicBrokerConfig`](crate::dynamic::DynamicBrokerConfig) reads whenever
+    /// the configs of the broker change.
     fn check_dynamic(&mut self) {
         for name in NAMES.iter().filter(|name| broker_config(name).is_some_and(|key| key.needs_level_6)) {
             self.described::<String>(name);

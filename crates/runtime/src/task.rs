@@ -22,7 +22,7 @@ pub fn boxed<T>(task: impl Future<Output = T> + 'static) -> Pin<Box<dyn Future<O
 }
 
 /// Returns the output of `future`, or the message of its panic. The other tasks of the thread go on.
-pub async fn contained<T>(mut future: Pin<&mut impl Future<Output = T>>) -> Result<T, String> {
+pub async fn catch_panic<T>(mut future: Pin<&mut impl Future<Output = T>>) -> Result<T, String> {
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context))) {
         Ok(poll) => poll.map(Ok),
         Err(panic) => Poll::Ready(Err(said(panic.as_ref()))),

@@ -13,7 +13,7 @@ const STEPS_PER_LOOK: usize = 8;
 pub const STEPS_MAX: usize = 512;
 
 /// The most partitions in one metadata change, where a request names more.
-pub const DECIDED_TOGETHER: usize = 1000;
+pub const PARTITIONS_PER_CHANGE_MAX: usize = 1000;
 
 /// Makes a long request yield to the other tasks of its thread. A turn is the work between two yields. A request with
 /// few steps never reads the clock.

@@ -175,7 +175,7 @@ fn too_little_space_is_told_until_there_is_more() {
     disk.set_faults(Faults { capacity: Some(used + (32 << 10)), ..Faults::default() });
     // A step notices it too: with a steady load there is nothing else for a long time.
     assert!(!storage.pressure().urgent);
-    storage.ease(1_000, false).unwrap();
+    storage.flush_step(1_000, false).unwrap();
     assert!(storage.pressure().urgent);
     assert_eq!(append(&storage.log(log_id(0)).unwrap(), b"one too many"), Err(AppendError::Full));
     for force in [false, true, false] {

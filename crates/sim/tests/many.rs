@@ -63,7 +63,7 @@ fn deleted_logs_lose_their_files_after_the_start_with_one_sync_for_a_topic() {
     assert_eq!(anew.log_end_offset(), 0);
     append(&storage, [id(1, 7)].into_iter());
     disk.start_trace();
-    while storage.ease(3, false).unwrap() {}
+    while storage.flush_step(3, false).unwrap() {}
     storage.upkeep(4, true).unwrap();
     assert_eq!(storage.leaving_logs(), 0);
     let syncs = disk.take_trace().iter().filter(|line| line.contains("sync directory /data/topics")).count();

@@ -101,7 +101,7 @@ impl Reload {
     async fn take_over(&mut self, loaded: &LoadedConfig) -> bool {
         let is_changed = |key: &&&Key| self.running.entry(key).value != loaded.settings.entry(key).value;
         let changed: Vec<&'static Key> = KEYS.iter().filter(is_changed).copied().collect();
-        let (live, fixed): (Vec<&Key>, Vec<&Key>) = changed.into_iter().partition(|key| key.is_live());
+        let (live, fixed): (Vec<&Key>, Vec<&Key>) = changed.into_iter().partition(|key| key.is_reloadable());
         // The line about the level itself is written while the log has the lower of the two.
         let says_more = verbosity(&loaded.settings) > verbosity(&self.running);
         if says_more {

@@ -324,7 +324,7 @@ impl Cluster {
         });
         if changed {
             self.contacts.lock().led(leader.is_some(), Instant::now());
-            self.elections.changed(leader.is_some());
+            self.elections.count_change(leader.is_some());
             match leader.map(|id| (id, self.node_of(id))) {
                 Some((id, _)) if id == self.raft_id => info!(term = standing.term, "this node is the metadata leader"),
                 Some((_, Some(node))) => info!(term = standing.term, node, "another node is the metadata leader"),

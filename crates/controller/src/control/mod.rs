@@ -34,7 +34,7 @@ use chronik_consensus::{Message, NotTaken};
 use chronik_log::Storage;
 use chronik_metadata_raft::{MetadataRaft, StepError};
 use chronik_runtime::config::{ClusterConfig, Config};
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::metrics::{Metrics, Rpc};
 use chronik_runtime::reactor::Reactor;
 use chronik_runtime::shutdown::Shutdown;
@@ -69,7 +69,7 @@ const STAGGER: Duration = Duration::from_millis(150);
 /// The parts of the node that the control thread shares with other threads.
 pub struct ControlHandles {
     pub config: Arc<Config>,
-    pub live: Arc<Live>,
+    pub live: Arc<LiveConfig>,
     pub storage: Arc<Storage>,
     pub shutdown: Arc<Shutdown>,
     pub metrics: Arc<Metrics>,
@@ -92,7 +92,7 @@ pub struct ControlHandlers {
 /// What the tasks of the control thread share.
 struct Control {
     node_config: Arc<Config>,
-    live: Arc<Live>,
+    live: Arc<LiveConfig>,
     storage: Arc<Storage>,
     shutdown: Arc<Shutdown>,
     metrics: Arc<Metrics>,

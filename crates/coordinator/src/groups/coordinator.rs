@@ -8,7 +8,7 @@ use std::time::Duration;
 use chronik_controller::metadata::Metadata;
 use chronik_log::Storage;
 use chronik_replica::partition::registry::PartitionRegistry;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::settings::Settings;
 use chronik_state::group::{FetchedOffset, Groups};
 use chronik_state::ids::{LogId, Offset, PartitionIndex};
@@ -41,7 +41,7 @@ pub struct GroupCoordinator {
     runtime: CoordinatorRuntime<Groups>,
     partitions: Arc<PartitionRegistry>,
     pub(super) metadata: Arc<Metadata>,
-    pub(super) dynamic: Arc<Dynamic>,
+    pub(super) dynamic: Arc<DynamicBrokerConfig>,
     pub(super) configs: Arc<GroupConfigManager>,
     pub(super) transactions: Arc<TransactionCoordinator>,
     deleted: Mutex<Vec<Deleted>>,
@@ -61,7 +61,7 @@ impl GroupCoordinator {
         handles: RuntimeHandles,
         settings: Arc<Settings>,
         storage: Arc<Storage>,
-        dynamic: Arc<Dynamic>,
+        dynamic: Arc<DynamicBrokerConfig>,
         configs: Arc<GroupConfigManager>,
         transactions: Arc<TransactionCoordinator>,
     ) -> Self {

@@ -105,7 +105,7 @@ impl<M: Machine> Output<'_, M> {
 
     /// Starts the commit of a batch that the caller has appended. Returns its base offset.
     pub(crate) fn appended(&mut self, taken: AppendInfo) -> Offset {
-        self.thread.show_at(taken.position, &self.shard.partition, taken.end_offset);
+        self.thread.confirm_at(taken.position, &self.shard.partition, taken.end_offset);
         self.requests.end_offset = self.requests.end_offset.max(taken.end_offset);
         taken.base_offset
     }

@@ -169,7 +169,7 @@ impl<'a> Fetch<'a> {
                 Ok(delivery) if delivery.acquired.is_empty() => {}
                 Ok(delivery) => {
                     led.partition.traffic().bytes_out.add(delivery.records.len() as u64);
-                    self.session.thread.metrics().given(delivery.records.len() as u64);
+                    self.session.thread.metrics().count_fetched(delivery.records.len() as u64);
                     self.deliveries.insert(led.partition.id, Ok(delivery));
                 }
                 Err(error) => _ = self.deliveries.insert(led.partition.id, Err(error)),

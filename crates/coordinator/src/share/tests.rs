@@ -25,7 +25,7 @@ async fn create_share_partition(fixture: &CoordinatorFixture, thread: &ThreadCon
     let taken = partition
         .append_internal(batch.build().as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
         .unwrap();
-    thread.show_at(taken.position, &partition, taken.end_offset);
+    thread.confirm_at(taken.position, &partition, taken.end_offset);
     thread.until(taken.position).await.unwrap();
     let reset = Query::Run(vec![(id, Command::Reset(Progress::new(2, Vec::new()).unwrap()))]);
     fixture.share_coordinator.ask(thread, "g", &reset).await.unwrap();

@@ -76,7 +76,7 @@ mod tests {
 
     use super::*;
     use chronik_runtime::config::Config;
-    use chronik_runtime::live::Live;
+    use chronik_runtime::live::LiveConfig;
 
     fn image_allowing(topics: &[&str]) -> Arc<Image> {
         let mut image = Image::default();
@@ -97,7 +97,7 @@ mod tests {
     fn settings(is_open: bool) -> Arc<LiveSettings> {
         let mut config = Config::default();
         config.acl.allow_everyone_if_no_acl_found = is_open;
-        Live::new(&config).load().clone()
+        LiveConfig::new(&config).load().clone()
     }
 
     fn client(principal: &str, host: u8) -> Client<'_> {

@@ -15,7 +15,7 @@ use chronik_coordinator::thread::ThreadContext;
 use chronik_replica::partition::appender::Appender;
 use chronik_replica::replication::Replication;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
 use chronik_wire::{ApiKey, FrameError};
@@ -35,7 +35,7 @@ pub struct DispatcherHandles {
     /// The Kafka settings that a running node does not change.
     pub settings: Arc<Settings>,
     /// The settings that a reload of the configuration changes.
-    pub live: Arc<Live>,
+    pub live: Arc<LiveConfig>,
     /// Ends the requests that wait.
     pub shutdown: Arc<Shutdown>,
     /// The metadata of the cluster.

@@ -431,13 +431,13 @@ impl<'a> Connection<'a> {
                 }
                 self.parked.push_back(Parked::Committing { committing, taken });
             }
-            Ok(Produced::NoAnswer) => self.dispatcher.thread().metrics().served(ApiKey::Produce, outcome, taken.elapsed()),
+            Ok(Produced::NoAnswer) => self.dispatcher.thread().metrics().count_request(ApiKey::Produce, outcome, taken.elapsed()),
             Ok(Produced::NoRoom(partial)) => {
                 self.partial = partial;
                 return Ok(Step::Blocked(Blocked::Room { bytes: length }));
             }
             Err(error) => {
-                self.dispatcher.thread().metrics().served(ApiKey::Produce, outcome, taken.elapsed());
+                self.dispatcher.thread().metrics().count_request(ApiKey::Produce, outcome, taken.elapsed());
                 return Err(error.into());
             }
         }
@@ -472,7 +472,7 @@ impl<'a> Connection<'a> {
     /// A request that was taken at that time has been served.
     fn count(&self, api_key: Option<ApiKey>, outcome: Outcome, taken: Instant) {
         if let Some(api_key) = api_key {
-            self.dispatcher.thread().metrics().served(api_key, outcome, self.now.duration_since(taken));
+            self.dispatcher.thread().metrics().count_request(api_key, outcome, self.now.duration_since(taken));
         }
     }
 
@@ -530,14 +530,14 @@ impl<'a> Connection<'a> {
             match self.parked.pop_front().expect("just seen") {
                 Parked::Encoded { bytes, outcome, taken, .. } => {
                     answer_bytes += bytes;
-                    self.dispatcher.thread().metrics().served(ApiKey::Produce, outcome, now.duration_since(taken));
+                    self.dispatcher.thread().metrics().count_request(ApiKey::Produce, outcome, now.duration_since(taken));
                 }
                 Parked::Committing { committing, taken } => {
                     self.push_parked(std::mem::take(&mut answer_bytes));
                     let mut answer = BytesMut::new();
                     committing.encode(self.dispatcher.produce(), &self.context, &mut answer).map_err(BadRequest::from)?;
                     self.output.push(Run::Bytes(answer.freeze()));
-                    self.dispatcher.thread().metrics().served(ApiKey::Produce, self.context.outcome(), now.duration_since(taken));
+                    self.dispatcher.thread().metrics().count_request(ApiKey::Produce, self.context.outcome(), now.duration_since(taken));
                 }
             }
         }

@@ -69,7 +69,7 @@ impl SocketServer {
             return None;
         }
         let mut turns = (1..=count).map(|ahead| (turn + ahead) % count);
-        turns.find(|index| !self.disk.hangs() || !self.commit.signals()[*index].is_at_disk())
+        turns.find(|index| !self.disk.hangs() || !self.commit.signals()[*index].waits_for_disk())
     }
 
     fn deal(&self, reactor: &UnboundedSender<AcceptedConnection>, stream: tokio::net::TcpStream, peer: SocketAddr, listener: usize, permit: AddressPermit) {

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use chronik_runtime::task::{contained, spawn_local};
+use chronik_runtime::task::{catch_panic, spawn_local};
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -69,7 +69,7 @@ impl Processor {
         spawn_local(async move {
             let peer = accepted.peer;
             let serving = pin!(connection::serve(&processor, accepted));
-            if let Err(reason) = contained(serving).await {
+            if let Err(reason) = catch_panic(serving).await {
                 error!(%peer, reason, "connection closed: the connection handler panicked; this is a bug");
             }
             processor.connections.set(processor.connections.get() - 1);

@@ -8,8 +8,8 @@ use chronik_controller::cluster::disk::DiskState;
 use chronik_controller::metadata::Metadata;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
-use chronik_runtime::live::Live;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
 
@@ -23,8 +23,8 @@ use crate::sockets::OpenSockets;
 
 /// Accepts client connections, and limits their number and memory.
 pub struct SocketServer {
-    pub(super) live: Arc<Live>,
-    pub(super) dynamic: Arc<Dynamic>,
+    pub(super) live: Arc<LiveConfig>,
+    pub(super) dynamic: Arc<DynamicBrokerConfig>,
     pub(super) settings: Arc<Settings>,
     pub(super) shutdown: Arc<Shutdown>,
     pub(super) commit: Arc<GroupCommit>,
@@ -46,9 +46,9 @@ pub struct SocketServerHandles<'a> {
     /// The configuration at the start.
     pub config: &'a Config,
     /// Has the configured limit of connections.
-    pub live: &'a Arc<Live>,
+    pub live: &'a Arc<LiveConfig>,
     /// Has the limits of connections that are stored in the metadata.
-    pub dynamic: &'a Arc<Dynamic>,
+    pub dynamic: &'a Arc<DynamicBrokerConfig>,
     /// Has the largest request and the idle timeout.
     pub settings: &'a Arc<Settings>,
     /// Ends accepting and all connections.

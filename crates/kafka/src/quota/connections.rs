@@ -61,8 +61,8 @@ impl QuotaManager {
 #[cfg(test)]
 mod tests {
     use chronik_runtime::config::Config;
-    use chronik_runtime::dynamic::Dynamic;
-    use chronik_runtime::live::Live;
+    use chronik_runtime::dynamic::DynamicBrokerConfig;
+    use chronik_runtime::live::LiveConfig;
     use chronik_runtime::thread::event_loop;
     use chronik_state::access::quota::AddressRefusal;
 
@@ -72,7 +72,7 @@ mod tests {
     fn an_address_at_its_limit_connects_again_after_a_connection_has_ended() {
         let mut config = Config::default();
         config.kafka.insert("max.connections.per.ip".to_owned(), "1".to_owned());
-        let (live, dynamic) = (Arc::new(Live::new(&config)), Arc::new(Dynamic::new(&config)));
+        let (live, dynamic) = (Arc::new(LiveConfig::new(&config)), Arc::new(DynamicBrokerConfig::new(&config)));
         let manager = Arc::new(QuotaManager::new(&config, &live, &dynamic, &Arc::default()));
         let connect = |host| AddressPermit::take(&manager, [10, 0, 0, host].into());
         event_loop().unwrap().block_on(async {

@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use arc_swap::ArcSwap;
 use chronik_runtime::clock::steady_ms;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
-use chronik_runtime::live::Live;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::metrics::Counter;
 use chronik_state::access::quota::{AddressRefusal, Addresses, Bucket, Quota, QuotaKind, QuotaSettings, Quotas, Usage};
 use chronik_state::metadata::Image;
@@ -34,8 +34,8 @@ const LOG_INTERVAL_MS: i64 = 10_000;
 /// The quotas of a node, and their usage.
 pub struct QuotaManager {
     node_id: i32,
-    live: Arc<Live>,
-    dynamic: Arc<Dynamic>,
+    live: Arc<LiveConfig>,
+    dynamic: Arc<DynamicBrokerConfig>,
     log_limiter: Arc<LogLimiter>,
     limits_clients: AtomicBool,
     rules: ArcSwap<Rules>,
@@ -78,7 +78,12 @@ struct Rules {
 
 impl QuotaManager {
     /// Starts with the node's own configs, which apply until it has its metadata.
-    pub fn new(config: &Config, live: &Arc<Live>, dynamic: &Arc<Dynamic>, log_limiter: &Arc<LogLimiter>) -> Self {
+    pub fn new(
+        config: &Config,
+        live: &Arc<LiveConfig>,
+        dynamic: &Arc<DynamicBrokerConfig>,
+        log_limiter: &Arc<LogLimiter>,
+    ) -> Self {
         let rules =
             Rules { settings: QuotaSettings::resolve(BrokerLayers::of_node(&config.kafka)), ..Rules::default() };
         QuotaManager {

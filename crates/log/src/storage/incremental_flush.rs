@@ -20,12 +20,13 @@ const DRAINED_SHARE: u64 = 8;
 const DRAIN_PASSES_MAX: u32 = 4;
 
 impl Storage {
-    /// Does a little of what is due: some milliseconds later there may be more, which is said by the answer. With `drain` tails are moved
-    /// however small they are, so that little is left for a checkpoint ([`Storage::upkeep`]) once the answer is no.
+    /// Writes one small step of the records that are due for their segments. Returns whether another step should follow
+    /// some milliseconds later. With `drain`, tails are moved however small they are, so that little is left for a
+    /// checkpoint ([`Storage::upkeep`]) once it returns false.
     ///
     /// # Errors
     /// As those of [`Storage::upkeep`].
-    pub fn ease(&self, now_ms: TimestampMs, drain: bool) -> Result<bool, UpkeepError> {
+    pub fn flush_step(&self, now_ms: TimestampMs, drain: bool) -> Result<bool, UpkeepError> {
         let done = self.do_step(now_ms, drain);
         if done == Err(UpkeepError::Full) {
             self.shared.found_no_room();
@@ -138,7 +139,7 @@ mod tests {
         for (in_steps, minute) in [(true, 1), (false, 2)] {
             let keep_house = |second: TimestampMs| {
                 let now_ms = (minute * 60 + second) * 1_000;
-                if in_steps { storage.ease(now_ms, false).map(drop) } else { storage.upkeep(now_ms, false) }.unwrap();
+                if in_steps { storage.flush_step(now_ms, false).map(drop) } else { storage.upkeep(now_ms, false) }.unwrap();
             };
             keep_house(0);
             drop((0..20).map(|_| pool.take(1)).collect::<Vec<_>>());
@@ -172,7 +173,7 @@ mod tests {
         assert!(storage.has_room(1) && pressure.due && !pressure.urgent, "{pressure:?}");
         (0..2).for_each(|_| fill(&storage));
         assert!(!storage.has_room(1) && storage.pressure().urgent);
-        while storage.ease(1, false).unwrap() {}
+        while storage.flush_step(1, false).unwrap() {}
         assert!(storage.has_room(1) && !storage.pressure().due);
     }
 }

@@ -17,7 +17,7 @@ const URGENT_CHECKPOINT: u64 = 2;
 pub struct Pressure {
     /// Something is due now: call [`Storage::upkeep`].
     pub urgent: bool,
-    /// Something can be done in time before it is urgent: call [`Storage::ease`].
+    /// Something can be done in time before it is urgent: call [`Storage::flush_step`].
     pub due: bool,
     /// Memory that appends will need is not ready: call [`Storage::prepare_memory`].
     pub wants_memory: bool,

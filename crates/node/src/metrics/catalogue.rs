@@ -18,7 +18,7 @@ pub struct Metric {
     /// Its compatibility promise.
     pub stability: Stability,
     /// It is emitted only with `metrics.exporter_names`.
-    pub of_exporters: bool,
+    pub exporter_names: bool,
     /// Its help text.
     pub help: &'static str,
 }
@@ -778,7 +778,7 @@ pub static METRICS: &[&Metric] = &[
 ];
 
 const fn metric(name: &'static str, kind: Kind) -> Metric {
-    Metric { name, kind, labels: &[], unit: "", detail: Detail::Node, stability: Stability::Stable, of_exporters: false, help: "" }
+    Metric { name, kind, labels: &[], unit: "", detail: Detail::Node, stability: Stability::Stable, exporter_names: false, help: "" }
 }
 
 const fn counter(name: &'static str) -> Metric {
@@ -799,7 +799,7 @@ const fn summary(name: &'static str) -> Metric {
 
 /// A name that dashboards know from kafka_exporter or kafka-lag-exporter.
 const fn exported(name: &'static str, detail: Detail, labels: &'static [&'static str]) -> Metric {
-    Metric { detail, labels, of_exporters: true, ..gauge(name) }
+    Metric { detail, labels, exporter_names: true, ..gauge(name) }
 }
 
 const fn exported_partition(name: &'static str) -> Metric {
@@ -835,7 +835,7 @@ mod tests {
         for metric in METRICS {
             let labels = metric.labels.iter().map(|label| format!("`{label}`")).collect::<Vec<_>>().join(", ");
             let (kind, detail, stability) = (metric.kind.as_str(), metric.detail.as_str(), metric.stability.as_str());
-            let asked = if metric.of_exporters { ", `exporter_names`" } else { "" };
+            let asked = if metric.exporter_names { ", `exporter_names`" } else { "" };
             let _ = writeln!(table, "| `{}` | {kind} | {labels} | {} | {detail}{asked} | {stability} | {} |", metric.name, metric.unit, metric.help);
         }
         table

@@ -53,7 +53,7 @@ pub(super) async fn groups(text: &mut Text, exporter: &Exporter, image: &Image) 
     ask_leaders(exporter, &mut behind, text.series_max()).await;
     let values: [Told; 3] = [(&GROUP_LAG, records), (&GROUP_LAG_SECONDS, seconds), (&GROUP_LAG_BYTES, |behind| behind.lag.bytes as f64)];
     lines(text, &values, &behind);
-    if exporter.live.load().metrics.of_exporters {
+    if exporter.live.load().metrics.exporter_names {
         of_exporters(text, &behind);
     }
 }

@@ -34,7 +34,7 @@ use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
 use chronik_replica::tier::TierManager;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::metrics::Metrics;
 use chronik_security::nodes::Transport;
 
@@ -47,7 +47,7 @@ pub(crate) use scrape::scrape;
 /// The parts that a scrape reads.
 pub(crate) struct Exporter {
     pub(crate) config: Arc<Config>,
-    pub(crate) live: Arc<Live>,
+    pub(crate) live: Arc<LiveConfig>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) transport: Arc<Transport>,

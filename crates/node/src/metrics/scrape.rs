@@ -60,7 +60,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
     }
     super::tier::write(&mut text, &exporter.tier);
     super::transactions::write(&mut text, &exporter.partitions, &image);
-    if exporter.live.load().metrics.of_exporters {
+    if exporter.live.load().metrics.exporter_names {
         exporters::cluster(&mut text, exporter, &image);
     }
     let (series, dropped) = (text.series(), text.dropped());

@@ -36,7 +36,7 @@ impl Text {
 
     /// Whether this metric is wanted.
     fn shows(&self, metric: &Metric) -> bool {
-        self.tells(metric.detail) && (self.wanted.of_exporters || !metric.of_exporters)
+        self.tells(metric.detail) && (self.wanted.exporter_names || !metric.exporter_names)
     }
 
     /// Begins a metric. What is above the wanted detail leaves no trace.
@@ -169,17 +169,17 @@ mod tests {
     use chronik_runtime::metrics::Histogram;
 
     fn wanted(detail: Detail, series_max: usize) -> MetricsConfig {
-        MetricsConfig { detail, series_max, of_exporters: false }
+        MetricsConfig { detail, series_max, exporter_names: false }
     }
 
     #[test]
     fn names_of_exporters_are_told_if_they_are_asked_for() {
-        for of_exporters in [false, true] {
-            let mut text = Text::new(MetricsConfig { of_exporters, ..wanted(Detail::Partition, 9) });
+        for exporter_names in [false, true] {
+            let mut text = Text::new(MetricsConfig { exporter_names, ..wanted(Detail::Partition, 9) });
             text.one(&EXPORTED_BROKERS, 3.0);
             text.one(&DISK_FULL_ETA, f64::INFINITY);
             let out = text.finish();
-            assert_eq!(out.contains("kafka_brokers"), of_exporters, "{out}");
+            assert_eq!(out.contains("kafka_brokers"), exporter_names, "{out}");
             assert!(out.ends_with("\nchronik_disk_full_eta_seconds +Inf\n"), "{out}");
         }
     }

@@ -6,8 +6,8 @@ use chronik_log::Storage;
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
-use chronik_runtime::live::Live;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
@@ -17,8 +17,8 @@ use chronik_runtime::shutdown::Shutdown;
 pub(crate) struct RuntimeLayer {
     pub(crate) config: Arc<Config>,
     pub(crate) settings: Arc<Settings>,
-    pub(crate) live: Arc<Live>,
-    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) live: Arc<LiveConfig>,
+    pub(crate) dynamic: Arc<DynamicBrokerConfig>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) metrics: Arc<Metrics>,
@@ -29,7 +29,7 @@ pub(crate) struct RuntimeLayer {
 
 impl RuntimeLayer {
     pub(super) fn new(config: Config, settings: Settings, storage: Arc<Storage>, reactors: usize) -> Self {
-        let (live, dynamic) = (Arc::new(Live::new(&config)), Arc::new(Dynamic::new(&config)));
+        let (live, dynamic) = (Arc::new(LiveConfig::new(&config)), Arc::new(DynamicBrokerConfig::new(&config)));
         let (config, settings, blocking) = (Arc::new(config), Arc::new(settings), Arc::default());
         let (maintenance, metrics) = (Arc::<MaintenanceWaker>::default(), Arc::new(Metrics::new(reactors)));
         let shutdown = Arc::new(Shutdown::new(Arc::clone(&maintenance)));

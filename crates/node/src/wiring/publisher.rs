@@ -9,9 +9,9 @@ use chronik_kafka::quota::QuotaManager;
 use chronik_replica::cleaner::LogCleaner;
 use chronik_replica::roles::ReplicaManager;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::ids::format_id;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::Image;
 use chronik_state::metadata::record::{ConfigResourceKind, Record};
@@ -21,8 +21,8 @@ use tracing::info;
 /// The parts that follow the metadata.
 pub(crate) struct Publisher {
     pub(crate) config: Arc<Config>,
-    pub(crate) live: Arc<Live>,
-    pub(crate) dynamic: Arc<Dynamic>,
+    pub(crate) live: Arc<LiveConfig>,
+    pub(crate) dynamic: Arc<DynamicBrokerConfig>,
     pub(crate) metadata: Arc<Metadata>,
     pub(crate) replicas: Arc<ReplicaManager>,
     pub(crate) cleaner: Arc<LogCleaner>,

@@ -19,7 +19,7 @@ use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
 use chronik_log::Storage;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
@@ -43,7 +43,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(10);
 pub struct LogCleaner {
     config: Arc<Config>,
     settings: Arc<Settings>,
-    dynamic: Arc<Dynamic>,
+    dynamic: Arc<DynamicBrokerConfig>,
     storage: Arc<Storage>,
     shutdown: Arc<Shutdown>,
     maintenance: Arc<MaintenanceWaker>,
@@ -63,7 +63,7 @@ pub struct LogCleaner {
 pub struct CleanerHandles {
     pub config: Arc<Config>,
     pub settings: Arc<Settings>,
-    pub dynamic: Arc<Dynamic>,
+    pub dynamic: Arc<DynamicBrokerConfig>,
     pub storage: Arc<Storage>,
     pub shutdown: Arc<Shutdown>,
     pub maintenance: Arc<MaintenanceWaker>,

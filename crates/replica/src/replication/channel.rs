@@ -375,7 +375,7 @@ impl Channel {
             Ended::Failed(error)
         })?;
         if let Some((position, end_offset)) = followed.appended {
-            hub.appender.show_at(position, partition, end_offset);
+            hub.appender.confirm_at(position, partition, end_offset);
         }
         if let Some(misfit) = followed.misfit {
             tracing::warn!(partition = %partition.id, node = self.peer, "restarting replication from the leader: {misfit}");

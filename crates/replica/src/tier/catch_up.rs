@@ -91,7 +91,7 @@ async fn copy(worker: &Worker, partition: &Arc<Partition>, leader_epoch: LeaderE
         let bytes = pieces.iter().map(|piece| piece.length()).sum();
         timeout(ROOM_TIMEOUT, worker.manager.commit.wait_for_room(bytes)).await.map_err(|_| Unavailable)?;
         let Some((position, end_offset)) = partition.append_from_store(leader_epoch, &pieces)? else { break };
-        worker.appender.show_at(position, partition, end_offset);
+        worker.appender.confirm_at(position, partition, end_offset);
         worker.tier.copied_bytes.add(bytes as u64);
         drop(pieces);
         // One step is written while the next is read.

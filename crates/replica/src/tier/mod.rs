@@ -22,9 +22,9 @@ use chronik_controller::metadata::Metadata;
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::ids::random_id;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::maintenance::MaintenanceWaker;
 use chronik_runtime::metrics::Counter;
 use chronik_runtime::settings::Settings;
@@ -44,8 +44,8 @@ pub use lookup::TimestampSearch;
 pub struct TierManager {
     config: Arc<Config>,
     settings: Arc<Settings>,
-    live: Arc<Live>,
-    dynamic: Arc<Dynamic>,
+    live: Arc<LiveConfig>,
+    dynamic: Arc<DynamicBrokerConfig>,
     commit: Arc<GroupCommit>,
     shutdown: Arc<Shutdown>,
     maintenance: Arc<MaintenanceWaker>,
@@ -63,8 +63,8 @@ pub struct TierManager {
 pub struct TierHandles {
     pub config: Arc<Config>,
     pub settings: Arc<Settings>,
-    pub live: Arc<Live>,
-    pub dynamic: Arc<Dynamic>,
+    pub live: Arc<LiveConfig>,
+    pub dynamic: Arc<DynamicBrokerConfig>,
     pub commit: Arc<GroupCommit>,
     pub shutdown: Arc<Shutdown>,
     pub maintenance: Arc<MaintenanceWaker>,

@@ -12,7 +12,7 @@ use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::ids::random_id;
 use chronik_runtime::reactor::Position;
-use chronik_runtime::task::contained;
+use chronik_runtime::task::catch_panic;
 use chronik_state::ids::{LogId, TopicId};
 use chronik_state::metadata::{CreatableTopic, CreateTopics};
 
@@ -84,12 +84,12 @@ async fn reaches(reactor: &Appender, position: Position) -> bool {
 #[test]
 fn a_panic_ends_what_it_happened_in_and_says_why() {
     let runtime = chronik_runtime::thread::event_loop().unwrap();
-    let outcome = runtime.block_on(contained(pin!(async {
+    let outcome = runtime.block_on(catch_panic(pin!(async {
         tokio::task::yield_now().await;
         assert_eq!(1 + 1, 3, "arithmetic");
     })));
     assert!(outcome.unwrap_err().contains("arithmetic"));
-    assert_eq!(runtime.block_on(contained(pin!(async { 7 }))), Ok(7));
+    assert_eq!(runtime.block_on(catch_panic(pin!(async { 7 }))), Ok(7));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use chronik_log::{Storage, UpkeepError};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::maintenance::{MaintenanceWaker, is_unsynced};
 use chronik_runtime::metrics::Metrics;
 use chronik_runtime::settings::Settings;
@@ -44,7 +44,7 @@ type Compacted = Result<Compaction, UpkeepError>;
 pub struct LogMaintenance {
     config: Arc<Config>,
     settings: Arc<Settings>,
-    dynamic: Arc<Dynamic>,
+    dynamic: Arc<DynamicBrokerConfig>,
     storage: Arc<Storage>,
     commit: Arc<GroupCommit>,
     shutdown: Arc<Shutdown>,
@@ -61,7 +61,7 @@ pub struct LogMaintenance {
 pub struct MaintenanceHandles {
     pub config: Arc<Config>,
     pub settings: Arc<Settings>,
-    pub dynamic: Arc<Dynamic>,
+    pub dynamic: Arc<DynamicBrokerConfig>,
     pub storage: Arc<Storage>,
     pub commit: Arc<GroupCommit>,
     pub shutdown: Arc<Shutdown>,
@@ -234,7 +234,7 @@ impl Schedule {
             return;
         }
         let checkpoint = is_old || upkeep.storage.wants_checkpoint();
-        match upkeep.storage.ease(now_ms(), checkpoint) {
+        match upkeep.storage.flush_step(now_ms(), checkpoint) {
             Ok(true) => self.step = Some(Instant::now() + STEP_PAUSE),
             Ok(false) if checkpoint => self.store(upkeep, now, is_old),
             Ok(false) => self.step = None,

@@ -31,19 +31,19 @@ impl Signal {
     }
 
     /// Returns whether the reactor is blocked on the disk.
-    pub fn is_at_disk(&self) -> bool {
+    pub fn waits_for_disk(&self) -> bool {
         self.at_disk.load(Ordering::Relaxed)
     }
 
     /// Sends a liveness probe to the reactor, and returns the number of the probe.
-    pub fn ask_for_life(&self) -> u64 {
+    pub fn send_probe(&self) -> u64 {
         let number = self.asked.fetch_add(1, Ordering::SeqCst) + 1;
         self.wake.notify_one();
         number
     }
 
     /// Returns whether the reactor has answered the probe with this number, or a later one.
-    pub fn has_answered(&self, number: u64) -> bool {
+    pub fn has_answered_probe(&self, number: u64) -> bool {
         self.answered.load(Ordering::SeqCst) >= number
     }
 

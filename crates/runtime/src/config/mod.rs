@@ -106,7 +106,7 @@ pub struct MetricsConfig {
     /// The finest level of series.
     pub detail: Detail,
     /// Metrics are also emitted under the names of kafka_exporter and kafka-lag-exporter.
-    pub of_exporters: bool,
+    pub exporter_names: bool,
     /// The most series in one scrape. Beyond it, those of topics, groups and partitions are left out.
     pub series_max: usize,
 }
@@ -351,7 +351,7 @@ impl Default for Config {
             cluster: None,
             stops_on_hangup: false,
             tier: TierConfig::default(),
-            metrics: MetricsConfig { detail: Detail::Partition, of_exporters: false, series_max: 50_000 },
+            metrics: MetricsConfig { detail: Detail::Partition, exporter_names: false, series_max: 50_000 },
             one_leader: None,
             kafka: BTreeMap::new(),
         }

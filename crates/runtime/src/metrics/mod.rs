@@ -168,18 +168,18 @@ impl Metrics {
 
 impl ThreadMetrics {
     /// Counts a served request and its duration.
-    pub fn served(&self, api: ApiKey, outcome: Outcome, took: Duration) {
+    pub fn count_request(&self, api: ApiKey, outcome: Outcome, took: Duration) {
         self.apis.0[slot(api)].get_or_init(Box::default)[outcome as usize].observe_alone(took);
     }
 
     /// Counts a batch from a producer.
-    pub fn taken(&self, bytes: u64, records: u64) {
+    pub fn count_produced(&self, bytes: u64, records: u64) {
         add_alone(&self.bytes_in, bytes);
         add_alone(&self.records_in, records);
     }
 
     /// Counts bytes that were sent to a consumer.
-    pub fn given(&self, bytes: u64) {
+    pub fn count_fetched(&self, bytes: u64) {
         add_alone(&self.bytes_out, bytes);
     }
 }
@@ -243,9 +243,9 @@ impl Rpc {
 
 impl Elections {
     /// Counts a change of the metadata leader: to a new one if `has_leader`, else to none.
-    pub fn changed(&self, somebody: bool) {
+    pub fn count_change(&self, has_leader: bool) {
         let mut since = self.since.lock();
-        if !somebody {
+        if !has_leader {
             since.get_or_insert_with(Instant::now);
             return;
         }
@@ -272,10 +272,10 @@ mod tests {
     fn what_threads_count_is_told_together() {
         let metrics = Metrics::new(2);
         for index in 0..2 {
-            metrics.thread(index).served(ApiKey::Fetch, Outcome::Ok, Duration::from_millis(1));
-            metrics.thread(index).taken(100, 10);
+            metrics.thread(index).count_request(ApiKey::Fetch, Outcome::Ok, Duration::from_millis(1));
+            metrics.thread(index).count_produced(100, 10);
         }
-        metrics.thread(1).served(ApiKey::Fetch, Outcome::Error, Duration::from_millis(1));
+        metrics.thread(1).count_request(ApiKey::Fetch, Outcome::Error, Duration::from_millis(1));
         assert_eq!(metrics.requests(ApiKey::Fetch, Outcome::Ok).map(|counted| counted.count()), Some(2));
         assert_eq!(metrics.requests(ApiKey::Fetch, Outcome::Error).map(|counted| counted.count()), Some(1));
         assert!(metrics.requests(ApiKey::Produce, Outcome::Ok).is_none());
@@ -285,11 +285,11 @@ mod tests {
     #[test]
     fn the_time_without_a_leader_is_counted_once_one_is_known() {
         let elections = Elections::default();
-        elections.changed(true);
+        elections.count_change(true);
         assert_eq!((elections.leaders.value(), elections.without.snapshot().count()), (1, 0));
-        elections.changed(false);
-        elections.changed(true);
-        elections.changed(true);
+        elections.count_change(false);
+        elections.count_change(true);
+        elections.count_change(true);
         assert_eq!((elections.leaders.value(), elections.without.snapshot().count()), (3, 1));
     }
 }

@@ -16,7 +16,7 @@ use super::waiting::Waiting;
 use super::{Position, Reactor};
 use crate::commit::GroupCommit;
 use crate::commit::writer::{self, LARGE_GROUP_BYTES};
-use crate::task::{contained, spawn_local};
+use crate::task::{catch_panic, spawn_local};
 
 /// A partition, as far as the commit task needs it. It is a type parameter, so that the path of a record has no virtual call.
 pub trait Confirm: 'static {
@@ -57,7 +57,7 @@ impl<P: Confirm> CommitQueue<P> {
     pub fn spawn_commit_task(self: &Rc<Self>) -> JoinHandle<()> {
         let queue = Rc::clone(self);
         spawn_local(async move {
-            if let Err(reason) = contained(pin!(Rc::clone(&queue).commit_loop())).await {
+            if let Err(reason) = catch_panic(pin!(Rc::clone(&queue).commit_loop())).await {
                 // No other task writes the appends of this thread.
                 queue.commit.shutdown.fail(&format_args!("the commit task panicked; this is a bug: {reason}"));
             }
@@ -70,8 +70,8 @@ impl<P: Confirm> CommitQueue<P> {
     }
 
     /// Confirms the records of `partition` below `end_offset` ([`Confirm`]) once the log has reached `position`.
-    pub fn show_at(&self, position: Position, partition: &Arc<P>, end_offset: i64) {
-        self.appends().show_at(position, partition, end_offset);
+    pub fn confirm_at(&self, position: Position, partition: &Arc<P>, end_offset: i64) {
+        self.appends().confirm_at(position, partition, end_offset);
     }
 
     /// Begins appends that share a commit, however often the thread serves other connections between them.
@@ -201,7 +201,7 @@ pub struct Appends<'a, P> {
 
 impl<P> Appends<'_, P> {
     /// Confirms the records of `partition` below `end_offset` ([`Confirm`]) once the log has reached `position`.
-    pub fn show_at(&mut self, position: Position, partition: &Arc<P>, end_offset: i64) {
+    pub fn confirm_at(&mut self, position: Position, partition: &Arc<P>, end_offset: i64) {
         self.queue.partitions.push(position, (Arc::clone(partition), end_offset));
         self.need_commit = true;
     }

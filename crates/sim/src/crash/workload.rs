@@ -255,7 +255,7 @@ impl<'a> Workload<'a> {
     fn ease(&mut self) -> Step {
         let drain = self.random.chance(50);
         self.note(|| format!("ease, drain {drain}"));
-        let done = self.storage.ease(*self.now_ms, drain).map(drop);
+        let done = self.storage.flush_step(*self.now_ms, drain).map(drop);
         self.allow_full(done)
     }
 

@@ -2,7 +2,7 @@
 
 use chronik_controller::client::ClusterClient;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::reactor::Reactor;
 use chronik_state::metadata::configs::{ConfigDescription, ConfigMap, describe_topic};
 use chronik_state::metadata::{CreateTopics, Image, topic_name};
@@ -34,7 +34,7 @@ pub(crate) fn hide_collision(access: Access<'_>, name: &str, mut failure: Failur
 /// All configs of a topic that itself has `configs`.
 pub(crate) fn topic_configs(
     config: &Config,
-    live: &Live,
+    live: &LiveConfig,
     image: &Image,
     configs: &ConfigMap,
 ) -> Vec<ConfigDescription> {

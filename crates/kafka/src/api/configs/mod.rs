@@ -17,7 +17,7 @@ use chronik_controller::metadata::Metadata;
 use chronik_coordinator::group_config::GroupConfigManager;
 use chronik_replica::tier::TierManager;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 
 use crate::listeners::ClientListeners;
 use crate::protections::ProtectionMonitor;
@@ -27,7 +27,7 @@ pub struct ConfigApis {
     /// The configuration at the start.
     pub config: Arc<Config>,
     /// The settings that a reload of the configuration changes.
-    pub live: Arc<Live>,
+    pub live: Arc<LiveConfig>,
     /// The metadata of the cluster.
     pub metadata: Arc<Metadata>,
     /// Looks up offsets in the object store.

@@ -11,7 +11,7 @@ use chronik_replica::partition::registry::PartitionRegistry;
 use chronik_replica::replication::Replication;
 use chronik_replica::tier::TierManager;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::shutdown::Shutdown;
 
@@ -25,7 +25,7 @@ pub struct ConsumeApis {
     /// The Kafka settings that a running node does not change.
     pub settings: Arc<Settings>,
     /// The broker configs that are stored in the metadata.
-    pub dynamic: Arc<Dynamic>,
+    pub dynamic: Arc<DynamicBrokerConfig>,
     /// Ends the requests that wait.
     pub shutdown: Arc<Shutdown>,
     /// The metadata of the cluster.

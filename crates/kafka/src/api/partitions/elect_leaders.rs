@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_controller::client::LOG_REPORTS_WITHIN;
-use chronik_runtime::turn::{DECIDED_TOGETHER, Turns};
+use chronik_runtime::turn::{PARTITIONS_PER_CHANGE_MAX, Turns};
 use chronik_state::ids::PartitionIndex;
 use chronik_state::metadata::{ElectionType, Image, topic_name};
 use chronik_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -71,7 +71,7 @@ async fn elect(
 ) -> Vec<Result<(), Failure>> {
     let mut results = Vec::with_capacity(partitions.len());
     let deadline = Instant::now() + LOG_REPORTS_WITHIN;
-    for part in partitions.chunks(DECIDED_TOGETHER) {
+    for part in partitions.chunks(PARTITIONS_PER_CHANGE_MAX) {
         let elected = request.apis.cluster_client.elect_leaders(request.thread(), election, part, deadline).await;
         match elected {
             Ok(elected) => results.extend(elected.into_iter().map(|result| result.map_err(Failure::from))),

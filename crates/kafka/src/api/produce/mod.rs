@@ -34,7 +34,7 @@ use chronik_replica::partition::validate::{self, INLINE_VALIDATION_BYTES, Produc
 use chronik_runtime::blocking::BlockingPool;
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
-use chronik_runtime::dynamic::Dynamic;
+use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::reactor::Position;
 use chronik_runtime::settings::Settings;
 use chronik_runtime::turn::Turns;
@@ -59,7 +59,7 @@ pub struct ProduceApis {
     /// The Kafka settings that a running node does not change.
     pub settings: Arc<Settings>,
     /// The broker configs that are stored in the metadata.
-    pub dynamic: Arc<Dynamic>,
+    pub dynamic: Arc<DynamicBrokerConfig>,
     /// Tells whether the log has room.
     pub storage: Arc<Storage>,
     /// Validates large compressed batches.
@@ -385,11 +385,11 @@ impl Work<'_> {
         let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
         if !taken.duplicate {
             let (bytes, count) = (records.len() as u64, (taken.end_offset - taken.base_offset).unsigned_abs());
-            self.thread.metrics().taken(bytes, count);
+            self.thread.metrics().count_produced(bytes, count);
             let traffic = partition.traffic();
             traffic.bytes_in.add(bytes);
             traffic.records_in.add(count);
-            self.appends.show_at(taken.position, &partition, taken.end_offset);
+            self.appends.confirm_at(taken.position, &partition, taken.end_offset);
         }
         let log_start_offset = partition.start_offset();
         if self.origin.all_replicas && partition.is_replicated() {

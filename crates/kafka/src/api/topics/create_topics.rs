@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use chronik_runtime::ids::random_id;
-use chronik_runtime::turn::{DECIDED_TOGETHER, Turns};
+use chronik_runtime::turn::{PARTITIONS_PER_CHANGE_MAX, Turns};
 use chronik_state::ids::TopicId;
 use chronik_state::metadata::{CreatableTopic, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation};
 use chronik_wire::messages::create_topics_request::CreatableTopic as Asked;
@@ -85,7 +85,7 @@ fn decided_together(topics: &[CreatableTopic]) -> usize {
     let mut partitions = 0;
     let fits = |topic: &&CreatableTopic| {
         partitions += topic.assignments.len().max(topic.partitions.max(1) as usize);
-        partitions <= DECIDED_TOGETHER
+        partitions <= PARTITIONS_PER_CHANGE_MAX
     };
     topics.iter().take_while(fits).count().max(1)
 }

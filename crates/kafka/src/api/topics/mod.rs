@@ -12,7 +12,7 @@ use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
 use chronik_coordinator::internal_topic::InternalTopicManager;
 use chronik_runtime::config::Config;
-use chronik_runtime::live::Live;
+use chronik_runtime::live::LiveConfig;
 use chronik_runtime::settings::Settings;
 
 use crate::listeners::ClientListeners;
@@ -24,7 +24,7 @@ pub struct TopicApis {
     /// The Kafka settings that a running node does not change.
     pub settings: Arc<Settings>,
     /// The settings that a reload of the configuration changes.
-    pub live: Arc<Live>,
+    pub live: Arc<LiveConfig>,
     /// The metadata of the cluster.
     pub metadata: Arc<Metadata>,
     /// Sends requests to the metadata leader and to other nodes.

@@ -119,7 +119,7 @@ fn begin(
         return Ok(Pending::Offsets(task::spawn_local(write)));
     }
     let taken = partition.append_marker(marker, now_ms(), None).map_err(|refused| Failure::from(refused).code)?;
-    thread.show_at(taken.position, &partition, taken.end_offset);
+    thread.confirm_at(taken.position, &partition, taken.end_offset);
     Ok(Pending::Appended(partition, taken))
 }
 

@@ -116,7 +116,7 @@ mod tests {
             let length = held[0].length().unwrap();
             let _reader = Some(held).filter(|_| used_by == "a reader");
             let mut steps = 0;
-            while storage.ease(0, false).unwrap() {
+            while storage.flush_step(0, false).unwrap() {
                 steps += 1;
             }
             let wanted = if used_by == "nobody" { length.div_ceil(16_000) } else { 1 };

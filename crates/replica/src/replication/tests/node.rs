@@ -136,7 +136,7 @@ async fn write(appender: &Appender, commit: &GroupCommit, partition: &Arc<Partit
     commit.wait_for_room(batch.len()).await;
     let origin = ProduceParams { version: 13, all_replicas, now_ms: now_ms(), budget: ValidationBudget::Unlimited };
     let taken = partition.append(&batch, origin, None, None).map_err(NotWritten::ProduceError)?.expect("there is time");
-    appender.show_at(taken.position, partition, taken.end_offset);
+    appender.confirm_at(taken.position, partition, taken.end_offset);
     appender.until(taken.position).await.expect("the node runs");
     if all_replicas {
         let waiting = PartitionWatch::begin(partition);

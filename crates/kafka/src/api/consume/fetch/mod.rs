@@ -85,7 +85,7 @@ async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> 
 }
 
 fn count(request: &Request<'_, ConsumeApis>, targets: &[Target], round: &Round) {
-    request.thread().metrics().given(round.bytes as u64);
+    request.thread().metrics().count_fetched(round.bytes as u64);
     for (target, result) in targets.iter().zip(&round.partitions) {
         match (&target.partition, result) {
             (Ok(partition), Ok(given)) if given.bytes > 0 => {

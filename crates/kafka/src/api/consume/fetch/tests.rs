@@ -35,7 +35,7 @@ async fn append(fixture: &KafkaFixture<'_>, topic: TopicId, partition: i32, batc
         let taken = partition
             .append_internal(builder.build().as_valid(), now_ms(), false, partition.epoch_as_leader().unwrap())
             .unwrap();
-        fixture.thread.show_at(taken.position, &partition, taken.end_offset);
+        fixture.thread.confirm_at(taken.position, &partition, taken.end_offset);
         assert!(fixture.thread.until(taken.position).await.is_ok());
         // A reader that waits has its turn.
         tokio::task::yield_now().await;
