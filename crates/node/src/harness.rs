@@ -49,7 +49,7 @@ pub fn converse(disk: Arc<dyn Disk>, life: u64, config: Config, connections: &[&
 
 async fn live(disk: Arc<dyn Disk>, config: Config, connections: &[&[u8]]) -> Result<Vec<Vec<u8>>, String> {
     let config = Config { listen: Vec::new(), reactors: 1, ..config };
-    let (node, _, _) = Prepared::of(disk, config)
+    let (node, _, _) = Prepared::open(disk, config)
         .and_then(|prepared| Node::open(prepared, None))
         .map_err(|error| error.to_string())?;
     let (dealt, accepted) = mpsc::unbounded_channel();

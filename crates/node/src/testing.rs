@@ -14,7 +14,7 @@ use crate::prepare::{Listeners, Prepared};
 
 /// Opens a single node. No thread runs yet.
 pub(crate) fn open(config: Config) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
-    Node::open(Prepared::of(Arc::new(RealDisk), config)?, None)
+    Node::open(Prepared::open(Arc::new(RealDisk), config)?, None)
 }
 
 /// Creates a node that replicates, and is told by its test what it holds. Its own metadata is that of a single node, and unused.
@@ -22,7 +22,7 @@ pub(crate) fn assemble_replicating(
     config: Config,
     cluster: &ClusterConfig,
 ) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
-    let mut prepared = Prepared::of(Arc::new(RealDisk), config)?;
+    let mut prepared = Prepared::open(Arc::new(RealDisk), config)?;
     prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() })
         .expect("the system gives a port");
     Node::assemble(prepared, None)
