@@ -16,20 +16,26 @@ use anyhow::{Context, Result, ensure};
 use crate::prepare;
 use crate::process::{cache, cargo, root, run as step};
 
-/// What `crates/cli/build.rs` hands to the linker.
-const LAYOUT: &str = "crates/cli/layout.ld";
+/// The profiles that have a list for `crates/cli/build.rs`, each with the command that builds its program with names.
+const PROFILES: [(&str, &[&str]); 2] = [("release", &["build", "--release"]), ("dist", &["ship-with-names"])];
 
-/// Runs a node as it is shipped under valgrind, with a producer and a group of one, and writes the layout anew.
+/// Writes the lists of both profiles anew, or that of the named one.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
-    ensure!(arguments.is_empty(), "usage: cargo xtask layout");
-    let mut build = cargo();
-    step("building", build.arg("ship-with-names"))?;
-    let server = cache().with_file_name("dist").join("chronik-server");
+    let is_wanted = |profile: &str| arguments.is_empty() || arguments == [profile];
+    ensure!(PROFILES.iter().any(|(profile, _)| is_wanted(profile)), "usage: cargo xtask layout [release | dist]");
+    PROFILES.iter().filter(|(profile, _)| is_wanted(profile)).try_for_each(|(profile, build)| write(profile, build))
+}
+
+/// Runs a node under valgrind, with a producer and a group of one, and writes the functions that it calls.
+fn write(profile: &str, build: &[&str]) -> Result<()> {
+    step("building", cargo().args(build))?;
+    let server = cache().with_file_name(profile).join("chronik-server");
     let called = called_by_a_node(&server)?;
-    ensure!(called.len() > 500, "{} functions: valgrind found no names", called.len());
+    ensure!(called.len() > 500, "{} functions: valgrind found no names. Is RUSTFLAGS set?", called.len());
     let beginnings = beginnings(&symbols(&server)?, &called);
-    fs::write(root().join(LAYOUT), script(&beginnings))?;
-    println!("{} functions are written to {LAYOUT}, by {} beginnings of their names", called.len(), beginnings.len());
+    let list = format!("crates/cli/layout/{profile}.ld");
+    fs::write(root().join(&list), script(&beginnings))?;
+    println!("{} functions are written to {list}, by {} beginnings of their names", called.len(), beginnings.len());
     Ok(())
 }
 

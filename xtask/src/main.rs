@@ -68,7 +68,7 @@ cargo xtask <command>
         --only applications_   only Kafka Streams, Connect and MirrorMaker 2 (docs/operate/applications.md)
         --shipped     with the server as users get it, in place of the one that unit tests are built with
 
-  layout
+  layout [release | dist]
         Which functions a node runs, for the linker, which lays them side by side: an idle node has less of its program in memory.
 
   lint [--record]
