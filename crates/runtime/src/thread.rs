@@ -2,6 +2,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
@@ -37,11 +38,18 @@ pub fn spawn_event_loop(
     run: impl AsyncFnOnce() + Send + 'static,
 ) -> io::Result<JoinHandle<()>> {
     let (failing, named) = (Arc::clone(shutdown), subject.to_owned());
-    let run = move || match event_loop() {
-        Ok(event_loop) => event_loop.block_on(crate::task::boxed(run())),
-        Err(error) => failing.fail(&format_args!("{named} could not create its event queue: {error}")),
+    let run = move || {
+        if let Err(error) = run_to_end(Box::pin(async move { run().await })) {
+            failing.fail(&format_args!("{named} could not create its event queue: {error}"));
+        }
     };
     spawn(name, subject, shutdown, Box::new(run))
+}
+
+/// Has no type parameters, so that the scheduler's loop is compiled here, at this crate's level of optimisation.
+fn run_to_end(main: Pin<Box<dyn Future<Output = ()> + '_>>) -> io::Result<()> {
+    event_loop()?.block_on(main);
+    Ok(())
 }
 
 #[cfg(test)]
