@@ -27,8 +27,9 @@ def a_short_disk_does_not_lead(cx):
     cluster.kill()
     restore(cluster[1], snapshot)
     cluster.come_back([cluster[1], cluster[3]])
-    until(lambda: sorted(wire.metadata(cluster[3].port).brokers) == [1, 3], "only node 2 is fenced")
-    equal(cluster.partitions(pair, cluster[3])[0].leader, NO_LEADER, "the leader while only the short log has reported")
+    # Node 3 may still show node 1's earlier registration, and with it the earlier leader.
+    until(lambda: sorted(wire.metadata(cluster[1].port).brokers) == [1, 3], "only node 2 is fenced")
+    equal(cluster.partitions(pair, cluster[1])[0].leader, NO_LEADER, "the leader while only the short log has reported")
     cluster.come_back([cluster[2]])
     for topic in pair, triple:
         cluster.wait_in_sync(topic)
