@@ -16,23 +16,35 @@ use anyhow::{Context, Result, ensure};
 use crate::prepare;
 use crate::process::{cache, cargo, root, run as step};
 
-/// The profiles that have a list for `crates/cli/build.rs`, each with the command that builds its program with names.
-const PROFILES: [(&str, &[&str]); 2] = [("release", &["build", "--release"]), ("dist", &["ship-with-names"])];
+/// The profiles that have a list for `crates/cli/build.rs`: the name, the command that builds its program with names, and the bytes of
+/// uncalled code that one more pattern has to keep out. The linker tries each pattern on each function, and `release` has 100,000.
+const PROFILES: [(&str, &[&str], u64); 2] = [("release", &["build", "--release"], 2048), ("dist", &["ship-with-names"], 128)];
+
+/// A longer pattern fits fewer uncalled functions, and a shorter one survives more changes of the code.
+const SPARE_LETTERS: usize = 24;
+
+/// One name of a function of the program.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Function {
+    pattern: String,
+    bytes: u64,
+    is_called: bool,
+}
 
 /// Writes the lists of both profiles anew, or that of the named one.
 pub(crate) fn run(arguments: &[String]) -> Result<()> {
     let is_wanted = |profile: &str| arguments.is_empty() || arguments == [profile];
-    ensure!(PROFILES.iter().any(|(profile, _)| is_wanted(profile)), "usage: cargo xtask layout [release | dist]");
-    PROFILES.iter().filter(|(profile, _)| is_wanted(profile)).try_for_each(|(profile, build)| write(profile, build))
+    ensure!(PROFILES.iter().any(|(profile, ..)| is_wanted(profile)), "usage: cargo xtask layout [release | dist]");
+    PROFILES.iter().filter(|(profile, ..)| is_wanted(profile)).try_for_each(|(profile, build, cost)| write(profile, build, *cost))
 }
 
 /// Runs a node under valgrind, with a producer and a group of one, and writes the functions that it calls.
-fn write(profile: &str, build: &[&str]) -> Result<()> {
+fn write(profile: &str, build: &[&str], pattern_cost_bytes: u64) -> Result<()> {
     step("building", cargo().args(build))?;
     let server = cache().with_file_name(profile).join("chronik-server");
     let called = called_by_a_node(&server)?;
     ensure!(called.len() > 500, "{} functions: valgrind found no names. Is RUSTFLAGS set?", called.len());
-    let beginnings = beginnings(&symbols(&server)?, &called);
+    let (_, beginnings) = beginnings(&functions(&symbols(&server)?, &called), pattern_cost_bytes);
     let list = format!("crates/cli/layout/{profile}.ld");
     fs::write(root().join(&list), script(&beginnings))?;
     println!("{} functions are written to {list}, by {} beginnings of their names", called.len(), beginnings.len());
@@ -105,50 +117,57 @@ fn names(callgrind: &str) -> BTreeSet<String> {
     named.filter(|name| name.starts_with("_R")).map(str::to_owned).collect()
 }
 
-/// The program's functions: all names that each of them has, for those that came out alike are one.
-fn symbols(server: &Path) -> Result<Vec<Vec<String>>> {
-    let output = Command::new("nm").arg(server).output().context("nm is missing: apt-get install binutils (or your system's package of that name)")?;
+/// Returns the program's symbols with their sizes, as `nm` lists them.
+fn symbols(server: &Path) -> Result<String> {
+    let output = Command::new("nm").arg("--print-size").arg(server).output();
+    let output = output.context("nm is missing: apt-get install binutils (or your system's package of that name)")?;
     ensure!(output.status.success(), "nm: {}", String::from_utf8_lossy(&output.stderr));
-    let mut functions = BTreeMap::<&str, Vec<String>>::new();
-    let listed = String::from_utf8(output.stdout)?;
-    for line in listed.lines() {
-        if let [address, "t" | "T" | "w" | "W", name] = line.split(' ').collect::<Vec<_>>()[..] {
-            functions.entry(address).or_default().push(name.to_owned());
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Returns the functions, sorted. Functions that came out alike are one, in a section with any of their names.
+fn functions(symbols: &str, called: &BTreeSet<String>) -> Vec<Function> {
+    let mut by_address = BTreeMap::<(&str, u64), Vec<&str>>::new();
+    for line in symbols.lines() {
+        if let [address, size, "t" | "T" | "w" | "W", name] = line.split(' ').collect::<Vec<_>>()[..] {
+            by_address.entry((address, u64::from_str_radix(size, 16).unwrap_or(0))).or_default().push(name);
         }
     }
-    Ok(functions.into_values().collect())
-}
-
-/// The shortest beginnings of patterns that fit what is called and nothing else. A function lies in a section with one of its names.
-fn beginnings(functions: &[Vec<String>], called: &BTreeSet<String>) -> BTreeSet<String> {
-    let (wanted, others): (Vec<_>, Vec<_>) = functions.iter().partition(|names| names.iter().any(|name| called.contains(name)));
-    let others: BTreeSet<&str> = others.into_iter().flatten().map(String::as_str).collect();
-    let fits_another = |beginning: &str| {
-        let certain = beginning.split(['*', '?']).next().unwrap_or_default();
-        others.range(certain..).take_while(|other| other.starts_with(certain)).any(|other| fits(beginning.as_bytes(), other.as_bytes()))
-    };
-    // Shorter than what it has in common with its neighbours in the order of the alphabet, none needs to be tried.
-    let alphabet: BTreeSet<String> = others.iter().map(|name| pattern(name)).collect();
-    let common = |one: &str, other: Option<&String>| other.map_or(0, |other| one.bytes().zip(other.bytes()).take_while(|(a, b)| a == b).count());
-    let shortest = |name: &String| {
-        let pattern = pattern(name);
-        let before = common(&pattern, alphabet.range(..pattern.clone()).next_back());
-        let after = common(&pattern, alphabet.range(pattern.clone()..).next());
-        let end = (before.max(after) + 1..pattern.len()).find(|end| !fits_another(&pattern[..*end]));
-        pattern[..end.unwrap_or(pattern.len())].to_owned()
-    };
-    wanted.into_iter().flatten().map(shortest).collect()
-}
-
-/// Whether `text` begins as `pattern` says, where `?` is any letter and `*` any number of them, as for the linker.
-fn fits(pattern: &[u8], text: &[u8]) -> bool {
-    match (pattern, text) {
-        ([], _) => true,
-        ([b'*', rest @ ..], _) => (0..=text.len()).any(|skipped| fits(rest, &text[skipped..])),
-        ([b'?', rest @ ..], [_, text @ ..]) => fits(rest, text),
-        ([wanted, rest @ ..], [found, text @ ..]) => wanted == found && fits(rest, text),
-        (_, []) => false,
+    let mut functions = Vec::new();
+    for ((_, bytes), names) in by_address {
+        let (bytes, is_called) = (bytes / names.len() as u64, names.iter().any(|name| called.contains(*name)));
+        functions.extend(names.into_iter().map(|name| Function { pattern: pattern(name), bytes, is_called }));
     }
+    functions.sort();
+    functions
+}
+
+/// Returns the cheapest beginnings of names that fit all called functions among the sorted `functions`, and their cost: the bytes of
+/// all functions that they fit, and `pattern_cost_bytes` for each.
+fn beginnings(functions: &[Function], pattern_cost_bytes: u64) -> (u64, BTreeSet<String>) {
+    cover(functions, 0, pattern_cost_bytes)
+}
+
+/// The first `known` letters tell these functions from all others.
+fn cover(functions: &[Function], known: usize, pattern_cost_bytes: u64) -> (u64, BTreeSet<String>) {
+    if !functions.iter().any(|function| function.is_called) {
+        return (0, BTreeSet::new());
+    }
+    let (first, last) = (&functions[0].pattern, &functions[functions.len() - 1].pattern);
+    let common = first.bytes().zip(last.bytes()).take_while(|(one, other)| one == other).count();
+    let bytes: u64 = functions.iter().map(|function| function.bytes).sum();
+    // A `*` can reach into a later part of another name, so the pattern keeps some letters more than the order needs.
+    let together = (bytes + pattern_cost_bytes, BTreeSet::from([first[..common.min(known + SPARE_LETTERS)].to_owned()]));
+    if common == first.len() {
+        return together;
+    }
+    let mut apart = (0, BTreeSet::new());
+    for group in functions.chunk_by(|one, other| one.pattern.as_bytes()[common] == other.pattern.as_bytes()[common]) {
+        let (cost, beginnings) = cover(group, common + 1, pattern_cost_bytes);
+        apart.0 += cost;
+        apart.1.extend(beginnings);
+    }
+    if together.0 <= apart.0 { together } else { apart }
 }
 
 /// A mangled name without what another compiler or version would make another: the numbers of crates (`Cs`, letters and digits, `_`), and the
@@ -175,13 +194,14 @@ fn pattern(name: &str) -> String {
 fn script(beginnings: &BTreeSet<String>) -> String {
     let mut script = String::from(
         "/* Written by `cargo xtask layout`: what a node calls lies side by side (xtask/src/layout.rs says why). */\n\
-         SECTIONS\n{\n  .text.called :\n  {\n    *crt1.o(.text)\n    *(.text.main)\n",
+         SECTIONS\n{\n  .text.called :\n  {\n    *crt1.o(.text)\n    *(.text.main)\n    *(\n",
     );
     for name in beginnings {
         // What is marked as cold has a section of another name.
-        script += &format!("    *(.text.{name}* .text.unlikely.{name}*)\n");
+        script += &format!("      .text.{name}* .text.unlikely.{name}*\n");
     }
-    script + "  }\n}\nINSERT BEFORE .text;\n"
+    // One list for all: the linker goes through the sections once for each list.
+    script + "    )\n  }\n}\nINSERT BEFORE .text;\n"
 }
 
 #[cfg(test)]
@@ -206,12 +226,11 @@ mod tests {
     }
 
     #[test]
-    fn as_much_of_a_name_as_tells_it_from_what_is_not_called() {
-        let functions = [vec!["_Rread"], vec!["_Rready", "_Rsame"], vec!["_Rwait", "_Rwrite"], vec!["_Rwrong"]];
-        let functions = functions.map(|names| names.into_iter().map(str::to_owned).collect::<Vec<_>>());
-        assert_eq!(beginnings(&functions, &set(&["_Rready", "_Rwrite"])), set(&["_Rready", "_Rs", "_Rwa", "_Rwri"]));
-        let functions = [vec!["_RCs0123456789_1a1f".to_owned()], vec!["_RCs9876543210_1bCs0123456789_1a1g".to_owned()]];
-        assert_eq!(beginnings(&functions, &set(&["_RCs0123456789_1a1f"])), set(&["_RCs*_1a1f"]), "a star reaches far");
-        assert!(script(&set(&["_Rwa"])).contains("\n    *(.text._Rwa* .text.unlikely._Rwa*)\n"));
+    fn a_pattern_is_added_where_it_keeps_out_more_than_it_costs() {
+        let symbols = "1 10 t _Rread\n2 10 t _Rready\n2 10 t _Rsame\n3 10 t _Rwrite\n4 1000 t _Rwrong\n5 8 r _Rdata\n";
+        let functions = functions(symbols, &set(&["_Rready", "_Rwrite"]));
+        assert_eq!(beginnings(&functions, 100).1, set(&["_Rread", "_Rsame", "_Rwrite"]));
+        assert_eq!(beginnings(&functions, 10_000).1, set(&["_R"]));
+        assert!(script(&set(&["_Rwa"])).contains("\n      .text._Rwa* .text.unlikely._Rwa*\n"));
     }
 }

@@ -119,10 +119,13 @@ fn packaging_tool(name: &str, package: &str) -> Result<PathBuf> {
     Ok(binary)
 }
 
-/// The server, as the unit tests are built: with assertions, and nothing to compile twice. `--workspace` keeps the features that
+/// The server, as the unit tests are built: with assertions, and nothing to compile twice. `--workspace` and a test keep the features that
 /// `cargo test --workspace` built the dependencies with; for one package alone most of them would be compiled anew.
 pub(crate) fn server() -> Result<PathBuf> {
-    run("building chronik-server", linted(cargo().args(["build", "--workspace", "--bin", "chronik-server"])))?;
+    run(
+        "building chronik-server",
+        linted(cargo().args(["build", "--workspace", "--bin", "chronik-server", "--test", "documents"])),
+    )?;
     let target = cache();
     Ok(target.parent().expect("the cache lies in the target directory").join("debug/chronik-server"))
 }

@@ -1,2320 +1,1838 @@
-/* Written by `cargo xtask layout`: what a node calls lies side by side (xtask/src/layout.rs says why). */
 SECTIONS
 {
-  .text.called :
-  {
-    *crt1.o(.text)
-    *(.text.main)
-    *(.text._RINCNCNCNvMs* .text.unlikely._RINCNCNCNvMs*)
-    *(.text._RINCNCNvNtN* .text.unlikely._RINCNCNvNtN*)
-    *(.text._RINvMCs*_4* .text.unlikely._RINvMCs*_4*)
-    *(.text._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated12*)
-    *(.text._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated13c* .text.unlikely._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated13c*)
-    *(.text._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated13o* .text.unlikely._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated13o*)
-    *(.text._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated5* .text.unlikely._RINvMNtCs*_12chronik_wire5frameNtB?_7Request6decodeNtNtNtNtCs*_10kafka_wire9generated5*)
-    *(.text._RINvMNtCs*_17c* .text.unlikely._RINvMNtCs*_17c*)
-    *(.text._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_11chronik_c* .text.unlikely._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_11chronik_c*)
-    *(.text._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_13* .text.unlikely._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_13*)
-    *(.text._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_14* .text.unlikely._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_14*)
-    *(.text._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_3s* .text.unlikely._RINvMNtCs*_4core3stre12trim_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_3s*)
-    *(.text._RINvMNtCs*_4core3stre16trim_end_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_11* .text.unlikely._RINvMNtCs*_4core3stre16trim_end_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_11*)
-    *(.text._RINvMNtCs*_4core3stre18trim_start_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_1* .text.unlikely._RINvMNtCs*_4core3stre18trim_start_matchesNvMNtNtB?_4char7methodsc13is_whitespaceECs*_1*)
-    *(.text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtN* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtN*)
-    *(.text._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdI* .text.unlikely._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdI*)
-    *(.text._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE1* .text.unlikely._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE1*)
-    *(.text._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE3getB* .text.unlikely._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE3getB*)
-    *(.text._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_9* .text.unlikely._RINvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_9*)
-    *(.text._RINvMNtNtCs*_12clap_builder4util9any_valueNtB?_8AnyValue3newNtNtB* .text.unlikely._RINvMNtNtCs*_12clap_builder4util9any_valueNtB?_8AnyValue3newNtNtB*)
-    *(.text._RINvMNtNtCs*_12clap_builder4util9any_valueNtB?_8AnyValue3newNtNtC* .text.unlikely._RINvMNtNtCs*_12clap_builder4util9any_valueNtB?_8AnyValue3newNtNtC*)
-    *(.text._RINvMNtNtCs*_12clap_builder4util9any_valueNtB?_8AnyValue3newb* .text.unlikely._RINvMNtNtCs*_12clap_builder4util9any_valueNtB?_8AnyValue3newb*)
-    *(.text._RINvMNtNtCs*_12clap_builder7builder3extNtB?_10Extensions3getNtNtB?_7s* .text.unlikely._RINvMNtNtCs*_12clap_builder7builder3extNtB?_10Extensions3getNtNtB?_7s*)
-    *(.text._RINvMNtNtCs*_12clap_builder7builder7commandNtB?_7Command3* .text.unlikely._RINvMNtNtCs*_12clap_builder7builder7commandNtB?_7Command3*)
-    *(.text._RINvMNtNtCs*_12clap_builder7builder9* .text.unlikely._RINvMNtNtCs*_12clap_builder7builder9*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapINtNtCs*_5alloc4sync3Arce* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapINtNtCs*_5alloc4sync3Arce*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdINtNtCs*_5alloc4sync3ArcNtNtB?_5image5TopicEE3getB??_EB* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdINtNtCs*_5alloc4sync3ArcNtNtB?_5image5TopicEE3getB??_EB*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdINtNtCs*_5alloc4sync3ArcNtNtB?_5image5TopicEE7* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdINtNtCs*_5alloc4sync3ArcNtNtB?_5image5TopicEE7*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdINtNtCs*_5alloc4sync3ArcNtNtB?_5image5TopicEE8* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdINtNtCs*_5alloc4sync3ArcNtNtB?_5image5TopicEE8*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdNtNtNtB?_4tier7catalog11TieredTopicE3* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdNtNtNtB?_4tier7catalog11TieredTopicE3*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdNtNtNtB?_4tier7catalog11TieredTopicE6* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdNtNtNtB?_4tier7catalog11TieredTopicE6*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdNtNtNtB?_4tier7catalog11TieredTopicE8* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMapNtNtB?_3ids7TopicIdNtNtNtB?_4tier7catalog11TieredTopicE8*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMaplNtNtB?_5image9PartitionE3getlEB* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMaplNtNtB?_5image9PartitionE3getlEB*)
-    *(.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMaplNtNtB?_5image9PartitionE3getlECs*_14* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMaplNtNtB?_5image9PartitionE3getlECs*_14*)
-    *(.text._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE15write_known_tagNCINvMsq* .text.unlikely._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE15write_known_tagNCINvMsq*)
-    *(.text._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE26write_merged_tagged_fieldsKj4* .text.unlikely._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE26write_merged_tagged_fieldsKj4*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockF* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockF*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtB?_14reentrant_lock13ReentrantLockINtNtCs*_4core4cell7RefCellINtNtNtNtB?_2io8buffered10linewriter10LineWriterNtNtB??_5stdio9StdoutRawEEEE10initializeNCINvB?_11get_or_initNCNvB??_6* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtB?_14reentrant_lock13ReentrantLockINtNtCs*_4core4cell7RefCellINtNtNtNtB?_2io8buffered10linewriter10LineWriterNtNtB??_5stdio9StdoutRawEEEE10initializeNCINvB?_11get_or_initNCNvB??_6*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_4core6* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_4core6*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc4* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc4*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc5boxed3BoxA* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc5boxed3BoxA*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc5boxed3BoxD* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc5boxed3BoxD*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc5boxed3BoxNtNtCs*_14chronik_broker9partition4U* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtCs*_5alloc5boxed3BoxNtNtCs*_14chronik_broker9partition4U*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtNtB?_6poison5mutex5MutexINtNtNtNtB?_2* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockINtNtNtB?_6poison5mutex5MutexINtNtNtNtB?_2*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockNtNtCs*_5alloc6string6StringE10initializeNCINvB?_11get_or_initNCNvX* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockNtNtCs*_5alloc6string6StringE10initializeNCINvB?_11get_or_initNCNvX*)
-    *(.text._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockNtNtNtCs*_5* .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB?_8OnceLockNtNtNtCs*_5*)
-    *(.text._RINvMNtNtCs*_3std6* .text.unlikely._RINvMNtNtCs*_3std6*)
-    *(.text._RINvMNtNtCs*_4raft6quorum5jointNtB?_13Configuration11vote_resultNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11* .text.unlikely._RINvMNtNtCs*_4raft6quorum5jointNtB?_13Configuration11vote_resultNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11*)
-    *(.text._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsi* .text.unlikely._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsi*)
-    *(.text._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsz* .text.unlikely._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsz*)
-    *(.text._RINvMNtNtNtCs*_5tokio7runtime1* .text.unlikely._RINvMNtNtNtCs*_5tokio7runtime1*)
-    *(.text._RINvMNtNtNtCs*_5tokio7runtime4task4listINtB?_10OwnedTasksINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4bindNCNvNtCs*_13chronik_admin6server6* .text.unlikely._RINvMNtNtNtCs*_5tokio7runtime4task4listINtB?_10OwnedTasksINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4bindNCNvNtCs*_13chronik_admin6server6*)
-    *(.text._RINvMNtNtNtCs*_5tokio7runtime7* .text.unlikely._RINvMNtNtNtCs*_5tokio7runtime7*)
-    *(.text._RINvMNtNtNtCs*_5tokio7runtime9* .text.unlikely._RINvMNtNtNtCs*_5tokio7runtime9*)
-    *(.text._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated10*)
-    *(.text._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated11l* .text.unlikely._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated11l*)
-    *(.text._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated16f* .text.unlikely._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated16f*)
-    *(.text._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated8* .text.unlikely._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated8*)
-    *(.text._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated9* .text.unlikely._RINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request5replyNtNtNtNtCs*_10kafka_wire9generated9*)
-    *(.text._RINvMs0_NtNtCs*_12clap_builder7builder7commandNtB?_7Command5aboutR* .text.unlikely._RINvMs0_NtNtCs*_12clap_builder7builder7commandNtB?_7Command5aboutR*)
-    *(.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3*)
-    *(.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_5* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_5*)
-    *(.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneb* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneb*)
-    *(.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onel* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onel*)
-    *(.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onet* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onet*)
-    *(.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutI* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutI*)
-    *(.text._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamEB* .text.unlikely._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamEB*)
-    *(.text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_5alloc2rc2RcINtNtCs*_4core4cell10UnsafeCellINtNtN* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_5alloc2rc2RcINtNtCs*_4core4cell10UnsafeCellINtNtN*)
-    *(.text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNtCs*_16* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNtCs*_16*)
-    *(.text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNtNtCs*_5* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNtNtCs*_5*)
-    *(.text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNtNtCs*_8arc_swap4debt4list9LocalNodeuE16get_or_init_slowNvNvB??_11THREAD_HEAD27___rust_std_internal_init_fnECs*_14chronik_b* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNtNtCs*_8arc_swap4debt4list9LocalNodeuE16get_or_init_slowNvNvB??_11THREAD_HEAD27___rust_std_internal_init_fnECs*_14chronik_b*)
-    *(.text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13*)
-    *(.text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*)
-    *(.text._RINvMs1_NtNtCs*_13chronik_state8metadata6* .text.unlikely._RINvMs1_NtNtCs*_13chronik_state8metadata6*)
-    *(.text._RINvMs1_NtNtCs*_14chronik_broker1* .text.unlikely._RINvMs1_NtNtCs*_14chronik_broker1*)
-    *(.text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC*)
-    *(.text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4*)
-    *(.text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5*)
-    *(.text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5*)
-    *(.text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtNtN* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9LocalNode4withINtNtNtB?_8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtNtN*)
-    *(.text._RINvMs1_NtNtNtCs*_12c* .text.unlikely._RINvMs1_NtNtNtCs*_12c*)
-    *(.text._RINvMs1_NtNtNtCs*_5tok* .text.unlikely._RINvMs1_NtNtNtCs*_5tok*)
-    *(.text._RINvMs1w* .text.unlikely._RINvMs1w*)
-    *(.text._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6* .text.unlikely._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6*)
-    *(.text._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyNtNtNtCs*_5tokio7* .text.unlikely._RINvMs2_NtNtCs*_3std6thread5localINtB?_8LocalKeyNtNtNtCs*_5tokio7*)
-    *(.text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_localINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEECs*_14* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_localINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEECs*_14*)
-    *(.text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle5spawnNCNvNtCs*_13chronik_admin6server6* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle5spawnNCNvNtCs*_13chronik_admin6server6*)
-    *(.text._RINvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_10* .text.unlikely._RINvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_10*)
-    *(.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5*)
-    *(.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdj* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdj*)
-    *(.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdu* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdu*)
-    *(.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdy* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogIdy*)
-    *(.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTR* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTR*)
-    *(.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtC* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtC*)
-    *(.text._RINvMs7_NtNtN* .text.unlikely._RINvMs7_NtNtN*)
-    *(.text._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutI* .text.unlikely._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutI*)
-    *(.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutI* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutI*)
-    *(.text._RINvMs_NtCs*_14chronik_broker8settingsNtB?_6Reader9* .text.unlikely._RINvMs_NtCs*_14chronik_broker8settingsNtB?_6Reader9*)
-    *(.text._RINvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE5* .text.unlikely._RINvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE5*)
-    *(.text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_3* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_3*)
-    *(.text._RINvMs_NtNtCs*_12clap_builder7* .text.unlikely._RINvMs_NtNtCs*_12clap_builder7*)
-    *(.text._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_responseNtB??_19ApiVersionsResponse16encode_validatedNtNtB?_6target12BufferTargetEs0* .text.unlikely._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_responseNtB??_19ApiVersionsResponse16encode_validatedNtNtB?_6target12BufferTargetEs0*)
-    *(.text._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_responseNtB??_19ApiVersionsResponse16encode_validatedNtNtB?_6target12BufferTargetEs_* .text.unlikely._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_responseNtB??_19ApiVersionsResponse16encode_validatedNtNtB?_6target12BufferTargetEs_*)
-    *(.text._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_13Configuration11vote_resultNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11* .text.unlikely._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_13Configuration11vote_resultNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11*)
-    *(.text._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_13Configuration11vote_resultRNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11* .text.unlikely._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_13Configuration11vote_resultRNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11*)
-    *(.text._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_13Configuration15* .text.unlikely._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_13Configuration15*)
-    *(.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated10join_group18* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated10join_group18*)
-    *(.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated10s* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated10s*)
-    *(.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13create_topics21* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13create_topics21*)
-    *(.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13o* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13o*)
-    *(.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated5fetch13* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated5fetch13*)
-    *(.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecl* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecl*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3vec3Vech* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3vec3Vech*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_2KVE14remove_leaf_kvNCN* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_2KVE14remove_leaf_kvNCN*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5g* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5g*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtCs*_11* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtCs*_11*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrm* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrm*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtN* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtN*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutjNtNtN* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutjNtNtN*)
-    *(.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrm* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrm*)
-    *(.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTI* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTI*)
-    *(.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTyuENtNtCs*_5alloc5alloc6GlobalECs*_4* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTyuENtNtCs*_5alloc5alloc6GlobalECs*_4*)
-    *(.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner17new_uninitializedNtNtCs*_5alloc5alloc6GlobalECs*_4r* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner17new_uninitializedNtNtCs*_5alloc5alloc6GlobalECs*_4r*)
-    *(.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_11chronik_l* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_11chronik_l*)
-    *(.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_14chronik_b* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_14chronik_b*)
-    *(.text._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReE16from_sorted_iterINtNtNtB?_3vec9into_iter8IntoIterB??_EECs*_13* .text.unlikely._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReE16from_sorted_iterINtNtNtB?_3vec9into_iter8IntoIterB??_EECs*_13*)
-    *(.text._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlE16from_sorted_iterINtNtNtB?_3vec9into_iter8IntoIterlEECs*_13* .text.unlikely._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlE16from_sorted_iterINtNtNtB?_3vec9into_iter8IntoIterlEECs*_13*)
-    *(.text._RINvMsi_NtCs*_15* .text.unlikely._RINvMsi_NtCs*_15*)
-    *(.text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTyNtNtNtCs*_4raft7tracker8progress8ProgressEE9fold_implNCINvXsK_NtB?_3mapINtB??_7IterMutyB?_ENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4folduNCINvNtNtB??_8adapters6filter11filter_foldTRyQB?_EuNCNvMs5_NtB??_4raftINtB??_4RaftNtNtCs*_17chronik_consensus5store5StoreE12* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTyNtNtNtCs*_4raft7tracker8progress8ProgressEE9fold_implNCINvXsK_NtB?_3mapINtB??_7IterMutyB?_ENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4folduNCINvNtNtB??_8adapters6filter11filter_foldTRyQB?_EuNCNvMs5_NtB??_4raftINtB??_4RaftNtNtCs*_17chronik_consensus5store5StoreE12*)
-    *(.text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTyuEE9fold_implNCINvXsG_NtB?_3mapINtB??_4IteryuENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4foldj* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTyuEE9fold_implNCINvXsG_NtB?_3mapINtB??_4IteryuENtNtNtNtCs*_4core4iter6traits8iterator8Iterator4foldj*)
-    *(.text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTyuEE9n* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTyuEE9n*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapI* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapI*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_iterINtNtB?_3vec3VecTB??_B??_EEECs*_13* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E27bulk_build_from_sorted_iterINtNtB?_3vec3VecTB??_B??_EEECs*_13*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdx* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdx*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtC* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtC*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRS* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRS*)
-    *(.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapx* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapx*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15chronik_council5codec8* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_15chronik_council5codec8*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11t* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11t*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4util2id2IdE14* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4util2id2IdE14*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4util2id2IdE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4util2id2IdE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder1* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder1*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3s* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3s*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENCNvMs_NtNtB??_6parser6parserNtB??_6Parser1* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENCNvMs_NtNtB??_6parser6parserNtB??_6Parser1*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENv* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENv*)
-    *(.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6*)
-    *(.text._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringB* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingNtNtB?_6string6StringB*)
-    *(.text._RINvMsm_NtCs*_4core5arrayARI* .text.unlikely._RINvMsm_NtCs*_4core5arrayARI*)
-    *(.text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated12*)
-    *(.text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13c* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13c*)
-    *(.text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13o* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated13o*)
-    *(.text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated8* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtCs*_10kafka_wire9generated8*)
-    *(.text._RINvNtCs*_14chronik_broker4ta* .text.unlikely._RINvNtCs*_14chronik_broker4ta*)
-    *(.text._RINvNtCs*_15chronik_council5codec6* .text.unlikely._RINvNtCs*_15chronik_council5codec6*)
-    *(.text._RINvNtCs*_15chronik_council7journal11* .text.unlikely._RINvNtCs*_15chronik_council7journal11*)
-    *(.text._RINvNtCs*_3std2io19default_read_to_endNtNtB* .text.unlikely._RINvNtCs*_3std2io19default_read_to_endNtNtB*)
-    *(.text._RINvNtCs*_3std2io19default_read_to_endR* .text.unlikely._RINvNtCs*_3std2io19default_read_to_endR*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeAINtNtB?_6r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeAINtNtB?_6r*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeAINtNtNtCs*_3std4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeAINtNtNtCs*_3std4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_4slog1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_4slog1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_4slog6LoggerINtNtCs*_5alloc4sync3ArcDNtB?_26SendSyncRefUnwindSafeDrainp2Okup3ErrNtNtB?_7convert10InfallibleEL_EEECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_4slog6LoggerINtNtCs*_5alloc4sync3ArcDNtB?_26SendSyncRefUnwindSafeDrainp2Okup3ErrNtNtB?_7convert10InfallibleEL_EEECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell10UnsafeCellN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell10UnsafeCellN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell7RefCellNtNtNtCs*_14chronik_broker3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell7RefCellNtNtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request23* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request23*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopicsEEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopicsEEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_14chronik_broker8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_14chronik_broker8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_16* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_16*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_13chronik_state6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_13chronik_state6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_13chronik_state9partition6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_13chronik_state9partition6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_12*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_11chronik_log3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_11chronik_log3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_14chronik_broker6config1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_14chronik_broker6config1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_14chronik_broker7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_14chronik_broker7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_15chronik_council5codec4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_15chronik_council5codec4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_16chronik_security5n* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_16chronik_security5n*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_16chronik_security5o* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_16chronik_security5o*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_4raft8raw_node5ReadyEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_4raft8raw_node5ReadyEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_5tokio7runtime5TimerEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_5tokio7runtime5TimerEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_5tokio7runtime5TimerEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtCs*_5tokio7runtime5TimerEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtNtCs*_11chronik_log9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtNtCs*_11chronik_log9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtNtCs*_14chronik_broker3a* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtNtCs*_14chronik_broker3a*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime6driver6DriverEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option6OptionNtNtNtCs*_5tokio7runtime6driver6DriverEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_12nu_ansi_term7display17AnsiGenericStringeEECs*_18* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_12nu_ansi_term7display17AnsiGenericStringeEECs*_18*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13serde_spanned7spanned7SpannedINtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13serde_spanned7spanned7SpannedINtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13serde_spanned7spanned7SpannedNtNtNtNtCs*_4toml2de6parser7devalue7DeValueEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13serde_spanned7spanned7SpannedNtNtNtNtCs*_4toml2de6parser7devalue7DeValueEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_4raft4raft8RaftCoreNtNtCs*_17chronik_consensus5store5StoreEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_4raft4raft8RaftCoreNtNtCs*_17chronik_consensus5store5StoreEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_12clap_builder4util9any_value8AnyValueEEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_12clap_builder4util9any_value8AnyValueEEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_3std3ffi6os_str8OsStringEEECs*_12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_3std3ffi6os_str8OsStringEEECs*_12*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcD* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcD*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcINtNtNtCs*_14chronik_broker11coordinator5shard5ShardNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcINtNtNtCs*_14chronik_broker11coordinator5shard5ShardNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcNtNtCs*_11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcNtNtCs*_11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9partition7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9partition7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcNtNtNtNtCs*_5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3ArcNtNtNtNtCs*_5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_6result6ResultNtNtNtCs*_14chronik_broker9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_6result6ResultNtNtNtCs*_14chronik_broker9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtCs*_13chronik_admin4PortEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtCs*_13chronik_admin4PortEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb5EntryEECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb5EntryEECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb7MessageEECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_10raft_proto7eraftpb7MessageEECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log5chunk1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log5chunk1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_11chronik_log9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire7produce17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_12chronik_wire7produce17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15chronik_council7council7WaitingEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15chronik_council7council7WaitingEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6string8StrBytesEECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6string8StrBytesEECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6tagged11TaggedFieldEECs*_10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6tagged11TaggedFieldEECs*_10*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6tagged11TaggedFieldEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6tagged11TaggedFieldEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_16chronik_security15principal_rules4RuleEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_16chronik_security15principal_rules4RuleEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus4work9CommittedEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus4work9CommittedEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus5entry5EntryEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_17chronik_consensus5entry5EntryEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_cli6config7problem7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_cli6config7problem7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_cli6config8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_cli6config8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_log3wal5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_log3wal5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_log9partition4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_11chronik_log9partition4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder4util9any_value8AnyValueEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder4util9any_value8AnyValueEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder4util9any_value8AnyValueEECs*_11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder4util9any_value8AnyValueEECs*_11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder7builder10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder7builder10*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder7builder7command7CommandEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_12clap_builder7builder7command7CommandEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state8metadata6topics14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_13chronik_state8metadata6topics14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_14chronik_broker11coordinator6groups7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_14chronik_broker11coordinator6groups7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_14chronik_broker3api1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_14chronik_broker3api1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_3std3ffi6os_str8OsStringEECs*_12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_3std3ffi6os_str8OsStringEECs*_12*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated10join_group18join_group_request24JoinGroupRequestProtocolEECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated10join_group18join_group_request24JoinGroupRequestProtocolEECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated11leave_group20leave_group_response14MemberResponseEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated11leave_group20leave_group_response14MemberResponseEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated11share_fetch20share_fetch_response12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated11share_fetch20share_fetch_response12*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response19FinalizedFeatureKeyEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response19FinalizedFeatureKeyEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_request16ListOffsetsTopicEECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_request16ListOffsetsTopicEECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_response24ListOffsetsTopicResponseEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_response24ListOffsetsTopicResponseEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response24OffsetFetchResponseGroupEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response24OffsetFetchResponseGroupEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response24OffsetFetchResponseTopicEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response24OffsetFetchResponseTopicEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response25OffsetFetchResponseTopicsEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response25OffsetFetchResponseTopicsEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response28OffsetFetchResponsePartitionEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response28OffsetFetchResponsePartitionEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13alter_configs21alter_configs_request15AlterableConfigEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13alter_configs21alter_configs_request15AlterableConfigEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request26CreatableReplicaAssignmentEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request26CreatableReplicaAssignmentEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response21CreatableTopicConfigsEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response21CreatableTopicConfigsEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request24OffsetCommitRequestTopicEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request24OffsetCommitRequestTopicEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request28OffsetCommitRequestPartitionEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request28OffsetCommitRequestPartitionEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated20share_group_describe29share_group_describe_response15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated20share_group_describe29share_group_describe_response15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request10FetchTopicEECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request10FetchTopicEECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response21MetadataResponseTopicEECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response21MetadataResponseTopicEECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response25MetadataResponsePartitionEECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response25MetadataResponsePartitionEECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTINtNtB?_4sync3ArceEIB??_INtNtNtNtB?_11collections5btree3s* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTINtNtB?_4sync3ArceEIB??_INtNtNtNtB?_11collections5btree3s*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringIB?_NtNtNtCs*_13chronik_state5group7message15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtB?_6string6StringIB?_NtNtNtCs*_13chronik_state5group7message15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdINtNtB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdINtNtB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_15kafka_wire_core6string8StrBytesN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTNtNtCs*_15kafka_wire_core6string8StrBytesN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTTR* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTTR*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTlNtNtNtCs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecTlNtNtNtCs*_13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDG* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDG*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtB?_5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_EECs*_12c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtB?_5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_EECs*_12c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_5tokio7runtime9scheduler14current_thread4CoreEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_5tokio7runtime9scheduler14current_thread4CoreEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api5mutex5MutexNtNtCs*_11parking_lot9raw_mutex8RawMutexINtNtCs*_5alloc3vec3VecINtNtB??_4sync3ArcNtNtN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api5mutex5MutexNtNtCs*_11parking_lot9raw_mutex8RawMutexINtNtCs*_5alloc3vec3VecINtNtB??_4sync3ArcNtNtN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api5mutex5MutexNtNtCs*_11parking_lot9raw_mutex8RawMutexNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api5mutex5MutexNtNtCs*_11parking_lot9raw_mutex8RawMutexNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util8flat_map7FlatMapNtNtB?_2id2IdI* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util8flat_map7FlatMapNtNtB?_2id2IdI*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util8flat_map7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util8flat_map7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_14chronik_broker11coordinator5shard5ShardNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_14chronik_broker11coordinator5shard5ShardNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_14chronik_broker11coordinator5shard8RequestsN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_14chronik_broker11coordinator5shard8RequestsN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std4sync9once_lock8OnceLockINtNtCs*_5alloc5boxed3BoxN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std4sync9once_lock8OnceLockINtNtCs*_5alloc5boxed3BoxN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std6thread11join_handle10JoinHandleuEECs*_11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std6thread11join_handle10JoinHandleuEECs*_11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std6thread9lifecycle6PacketuEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std6thread9lifecycle6PacketuEECs*_1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeINtNtB?_3vec3VechEEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeINtNtB?_3vec3VechEEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeINtNtB?_4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeINtNtB?_4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtCs*_10raft_proto7eraftpb5EntryEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtCs*_10raft_proto7eraftpb5EntryEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtCs*_11chronik_l* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtCs*_11chronik_l*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtNtCs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtNtCs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtNtNtCs*_5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeNtNtNtNtCs*_5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeTy* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDequeTy*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec5drain5DrainNtNtNtCs*_12cl* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec5drain5DrainNtNtNtCs*_12cl*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcD* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcD*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcI* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcI*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcNtNtCs*_11chronik_log9partition12PartitionLogEEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcNtNtCs*_11chronik_log9partition12PartitionLogEEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcNtNtCs*_14chronik_broker9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcNtNtCs*_14chronik_broker9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcNtNtNtNtCs*_5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_4sync3ArcNtNtNtNtCs*_5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultINtNtB?_4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultINtNtB?_4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultNtNtNtCs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultNtNtNtCs*_13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtNtCs*_3std6thread11join_handle10JoinHandleuEEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtNtCs*_3std6thread11join_handle10JoinHandleuEEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_17chronik_consensus4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_17chronik_consensus4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_cli6config7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_cli6config7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_cli6config8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_cli6config8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_13chronik_state8metadata6record6RecordEEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8describe17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8describe17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterTNtNtB?_6string6StringINtB?_3VecN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIterTNtNtB?_6string6StringINtB?_3VecN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch8ReceiveruEEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch8ReceiveruEEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8Receiverb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8Receiverb*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultI* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6result6ResultI*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterTjNtNtNtCs*_11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterTjNtNtNtCs*_11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_14chronik_broker3api5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_14chronik_broker3api5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlattenINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VecNtNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlattenINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VecNtNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlattenINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6option6OptionNtNtNtCs*_12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7FlattenINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtNtB?_6option6OptionNtNtNtCs*_12*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_13chronik_state6access5quota5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_13chronik_state6access5quota5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEEECs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringB??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEEECs*_13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3Vech* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6StringINtNtB?_3vec3Vech*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterTR* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterTR*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapINtNtB?_6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapINtNtB?_6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringIB?_B* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringIB?_B*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringINtNtB?_4sync3ArcNtNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtB?_6string6StringINtNtB?_4sync3ArcNtNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtCs*_13chronik_state3ids5LogIdy* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtCs*_13chronik_state3ids5LogIdy*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtNtB?_3net7ip_addr6IpAddrm* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapNtNtNtB?_3net7ip_addr6IpAddrm*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapReR* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapReR*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapTReB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapTReB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxIN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxIN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapxN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapyj* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8BTreeMapyj*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6StringINtNtB?_3set8BTreeSetl* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterNtNtB?_6string6StringINtNtB?_3set8BTreeSetl*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterRej* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3map8IntoIterRej*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetINtNtB?_6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetINtNtB?_6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNtCs*_13chronik_state3ids7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNtCs*_13chronik_state3ids7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNtNtNtCs*_13chronik_state5group7streams8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetNtNtNtNtCs*_13chronik_state5group7streams8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetRI* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetRI*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetRx* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree3set8BTreeSetRx*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections9vec_deque5drain5DrainN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanNtNtNtCs*_14chronik_broker3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanNtNtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded17UnboundedReceiverNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded17UnboundedReceiverNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded17UnboundedReceiverNtNtNtCs*_14chronik_broker3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded17UnboundedReceiverNtNtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded17UnboundedReceiverTNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded17UnboundedReceiverTNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker5DyingpppENtB??_2KVE12drop_key_val7DropperINtNtB?_3map8BTreeMapNtNtB?_6string6StringI* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker5DyingpppENtB??_2KVE12drop_key_val7DropperINtNtB?_3map8BTreeMapNtNtB?_6string6StringI*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_15chronik_council7councilNtB?_7Council5a* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_15chronik_council7councilNtB?_7Council5a*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_15chronik_council7councilNtB?_7Council6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_15chronik_council7councilNtB?_7Council6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request11reply_largeNtNtNtNtCs*_10kafka_wire9generated12o* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request11reply_largeNtNtNtNtCs*_10kafka_wire9generated12o*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request11reply_largeNtNtNtNtCs*_10kafka_wire9generated13o* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request11reply_largeNtNtNtNtCs*_10kafka_wire9generated13o*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request11reply_largeNtNtNtNtCs*_10kafka_wire9generated8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_14chronik_broker8dispatchNtB?_7Request11reply_largeNtNtNtNtCs*_10kafka_wire9generated8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtNtCs*_14chronik_broker11coordinator5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtNtCs*_14chronik_broker11coordinator5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6decideINtNtB?_6result6ResultN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6decideINtNtB?_6result6ResultN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6ResultI* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6ResultI*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6ResultN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6decideINtNtCs*_5alloc3vec3VecINtNtB?_6result6ResultN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE3askNCNCNvNtNtB?_3api10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE3askNCNCNvNtNtB?_3api10*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE3askNCNCNvNtNtB?_3api11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE3askNCNCNvNtNtB?_3api11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE3askNCNCNvNtNtB?_3api13o* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE3askNCNCNvNtNtB?_3api13o*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE4lookINtNtCs*_5alloc3vec3VecTNtNtB??_6string6StringIB??_NtNtB??_7message13FetchedOffsetEEENCNCNvNtNtB?_3api12offset_fetch5fetch0s* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE4lookINtNtCs*_5alloc3vec3VecTNtNtB??_6string6StringIB??_NtNtB??_7message13FetchedOffsetEEENCNCNvNtNtB?_3api12offset_fetch5fetch0s*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMs1_N* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMs1_N*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtCs*_14chronik_broker6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtCs*_14chronik_broker6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtNtCs*_14chronik_broker5share11coordinator1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtNtCs*_14chronik_broker5share11coordinator1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_14chronik_broker4nodeNtB?_4Node6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_14chronik_broker4nodeNtB?_4Node6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker11coordinator14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker11coordinator14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker3a* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker3a*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker8metadata4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker8metadata4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker8metadata7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_14chronik_broker8metadata7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_14chronik_broker3api5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_14chronik_broker3api5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_14chronik_broker1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_14chronik_broker1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtNtCs*_14chronik_broker3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_14chronik_broker3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_14chronik_broker5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_14chronik_broker5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE8r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE8r*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtB?_11transaction7machine18TransactionMachineE8r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtB?_11transaction7machine18TransactionMachineE8r*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtB?_11transaction7machine18TransactionMachineE9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtB?_11transaction7machine18TransactionMachineE9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtCs*_13chronik_state5share5store10ShareStoreE8r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtCs*_13chronik_state5share5store10ShareStoreE8r*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtCs*_13chronik_state5share5store10ShareStoreE9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtCs*_13chronik_state5share5store10ShareStoreE9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection13s* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection13s*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection16r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection16r*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection16wait_f* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection16wait_f*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection4t* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection4t*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker11c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker11c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5local5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5local5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start8run_nodes0* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start8run_nodes0*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start8run_nodes3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start8run_nodes3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start8run_nodes4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker5start8run_nodes4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker6repair3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker6repair3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker6repair4w* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker6repair4w*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_14chronik_broker8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api10*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api11le* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api11le*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12a* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12a*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12list_offsets6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12list_offsets6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12offset_fetch11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12offset_fetch11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12offset_fetch5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12offset_fetch5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12offset_fetch6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api12offset_fetch6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api13c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api13c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api13delete_topics6h* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api13delete_topics6h*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api13offset_c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api13offset_c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api16f* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api16f*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api16init_producer_id6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api16init_producer_id6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api7p* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api7p*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api9h* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3api9h*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3net10connection5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3net10connection5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3net7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3net7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3net8l* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker3net8l*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker7cluster4disk5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker7cluster4disk5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker7cluster7forward1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_14chronik_broker7cluster7forward1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_14chronik_broker3api5f* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_14chronik_broker3api5f*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb5EntryECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb5EntryECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb5EntryECs*_4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb5EntryECs*_4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb7MessageECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb7MessageECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb8SnapshotECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb8SnapshotECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb9ConfStateECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb9ConfStateECs*_1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_cli6config6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_cli6config6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_cli9arguments8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_cli9arguments8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log3wal3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log3wal3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log6d* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log6d*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log7storage6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log7storage6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_log9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fe* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fe*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state5group6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state5group6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker11replication1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker11replication1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker11replication6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker11replication6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker4live1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker4live1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker4n* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker4n*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5quota1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5quota1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5sh* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5sh*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5start5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5start5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5start9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker5start9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker6config6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker6config6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker6repair6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker6repair6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker7cle* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker7cle*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker7m* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker7m*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker8dispatch1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker8dispatch1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker8m* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker8m*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker8security8L* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker8security8L*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker9partition9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_broker9partition9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15chronik_council5codec6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15chronik_council5codec6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15chronik_council5codec9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15chronik_council5codec9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15chronik_council7council7C* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15chronik_council7council7C*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security15principal_rules4RuleECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security15principal_rules4RuleECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus10membership10MembershipEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus10membership10MembershipEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus10membership10MembershipECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus10membership10MembershipECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus4work6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus4work6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std2fs4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std2fs4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft12log_unstable8UnstableECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft12log_unstable8UnstableECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft7tracker13ConfigurationEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft7tracker13ConfigurationEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft8raw_node10LightReadyECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft8raw_node10LightReadyECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft8raw_node5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft8raw_node5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft9read_only8ReadOnlyECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft9read_only8ReadOnlyECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft9read_only8ReadOnlyECs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft9read_only8ReadOnlyECs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_12cl* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5alloc6string6StringECs*_12cl*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli5start4c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli5start4c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli6config8settings8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli6config8settings8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log3wal5files7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log3wal5files7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk4real10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk4real10*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log7storage10references5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log7storage10references5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition7r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition7r*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder10*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder12value_parser2* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder12value_parser2*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder3arg3ArgECs*_11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder3arg3ArgECs*_11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder7command7CommandEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder7builder7command7CommandEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state13fetch_session10partitions17SessionPartitionsEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state13fetch_session10partitions17SessionPartitionsEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state4tier7catalog7CatalogECs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state4tier7catalog7CatalogECs*_15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group5p* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group5p*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6m* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6m*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6record10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6record10*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6record11GroupRecordEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6record11GroupRecordEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6record11MemberValueEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6record11MemberValueEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6t* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group6t*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7message11JoinRequestEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7message11JoinRequestEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7message5ReplyEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7message5ReplyEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7o* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7o*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7p* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state5group7p*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state6access5users5UsersECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state6access5users5UsersECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state6access5users5UsersECs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state6access5users5UsersECs*_15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata5image5ImageEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata5image5ImageEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata5image5ImageECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata5image5ImageECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata5image5ImageECs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata5image5ImageECs*_15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata6record12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata6record12*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata6record6RecordECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata6record6RecordECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata6topics13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata6topics13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata7brokers12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata7brokers12*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata7brokers18BrokerRegistrationEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state8metadata7brokers18BrokerRegistrationEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state9partition9producers9ProducersECs*_11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state9partition9producers9ProducersECs*_11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker11coordinator6groups11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker11coordinator6groups11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3api8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3api8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net10connection1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net10connection1*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net6buffer10B* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net6buffer10B*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net6output6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net6output6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net7reactor7R* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker3net7reactor7R*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker8security6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker8security6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker8security9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker8security9*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker9partition8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_14chronik_broker9partition8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std2io5error5ErrorEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std2io5error5ErrorEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std2io5error5ErrorECs*_11chronik_c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std2io5error5ErrorECs*_11chronik_c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime6c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime6c*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime6driver6H* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime6driver6H*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime7builder7BuilderECs*_11* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime7builder7BuilderECs*_11*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime7builder7BuilderECs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime7builder7BuilderECs*_13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime7builder7BuilderECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime7builder7BuilderECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime9scheduler7ContextEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime9scheduler7ContextEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime9scheduler7ContextECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5tokio7runtime9scheduler7ContextECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10join_group18join_group_request16JoinGroupRequestECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10join_group18join_group_request16JoinGroupRequestECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response17JoinGroupResponseECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response17JoinGroupResponseECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response23JoinGroupResponseMemberECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_response23JoinGroupResponseMemberECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_request16SyncGroupRequestECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_request16SyncGroupRequestECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10sync_group19sync_group_response17SyncGroupResponseECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10sync_group19sync_group_response17SyncGroupResponseECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group19leave_group_request17LeaveGroupRequestECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group19leave_group_request17LeaveGroupRequestECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions20api_versions_request18ApiVersionsRequestECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions20api_versions_request18ApiVersionsRequestECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response19ApiVersionsResponseECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response19ApiVersionsResponseECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request18OffsetFetchRequestECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request18OffsetFetchRequestECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request23OffsetFetchRequestGroupECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request23OffsetFetchRequestGroupECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response20CreatableTopicResultECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response20CreatableTopicResultECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_request19DeleteTopicsRequestECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_request19DeleteTopicsRequestECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics22delete_topics_response20DeletableTopicResultECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13delete_topics22delete_topics_response20DeletableTopicResultECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request19OffsetCommitRequestECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request19OffsetCommitRequestECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13offset_commit22offset_commit_response20OffsetCommitResponseECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13offset_commit22offset_commit_response20OffsetCommitResponseECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated16find_coordinator25find_coordinator_response23FindCoordinatorResponseECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated16find_coordinator25find_coordinator_response23FindCoordinatorResponseECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request15MetadataRequestECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request15MetadataRequestECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response16MetadataResponseECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response16MetadataResponseECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7matches11arg_matches10A* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7matches11arg_matches10A*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7matches11m* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7matches11m*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsECs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsECs*_15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition9producers4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition9producers4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_14chronik_broker3api5fetch7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_14chronik_broker3api5fetch7*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_14chronik_broker3api5fetch8sessions8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_14chronik_broker3api5fetch8sessions8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_14chronik_broker8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_14chronik_broker8*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime13local_runtime7runtime12LocalRuntimeECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime13local_runtime7runtime12LocalRuntimeECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime2io12registration12RegistrationEB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime2io12registration12RegistrationEB*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime2io12registration12RegistrationECs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime2io12registration12RegistrationECs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime7context7runtime17EnterRuntimeGuardECs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime7context7runtime17EnterRuntimeGuardECs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime8blocking4pool5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime8blocking4pool5*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime9scheduler14current_thread6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio7runtime9scheduler14current_thread6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSINtNtB?_6option6OptionNtNtNtC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSINtNtB?_6option6OptionNtNtNtC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSINtNtNtCs*_5tokio4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSINtNtNtCs*_5tokio4*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtCs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtCs*_13*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_10r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_10r*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_12chronik_w* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_12chronik_w*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_15*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_17* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_17*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_11chronik_cli6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_11chronik_cli6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_11chronik_log3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_11chronik_log3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_11chronik_log9partition4read5PieceEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_11chronik_log9partition4read5PieceEC*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_14chronik_broker3a* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_14chronik_broker3a*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_14chronik_broker3net6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_14chronik_broker3net6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_14chronik_broker3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMs_NtNtCs*_14chronik_b* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMs_NtNtCs*_14chronik_b*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvNtNtCs*_14* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvNtNtCs*_14*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNCINvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE8wait_forNCNCNvMs_NtNtCs*_14chronik_broker3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNCINvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE8wait_forNCNCNvMs_NtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNCINvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE8wait_forNCNCNvN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNCINvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE8wait_forNCNCNvN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNCNvMNtNtN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNCNvMNtNtN*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNCNvMs0* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNCNvMs0*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNCNvNtCs*_14chronik_broker5l* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNCNvNtCs*_14chronik_broker5l*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNCNvNtCs*_14chronik_broker5start6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNCNvNtCs*_14chronik_broker5start6*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4sync6notify8NotifiedNCNvM* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4sync6notify8NotifiedNCNvM*)
-    *(.text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4time5sleep5SleepNCN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4time5sleep5SleepNCN*)
-    *(.text._RINvNtCs*_4raft4util10* .text.unlikely._RINvNtCs*_4raft4util10*)
-    *(.text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_11* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_11*)
-    *(.text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_14* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_14*)
-    *(.text._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_11* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_11*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3Vecl* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3Vecl*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec11P* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec11P*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec11R* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec11R*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec12* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec12*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec5* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec5*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec6* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec6*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec7* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec7*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec8E* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec8E*)
-    *(.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec9* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_15chronik_council5codec9*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceF* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceF*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_11* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_11*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_14* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_14*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNCNvNtN* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNCNvNtN*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvC* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvC*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvMN* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvMN*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvMs_* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvMs_*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvN* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCNvN*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_14* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_14*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvC* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvC*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvMs_* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvMs_*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_14chronik_broker5* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_14chronik_broker5*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_14chronik_broker6* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_14chronik_broker6*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_14chronik_broker3* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_14chronik_broker3*)
-    *(.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_14chronik_broker7cluster4* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_14chronik_broker7cluster4*)
-    *(.text._RINvNtNtCs*_3std6* .text.unlikely._RINvNtNtCs*_3std6*)
-    *(.text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtC* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtC*)
-    *(.text._RINvNtNtCs*_4core5slice5index5rangeINtNtNtB?_3ops5range5RangejEECs*_1* .text.unlikely._RINvNtNtCs*_4core5slice5index5rangeINtNtNtB?_3ops5range5RangejEECs*_1*)
-    *(.text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtC* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtC*)
-    *(.text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterTj* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterTj*)
-    *(.text._RINvNtNtCs*_5prost8encoding5bytes14merge_o* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes14merge_o*)
-    *(.text._RINvNtNtCs*_5prost8encoding5bytes5mergeINtNtCs*_5alloc3vec3VechEQRShECs*_15* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes5mergeINtNtCs*_5alloc3vec3VechEQRShECs*_15*)
-    *(.text._RINvNtNtCs*_5prost8encoding5bytes6encodeINtNtCs*_5alloc3vec3VechEB* .text.unlikely._RINvNtNtCs*_5prost8encoding5bytes6encodeINtNtCs*_5alloc3vec3VechEB*)
-    *(.text._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_15* .text.unlikely._RINvNtNtCs*_5prost8encoding5int325mergeQRShECs*_15*)
-    *(.text._RINvNtNtCs*_5prost8encoding6sint3213* .text.unlikely._RINvNtNtCs*_5prost8encoding6sint3213*)
-    *(.text._RINvNtNtCs*_5prost8encoding6sint3214merge_repeatedQRShECs*_15* .text.unlikely._RINvNtNtCs*_5prost8encoding6sint3214merge_repeatedQRShECs*_15*)
-    *(.text._RINvNtNtCs*_5prost8encoding6sint325* .text.unlikely._RINvNtNtCs*_5prost8encoding6sint325*)
-    *(.text._RINvNtNtCs*_5prost8encoding6sint326* .text.unlikely._RINvNtNtCs*_5prost8encoding6sint326*)
-    *(.text._RINvNtNtCs*_5prost8encoding6sint6* .text.unlikely._RINvNtNtCs*_5prost8encoding6sint6*)
-    *(.text._RINvNtNtCs*_5prost8encoding6string5mergeQRShECs*_15* .text.unlikely._RINvNtNtCs*_5prost8encoding6string5mergeQRShECs*_15*)
-    *(.text._RINvNtNtCs*_5prost8encoding6string6* .text.unlikely._RINvNtNtCs*_5prost8encoding6string6*)
-    *(.text._RINvNtNtCs*_5prost8encoding6uint325* .text.unlikely._RINvNtNtCs*_5prost8encoding6uint325*)
-    *(.text._RINvNtNtCs*_5prost8encoding6uint326* .text.unlikely._RINvNtNtCs*_5prost8encoding6uint326*)
-    *(.text._RINvNtNtCs*_5prost8encoding6varint13decode_varintQRShECs*_15* .text.unlikely._RINvNtNtCs*_5prost8encoding6varint13decode_varintQRShECs*_15*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_15chronik_council5codec8* .text.unlikely._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_15chronik_council5codec8*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec11P* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec11P*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec11R* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec11R*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec12* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec12*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec5* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec5*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec6* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec6*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec7* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec7*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec8E* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec8E*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec9* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_15chronik_council5codec9*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec11P* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec11P*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec11R* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec11R*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec12* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec12*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec5* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec5*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec6* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec6*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec7* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec7*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec8E* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec8E*)
-    *(.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec9* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_15chronik_council5codec9*)
-    *(.text._RINvNtNtCs*_5tokio4task5local11* .text.unlikely._RINvNtNtCs*_5tokio4task5local11*)
-    *(.text._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6* .text.unlikely._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6*)
-    *(.text._RINvNtNtCs*_5tokio4util4wake12drop_arc_rawN* .text.unlikely._RINvNtNtCs*_5tokio4util4wake12drop_arc_rawN*)
-    *(.text._RINvNtNtCs*_5tokio4util4wake12wake_arc_rawN* .text.unlikely._RINvNtNtCs*_5tokio4util4wake12wake_arc_rawN*)
-    *(.text._RINvNtNtCs*_5tokio4util4wake13clone_arc_rawN* .text.unlikely._RINvNtNtCs*_5tokio4util4wake13clone_arc_rawN*)
-    *(.text._RINvNtNtCs*_5tokio4util4wake19wake_by_ref_arc_rawN* .text.unlikely._RINvNtNtCs*_5tokio4util4wake19wake_by_ref_arc_rawN*)
-    *(.text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoN* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoN*)
-    *(.text._RINvNtNtNtCs*_4core3n* .text.unlikely._RINvNtNtNtCs*_4core3n*)
-    *(.text._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtB?_1* .text.unlikely._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtB?_1*)
-    *(.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire3* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire3*)
-    *(.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtNtCs*_11* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtNtCs*_11*)
-    *(.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters1* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters1*)
-    *(.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTTReB* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTTReB*)
-    *(.text._RINvNtNtNtCs*_5tokio4sync4mpsc4chan7channelN* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4chan7channelN*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6r* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6r*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_14* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_14*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw8scheduleINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_14* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw8scheduleINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_14*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task3raw8shutdownINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw8shutdownINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputI* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputI*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6*)
-    *(.text._RINvNtNtNtCs*_5tokio7runtime7* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime7*)
-    *(.text._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyINtNtCs*_5alloc2rc2RcINtNtCs*_4core4cell10UnsafeCellINtNtN* .text.unlikely._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyINtNtCs*_5alloc2rc2RcINtNtCs*_4core4cell10UnsafeCellINtNtN*)
-    *(.text._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyNtNtCs*_16* .text.unlikely._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyNtNtCs*_16*)
-    *(.text._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyNtNtNtCs*_5* .text.unlikely._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyNtNtNtCs*_5*)
-    *(.text._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyNtNtNtCs*_8arc_swap4debt4list9LocalNodeECs*_14chronik_b* .text.unlikely._RINvNtNtNtNtCs*_3std3sys12thread_local6native4lazy7destroyNtNtNtCs*_8arc_swap4debt4list9LocalNodeECs*_14chronik_b*)
-    *(.text._RINvNtNtNtNtCs*_3std3sys12thread_local6native5eager7destroyINtNtCs*_4core4cell4CellN* .text.unlikely._RINvNtNtNtNtCs*_3std3sys12thread_local6native5eager7destroyINtNtCs*_4core4cell4CellN*)
-    *(.text._RINvNtNtNtNtCs*_3std3sys12thread_local6native5eager7destroyINtNtCs*_4core4cell7* .text.unlikely._RINvNtNtNtNtCs*_3std3sys12thread_local6native5eager7destroyINtNtCs*_4core4cell7*)
-    *(.text._RINvNtNtNtNtCs*_3std3sys12thread_local6native5eager7destroyNtNtNtCs*_5tokio7runtime7context7ContextEB* .text.unlikely._RINvNtNtNtNtCs*_3std3sys12thread_local6native5eager7destroyNtNtNtCs*_5tokio7runtime7context7ContextEB*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtNtCs*_11* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtNtCs*_11*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort4_stableTTReB* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort4_stableTTReB*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort8_stableNtNtCs*_12* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort8_stableNtNtCs*_12*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftNtNtCs*_3std4path7PathBufNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_11chronik_l* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftNtNtCs*_3std4path7PathBufNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_11chronik_l*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftReNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_13* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftReNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_13*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftTNtNtCs*_5alloc6string6StringB??_ENCINvMNtB??_5sliceSB??_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_B??_EINtNtNtNtB?_4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters1* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftTNtNtCs*_5alloc6string6StringB??_ENCINvMNtB??_5sliceSB??_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_B??_EINtNtNtNtB?_4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters1*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire3* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire3*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtNtCs*_11* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtNtCs*_11*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters1* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters1*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTTReB* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTTReB*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortNtNtCs*_12chronik_wire3* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortNtNtCs*_12chronik_wire3*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtNtCs*_11* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtNtCs*_11*)
-    *(.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortTTReB* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortTTReB*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalEB* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalEB*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_11* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_11*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_12chronik_w* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_12chronik_w*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_13chronik_s* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_13chronik_s*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_14chronik_b* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_14chronik_b*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_3s* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_3s*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_5* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_5*)
-    *(.text._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_9* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB?_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtB?_5alloc6GlobalECs*_9*)
-    *(.text._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readNtNtB?_2* .text.unlikely._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readNtNtB?_2*)
-    *(.text._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readRNtNtB* .text.unlikely._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readRNtNtB*)
-    *(.text._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeNtNtB?_6string6StringB??_NtNtB?_5alloc6GlobalECs*_14* .text.unlikely._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeNtNtB?_6string6StringB??_NtNtB?_5alloc6GlobalECs*_14*)
-    *(.text._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeNtNtB?_6string6StringB??_NtNtB?_5alloc6GlobalECs*_15* .text.unlikely._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeNtNtB?_6string6StringB??_NtNtB?_5alloc6GlobalECs*_15*)
-    *(.text._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeTR* .text.unlikely._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeTR*)
-    *(.text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10r* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10r*)
-    *(.text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13*)
-    *(.text._RINvXs0_NtC* .text.unlikely._RINvXs0_NtC*)
-    *(.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10s* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10s*)
-    *(.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEEIB??_B??_ENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvB?_12map_try_foldTRB??_RB??_EB??_uINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCNvB??_6values0NCINvNvB??_8find_map5checkB??_B??_QNCNvMB??_NtB??_5Image6topics0E0E0B??_EB* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEEIB??_B??_ENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvB?_12map_try_foldTRB??_RB??_EB??_uINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCNvB??_6values0NCINvNvB??_8find_map5checkB??_B??_QNCNvMB??_NtB??_5Image6topics0E0E0B??_EB*)
-    *(.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5*)
-    *(.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_15chronik_council5codec8E* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_15chronik_council5codec8E*)
-    *(.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENCNvMs_NtNtB??_6parser6parserNtB??_6Parser1* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENCNvMs_NtNtB??_6parser6parserNtB??_6Parser1*)
-    *(.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENv* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrENv*)
-    *(.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata6record8* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata6record8*)
-    *(.text._RINvXs1A* .text.unlikely._RINvXs1A*)
-    *(.text._RINvXs1g* .text.unlikely._RINvXs1g*)
-    *(.text._RINvXs1n* .text.unlikely._RINvXs1n*)
-    *(.text._RINvXs1t* .text.unlikely._RINvXs1t*)
-    *(.text._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQR* .text.unlikely._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQR*)
-    *(.text._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5alloc3vec3VechENtNtB?_6sealed12BytesAdapter12replace_withI* .text.unlikely._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5alloc3vec3VechENtNtB?_6sealed12BytesAdapter12replace_withI*)
-    *(.text._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5alloc3vec3VechENtNtB?_6sealed12BytesAdapter12replace_withNtNtCs*_5bytes5bytes5BytesECs*_15* .text.unlikely._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5alloc3vec3VechENtNtB?_6sealed12BytesAdapter12replace_withNtNtCs*_5bytes5bytes5BytesECs*_15*)
-    *(.text._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5alloc3vec3VechENtNtB?_6sealed12BytesAdapter9* .text.unlikely._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5alloc3vec3VechENtNtB?_6sealed12BytesAdapter9*)
-    *(.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_15* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_15*)
-    *(.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17*)
-    *(.text._RINvXsK* .text.unlikely._RINvXsK*)
-    *(.text._RINvXsM* .text.unlikely._RINvXsM*)
-    *(.text._RINvXsS* .text.unlikely._RINvXsS*)
-    *(.text._RINvXsY* .text.unlikely._RINvXsY*)
-    *(.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtN* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtN*)
-    *(.text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtCs*_10* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtB?_5slice4iter4IterNtNtCs*_10*)
-    *(.text._RINvXsc_NtC* .text.unlikely._RINvXsc_NtC*)
-    *(.text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6c* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6c*)
-    *(.text._RINvXsn* .text.unlikely._RINvXsn*)
-    *(.text._RINvXst_N* .text.unlikely._RINvXst_N*)
-    *(.text._RINvXsz* .text.unlikely._RINvXsz*)
-    *(.text._RINvYINtNtCs*_4core6option8* .text.unlikely._RINvYINtNtCs*_4core6option8*)
-    *(.text._RINvYINtNtNtCs*_4core5s* .text.unlikely._RINvYINtNtNtCs*_4core5s*)
-    *(.text._RINvYNtNtCs*_15* .text.unlikely._RINvYNtNtCs*_15*)
-    *(.text._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3* .text.unlikely._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3*)
-    *(.text._RNCINvC* .text.unlikely._RNCINvC*)
-    *(.text._RNCINvMNtCs*_15* .text.unlikely._RNCINvMNtCs*_15*)
-    *(.text._RNCINvMNtNtCs*_14chronik_broker5* .text.unlikely._RNCINvMNtNtCs*_14chronik_broker5*)
-    *(.text._RNCINvMNtNtCs*_4* .text.unlikely._RNCINvMNtNtCs*_4*)
-    *(.text._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC* .text.unlikely._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC*)
-    *(.text._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4* .text.unlikely._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4*)
-    *(.text._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5* .text.unlikely._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5*)
-    *(.text._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5* .text.unlikely._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5*)
-    *(.text._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtNtN* .text.unlikely._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNtNtN*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockF* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockF*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtB?_14reentrant_lock13ReentrantLockINtNtCs*_4core4cell7RefCellINtNtNtNtB?_2io8buffered10linewriter10LineWriterNtNtB??_5stdio9StdoutRawEEEE10initializeNCINvB??_11get_or_initNCNvB??_6* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtB?_14reentrant_lock13ReentrantLockINtNtCs*_4core4cell7RefCellINtNtNtNtB?_2io8buffered10linewriter10LineWriterNtNtB??_5stdio9StdoutRawEEEE10initializeNCINvB??_11get_or_initNCNvB??_6*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_4core6* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_4core6*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_5alloc5boxed3BoxA* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_5alloc5boxed3BoxA*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_5alloc5boxed3BoxD* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_5alloc5boxed3BoxD*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_5alloc5boxed3BoxNtNtCs*_14chronik_broker9partition4U* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtCs*_5alloc5boxed3BoxNtNtCs*_14chronik_broker9partition4U*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtNtB?_6poison5mutex5MutexINtNtNtNtB?_2* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockINtNtNtB?_6poison5mutex5MutexINtNtNtNtB?_2*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockNtNtCs*_5alloc6string6StringE10initializeNCINvB??_11get_or_initNCNvX* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockNtNtCs*_5alloc6string6StringE10initializeNCINvB??_11get_or_initNCNvX*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockNtNtNtCs*_5* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCINvMNtB?_9once_lockINtB??_8OnceLockNtNtNtCs*_5*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCNvMNtB?_9lazy_lockINtB??_8LazyLockNtNtB* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCNvMNtB?_9lazy_lockINtB??_8LazyLockNtNtB*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCNvMNtB?_9lazy_lockINtB??_8LazyLockNtNtCs*_10raft_proto7eraftpb1* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once15call_once_forceNCNvMNtB?_9lazy_lockINtB??_8LazyLockNtNtCs*_10raft_proto7eraftpb1*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once9call_onceNCNvM* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once9call_onceNCNvM*)
-    *(.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once9call_onceNCNvN* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once9call_onceNCNvN*)
-    *(.text._RNCINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6* .text.unlikely._RNCINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6*)
-    *(.text._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcNtNtN* .text.unlikely._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcNtNtN*)
-    *(.text._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_14chronik_broker3api13* .text.unlikely._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_14chronik_broker3api13*)
-    *(.text._RNCINvNtCs*_3std2* .text.unlikely._RNCINvNtCs*_3std2*)
-    *(.text._RNCINvNtNtCs*_11chronik_log7records5check14check_and_copyNCNvB* .text.unlikely._RNCINvNtNtCs*_11chronik_log7records5check14check_and_copyNCNvB*)
-    *(.text._RNCINvNtNtCs*_11chronik_log9partition7recover13sync_capturedINtNtNtCs*_4core5slice4iter4IterNtB?_8CapturedEEs3* .text.unlikely._RNCINvNtNtCs*_11chronik_log9partition7recover13sync_capturedINtNtNtCs*_4core5slice4iter4IterNtB?_8CapturedEEs3*)
-    *(.text._RNCINvNtNtCs*_5tokio4sync5watch12changed_implb* .text.unlikely._RNCINvNtNtCs*_5tokio4sync5watch12changed_implb*)
-    *(.text._RNCINvNvXs_* .text.unlikely._RNCINvNvXs_*)
-    *(.text._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtB?_3map3MapIB??_INtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENCNCNvMs_NtN* .text.unlikely._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtB?_3map3MapIB??_INtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENCNCNvMs_NtN*)
-    *(.text._RNCNCNvMs1* .text.unlikely._RNCNCNvMs1*)
-    *(.text._RNCNCNvMs_NtNtCs*_11c* .text.unlikely._RNCNCNvMs_NtNtCs*_11c*)
-    *(.text._RNCNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtC* .text.unlikely._RNCNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtC*)
-    *(.text._RNCNCNvNtCs*_14chronik_broker11c* .text.unlikely._RNCNCNvNtCs*_14chronik_broker11c*)
-    *(.text._RNCNvMNtCs*_14chronik_broker4nodeNtB?_4Node6* .text.unlikely._RNCNvMNtCs*_14chronik_broker4nodeNtB?_4Node6*)
-    *(.text._RNCNvMNtCs*_14chronik_broker5* .text.unlikely._RNCNvMNtCs*_14chronik_broker5*)
-    *(.text._RNCNvMNtCs*_14chronik_broker6* .text.unlikely._RNCNvMNtCs*_14chronik_broker6*)
-    *(.text._RNCNvMNtNtCs*_14chronik_broker1* .text.unlikely._RNCNvMNtNtCs*_14chronik_broker1*)
-    *(.text._RNCNvMNtNtCs*_14chronik_broker3net4* .text.unlikely._RNCNvMNtNtCs*_14chronik_broker3net4*)
-    *(.text._RNCNvMNtNtCs*_14chronik_broker8metadata1* .text.unlikely._RNCNvMNtNtCs*_14chronik_broker8metadata1*)
-    *(.text._RNCNvMNtNtCs*_14chronik_broker9* .text.unlikely._RNCNvMNtNtCs*_14chronik_broker9*)
-    *(.text._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream5* .text.unlikely._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream5*)
-    *(.text._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8r* .text.unlikely._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8r*)
-    *(.text._RNCNvMs0_NtNtCs*_14chronik_broker3* .text.unlikely._RNCNvMs0_NtNtCs*_14chronik_broker3*)
-    *(.text._RNCNvMs0_NtNtNtCs*_5* .text.unlikely._RNCNvMs0_NtNtNtCs*_5*)
-    *(.text._RNCNvMs1_NtNtCs*_14chronik_broker3* .text.unlikely._RNCNvMs1_NtNtCs*_14chronik_broker3*)
-    *(.text._RNCNvMs2_NtNtCs*_5* .text.unlikely._RNCNvMs2_NtNtCs*_5*)
-    *(.text._RNCNvMs8* .text.unlikely._RNCNvMs8*)
-    *(.text._RNCNvMs_NtCs*_14chronik_broker5startNtB?_8Prepared8* .text.unlikely._RNCNvMs_NtCs*_14chronik_broker5startNtB?_8Prepared8*)
-    *(.text._RNCNvMs_NtCs*_14chronik_broker8d* .text.unlikely._RNCNvMs_NtCs*_14chronik_broker8d*)
-    *(.text._RNCNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6* .text.unlikely._RNCNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata6*)
-    *(.text._RNCNvMs_NtNtCs*_11chronik_log7* .text.unlikely._RNCNvMs_NtNtCs*_11chronik_log7*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtC* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtC*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection11* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection11*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection14p* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection14p*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection16* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection16*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection4t* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection4t*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection5* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection5*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection6* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection6*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection7t* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection7t*)
-    *(.text._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection8* .text.unlikely._RNCNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection8*)
-    *(.text._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7configs8* .text.unlikely._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7configs8*)
-    *(.text._RNCNvNtCs*_13chronik_admin6s* .text.unlikely._RNCNvNtCs*_13chronik_admin6s*)
-    *(.text._RNCNvNtCs*_14chronik_broker11c* .text.unlikely._RNCNvNtCs*_14chronik_broker11c*)
-    *(.text._RNCNvNtCs*_14chronik_broker5local5* .text.unlikely._RNCNvNtCs*_14chronik_broker5local5*)
-    *(.text._RNCNvNtCs*_14chronik_broker5s* .text.unlikely._RNCNvNtCs*_14chronik_broker5s*)
-    *(.text._RNCNvNtCs*_14chronik_broker6* .text.unlikely._RNCNvNtCs*_14chronik_broker6*)
-    *(.text._RNCNvNtCs*_14chronik_broker8* .text.unlikely._RNCNvNtCs*_14chronik_broker8*)
-    *(.text._RNCNvNtCs*_5* .text.unlikely._RNCNvNtCs*_5*)
-    *(.text._RNCNvNtNtCs*_11chronik_cli6config4* .text.unlikely._RNCNvNtNtCs*_11chronik_cli6config4*)
-    *(.text._RNCNvNtNtCs*_13chronik_state8* .text.unlikely._RNCNvNtNtCs*_13chronik_state8*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api10* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api10*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api11le* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api11le*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api12* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api12*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api13c* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api13c*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api13delete_t* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api13delete_t*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api13offset_c* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api13offset_c*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api16f* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api16f*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api16i* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api16i*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api5* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api5*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api8* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api8*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3api9h* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3api9h*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3net1* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3net1*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3net3* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3net3*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3net7* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3net7*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker3net8l* .text.unlikely._RNCNvNtNtCs*_14chronik_broker3net8l*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker7cluster4d* .text.unlikely._RNCNvNtNtCs*_14chronik_broker7cluster4d*)
-    *(.text._RNCNvNtNtCs*_14chronik_broker7cluster7forward1* .text.unlikely._RNCNvNtNtCs*_14chronik_broker7cluster7forward1*)
-    *(.text._RNCNvNtNtCs*_4core3str7pattern13simd_containss0_0Cs*_14* .text.unlikely._RNCNvNtNtCs*_4core3str7pattern13simd_containss0_0Cs*_14*)
-    *(.text._RNCNvNtNtNtCs*_3std3sys3* .text.unlikely._RNCNvNtNtNtCs*_3std3sys3*)
-    *(.text._RNCNvNtNtNtNtCs*_3std3sys6* .text.unlikely._RNCNvNtNtNtNtCs*_3std3sys6*)
-    *(.text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC*)
-    *(.text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4*)
-    *(.text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5*)
-    *(.text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5*)
-    *(.text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtN* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtN*)
-    *(.text._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_14* .text.unlikely._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_14*)
-    *(.text._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvC* .text.unlikely._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvC*)
-    *(.text._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_* .text.unlikely._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_*)
-    *(.text._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtCs*_14chronik_broker5* .text.unlikely._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtCs*_14chronik_broker5*)
-    *(.text._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtCs*_14chronik_broker6* .text.unlikely._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtCs*_14chronik_broker6*)
-    *(.text._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtNtCs*_14chronik_broker3* .text.unlikely._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtNtCs*_14chronik_broker3*)
-    *(.text._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtNtCs*_14chronik_broker7cluster4* .text.unlikely._RNSNvYNCINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvNtNtCs*_14chronik_broker7cluster4*)
-    *(.text._RNSNvYNCNCNvM* .text.unlikely._RNSNvYNCNCNvM*)
-    *(.text._RNSNvYNCNvNtCs*_11chronik_cli5start3runs* .text.unlikely._RNSNvYNCNvNtCs*_11chronik_cli5start3runs*)
-    *(.text._RNSNvYNCNvNtNtCs*_14chronik_broker8* .text.unlikely._RNSNvYNCNvNtNtCs*_14chronik_broker8*)
-    *(.text._RNvCs*_11chronik_cli4* .text.unlikely._RNvCs*_11chronik_cli4*)
-    *(.text._RNvCs*_13c* .text.unlikely._RNvCs*_13c*)
-    *(.text._RNvCs*_14c* .text.unlikely._RNvCs*_14c*)
-    *(.text._RNvCs*_2* .text.unlikely._RNvCs*_2*)
-    *(.text._RNvCs*_7___rustc12* .text.unlikely._RNvCs*_7___rustc12*)
-    *(.text._RNvCs*_7___rustc14* .text.unlikely._RNvCs*_7___rustc14*)
-    *(.text._RNvCs*_7___rustc19* .text.unlikely._RNvCs*_7___rustc19*)
-    *(.text._RNvMNCNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxppENtNtNtCs*_4core3ops4drop4Drop4drop0INtB?_5GuardN* .text.unlikely._RNvMNCNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxppENtNtNtCs*_4core3ops4drop4Drop4drop0INtB?_5GuardN*)
-    *(.text._RNvMNtCs*_10ra* .text.unlikely._RNvMNtCs*_10ra*)
-    *(.text._RNvMNtCs*_11chronik_cli9* .text.unlikely._RNvMNtCs*_11chronik_cli9*)
-    *(.text._RNvMNtCs*_11chronik_log1* .text.unlikely._RNvMNtCs*_11chronik_log1*)
-    *(.text._RNvMNtCs*_11chronik_log5batchNtB?_9BatchView11c* .text.unlikely._RNvMNtCs*_11chronik_log5batchNtB?_9BatchView11c*)
-    *(.text._RNvMNtCs*_11chronik_log8identityNtB?_8Identity4r* .text.unlikely._RNvMNtCs*_11chronik_log8identityNtB?_8Identity4r*)
-    *(.text._RNvMNtCs*_11chronik_log8identityNtB?_8Identity5* .text.unlikely._RNvMNtCs*_11chronik_log8identityNtB?_8Identity5*)
-    *(.text._RNvMNtCs*_11chronik_log8identityNtB?_8Identity8* .text.unlikely._RNvMNtCs*_11chronik_log8identityNtB?_8Identity8*)
-    *(.text._RNvMNtCs*_11toml_p* .text.unlikely._RNvMNtCs*_11toml_p*)
-    *(.text._RNvMNtCs*_12chronik_wire5* .text.unlikely._RNvMNtCs*_12chronik_wire5*)
-    *(.text._RNvMNtCs*_12chronik_wire6readerNtB?_6Reader1* .text.unlikely._RNvMNtCs*_12chronik_wire6readerNtB?_6Reader1*)
-    *(.text._RNvMNtCs*_12chronik_wire6readerNtB?_6Reader6* .text.unlikely._RNvMNtCs*_12chronik_wire6readerNtB?_6Reader6*)
-    *(.text._RNvMNtCs*_12chronik_wire6writerNtB?_6Writer1* .text.unlikely._RNvMNtCs*_12chronik_wire6writerNtB?_6Writer1*)
-    *(.text._RNvMNtCs*_12chronik_wire7p* .text.unlikely._RNvMNtCs*_12chronik_wire7p*)
-    *(.text._RNvMNtCs*_12t* .text.unlikely._RNvMNtCs*_12t*)
-    *(.text._RNvMNtCs*_13chronik_admin6* .text.unlikely._RNvMNtCs*_13chronik_admin6*)
-    *(.text._RNvMNtCs*_13chronik_state1* .text.unlikely._RNvMNtCs*_13chronik_state1*)
-    *(.text._RNvMNtCs*_14chronik_broker1* .text.unlikely._RNvMNtCs*_14chronik_broker1*)
-    *(.text._RNvMNtCs*_14chronik_broker4l* .text.unlikely._RNvMNtCs*_14chronik_broker4l*)
-    *(.text._RNvMNtCs*_14chronik_broker4nodeNtB?_4Node1* .text.unlikely._RNvMNtCs*_14chronik_broker4nodeNtB?_4Node1*)
-    *(.text._RNvMNtCs*_14chronik_broker4t* .text.unlikely._RNvMNtCs*_14chronik_broker4t*)
-    *(.text._RNvMNtCs*_14chronik_broker6upkeepNtB?_4Bell1* .text.unlikely._RNvMNtCs*_14chronik_broker6upkeepNtB?_4Bell1*)
-    *(.text._RNvMNtCs*_14chronik_broker7observeNtB?_8Observer5* .text.unlikely._RNvMNtCs*_14chronik_broker7observeNtB?_8Observer5*)
-    *(.text._RNvMNtCs*_14chronik_broker8d* .text.unlikely._RNvMNtCs*_14chronik_broker8d*)
-    *(.text._RNvMNtCs*_14chronik_broker8s* .text.unlikely._RNvMNtCs*_14chronik_broker8s*)
-    *(.text._RNvMNtCs*_14chronik_broker9partitionNtB?_9Partition6* .text.unlikely._RNvMNtCs*_14chronik_broker9partitionNtB?_9Partition6*)
-    *(.text._RNvMNtCs*_15chronik_council10membershipNtNtB?_7council7Council19* .text.unlikely._RNvMNtCs*_15chronik_council10membershipNtNtB?_7council7Council19*)
-    *(.text._RNvMNtCs*_15chronik_council4* .text.unlikely._RNvMNtCs*_15chronik_council4*)
-    *(.text._RNvMNtCs*_15chronik_council7councilNtB?_7Council12* .text.unlikely._RNvMNtCs*_15chronik_council7councilNtB?_7Council12*)
-    *(.text._RNvMNtCs*_15chronik_council7councilNtB?_7Council14n* .text.unlikely._RNvMNtCs*_15chronik_council7councilNtB?_7Council14n*)
-    *(.text._RNvMNtCs*_15k* .text.unlikely._RNvMNtCs*_15k*)
-    *(.text._RNvMNtCs*_16chronik_security8* .text.unlikely._RNvMNtCs*_16chronik_security8*)
-    *(.text._RNvMNtCs*_16p* .text.unlikely._RNvMNtCs*_16p*)
-    *(.text._RNvMNtCs*_20s* .text.unlikely._RNvMNtCs*_20s*)
-    *(.text._RNvMNtCs*_3std4timeNtB?_7Instant3* .text.unlikely._RNvMNtCs*_3std4timeNtB?_7Instant3*)
-    *(.text._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable10* .text.unlikely._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable10*)
-    *(.text._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable14* .text.unlikely._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable14*)
-    *(.text._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable16* .text.unlikely._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable16*)
-    *(.text._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable19* .text.unlikely._RNvMNtCs*_4raft12log_unstableNtB?_8Unstable19*)
-    *(.text._RNvMNtCs*_4raft7* .text.unlikely._RNvMNtCs*_4raft7*)
-    *(.text._RNvMNtCs*_5alloc6stringNtB?_6String15* .text.unlikely._RNvMNtCs*_5alloc6stringNtB?_6String15*)
-    *(.text._RNvMNtCs*_5bytes5bytesNtB?_5Bytes15* .text.unlikely._RNvMNtCs*_5bytes5bytesNtB?_5Bytes15*)
-    *(.text._RNvMNtCs*_5bytes5bytesNtB?_5Bytes8* .text.unlikely._RNvMNtCs*_5bytes5bytesNtB?_5Bytes8*)
-    *(.text._RNvMNtCs*_5bytes5bytesNtB?_5Bytes9sl* .text.unlikely._RNvMNtCs*_5bytes5bytesNtB?_5Bytes9sl*)
-    *(.text._RNvMNtCs*_5tokio6* .text.unlikely._RNvMNtCs*_5tokio6*)
-    *(.text._RNvMNtCs*_7socket26socketNtB?_6Socket1* .text.unlikely._RNvMNtCs*_7socket26socketNtB?_6Socket1*)
-    *(.text._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapNtNtCs*_13* .text.unlikely._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapNtNtCs*_13*)
-    *(.text._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapy* .text.unlikely._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapy*)
-    *(.text._RNvMNtNtCs*_11chronik_cli5start4* .text.unlikely._RNvMNtNtCs*_11chronik_cli5start4*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config4fileNtB?_6Reader5t* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config4fileNtB?_6Reader5t*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config4fileNtB?_6Reader5v* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config4fileNtB?_6Reader5v*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config4fileNtB?_6Reader8* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config4fileNtB?_6Reader8*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config5valueNtB?_4Kind1* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config5valueNtB?_4Kind1*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config5valueNtB?_4Kind5* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config5valueNtB?_4Kind5*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config8sec* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config8sec*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config8settingsNtB?_8Settings3* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config8settingsNtB?_8Settings3*)
-    *(.text._RNvMNtNtCs*_11chronik_cli6config8settingsNtB?_8Settings5* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config8settingsNtB?_8Settings5*)
-    *(.text._RNvMNtNtCs*_11chronik_log3* .text.unlikely._RNvMNtNtCs*_11chronik_log3*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage10referencesNtB?_7Storage13* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage10referencesNtB?_7Storage13*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage4* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage4*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage6r* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage6r*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage11* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage11*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage12* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage12*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage13* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage13*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage5* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage5*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage6* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage6*)
-    *(.text._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage8* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage6upkeepNtB?_7Storage8*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition11* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition11*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition3cutNtB?_12PartitionLog12l* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition3cutNtB?_12PartitionLog12l*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog10* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog10*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog14append_c* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog14append_c*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog6* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog6*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog7* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog7*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLog1* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLog1*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLog20* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLog20*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog11* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog11*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog13s* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog13s*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog6* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog6*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog7* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog7*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog8* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLog8*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment3* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment3*)
-    *(.text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment5w* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment5w*)
-    *(.text._RNvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdI* .text.unlikely._RNvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdI*)
-    *(.text._RNvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE1* .text.unlikely._RNvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE1*)
-    *(.text._RNvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE6insertB* .text.unlikely._RNvMNtNtCs*_12clap_builder4util8flat_mapINtB?_7FlatMapNtNtB?_2id2IdNtNtNtNtB?_6parser7matches11matched_arg10MatchedArgE6insertB*)
-    *(.text._RNvMNtNtCs*_12clap_builder6p* .text.unlikely._RNvMNtNtCs*_12clap_builder6p*)
-    *(.text._RNvMNtNtCs*_12clap_builder7builder6* .text.unlikely._RNvMNtNtCs*_12clap_builder7builder6*)
-    *(.text._RNvMNtNtCs*_12clap_builder7builder7commandNtB?_7Command12* .text.unlikely._RNvMNtNtCs*_12clap_builder7builder7commandNtB?_7Command12*)
-    *(.text._RNvMNtNtCs*_12t* .text.unlikely._RNvMNtNtCs*_12t*)
-    *(.text._RNvMNtNtCs*_13chronik_state1* .text.unlikely._RNvMNtNtCs*_13chronik_state1*)
-    *(.text._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog5* .text.unlikely._RNvMNtNtCs*_13chronik_state4tier7catalogNtB?_7Catalog5*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group1* .text.unlikely._RNvMNtNtCs*_13chronik_state5group1*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group4j* .text.unlikely._RNvMNtNtCs*_13chronik_state5group4j*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group4kindNtB?_6Groups9m* .text.unlikely._RNvMNtNtCs*_13chronik_state5group4kindNtB?_6Groups9m*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group4s* .text.unlikely._RNvMNtNtCs*_13chronik_state5group4s*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group5p* .text.unlikely._RNvMNtNtCs*_13chronik_state5group5p*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group6m* .text.unlikely._RNvMNtNtCs*_13chronik_state5group6m*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group6r* .text.unlikely._RNvMNtNtCs*_13chronik_state5group6r*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group6t* .text.unlikely._RNvMNtNtCs*_13chronik_state5group6t*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group7offsetsNtB?_7Offsets3* .text.unlikely._RNvMNtNtCs*_13chronik_state5group7offsetsNtB?_7Offsets3*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group7p* .text.unlikely._RNvMNtNtCs*_13chronik_state5group7p*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group7s* .text.unlikely._RNvMNtNtCs*_13chronik_state5group7s*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group9rebalanceNtNtB?_7session7Session13* .text.unlikely._RNvMNtNtCs*_13chronik_state5group9rebalanceNtNtB?_7session7Session13*)
-    *(.text._RNvMNtNtCs*_13chronik_state5group9rebalanceNtNtB?_7session7Session17* .text.unlikely._RNvMNtNtCs*_13chronik_state5group9rebalanceNtNtB?_7session7Session17*)
-    *(.text._RNvMNtNtCs*_13chronik_state8metadata10successionNtB?_10Controller11* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata10successionNtB?_10Controller11*)
-    *(.text._RNvMNtNtCs*_13chronik_state8metadata12* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata12*)
-    *(.text._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image15c* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image15c*)
-    *(.text._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image5a* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata5imageNtB?_5Image5a*)
-    *(.text._RNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13*)
-    *(.text._RNvMNtNtCs*_13chronik_state8metadata7configsNtB?_12BrokerLayers5* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata7configsNtB?_12BrokerLayers5*)
-    *(.text._RNvMNtNtCs*_13chronik_state8metadata8f* .text.unlikely._RNvMNtNtCs*_13chronik_state8metadata8f*)
-    *(.text._RNvMNtNtCs*_13chronik_state9partition6epochsNtB?_12LeaderEpochs6* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition6epochsNtB?_12LeaderEpochs6*)
-    *(.text._RNvMNtNtCs*_13chronik_state9partition6epochsNtB?_12LeaderEpochs8s* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition6epochsNtB?_12LeaderEpochs8s*)
-    *(.text._RNvMNtNtCs*_13chronik_state9partition6leaderNtB?_6Leader5* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition6leaderNtB?_6Leader5*)
-    *(.text._RNvMNtNtCs*_13chronik_state9partition6leaderNtB?_6Leader7* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition6leaderNtB?_6Leader7*)
-    *(.text._RNvMNtNtCs*_13chronik_state9partition9producersNtB?_9Producers5* .text.unlikely._RNvMNtNtCs*_13chronik_state9partition9producersNtB?_9Producers5*)
-    *(.text._RNvMNtNtCs*_14chronik_broker11c* .text.unlikely._RNvMNtNtCs*_14chronik_broker11c*)
-    *(.text._RNvMNtNtCs*_14chronik_broker3api12* .text.unlikely._RNvMNtNtCs*_14chronik_broker3api12*)
-    *(.text._RNvMNtNtCs*_14chronik_broker3api13* .text.unlikely._RNvMNtNtCs*_14chronik_broker3api13*)
-    *(.text._RNvMNtNtCs*_14chronik_broker3api5* .text.unlikely._RNvMNtNtCs*_14chronik_broker3api5*)
-    *(.text._RNvMNtNtCs*_14chronik_broker3api8* .text.unlikely._RNvMNtNtCs*_14chronik_broker3api8*)
-    *(.text._RNvMNtNtCs*_14chronik_broker3net6* .text.unlikely._RNvMNtNtCs*_14chronik_broker3net6*)
-    *(.text._RNvMNtNtCs*_14chronik_broker3net9committerNtB?_9Committer5* .text.unlikely._RNvMNtNtCs*_14chronik_broker3net9committerNtB?_9Committer5*)
-    *(.text._RNvMNtNtCs*_14chronik_broker5q* .text.unlikely._RNvMNtNtCs*_14chronik_broker5q*)
-    *(.text._RNvMNtNtCs*_14chronik_broker6* .text.unlikely._RNvMNtNtCs*_14chronik_broker6*)
-    *(.text._RNvMNtNtCs*_14chronik_broker8metadata7publishNtB?_8Metadata9* .text.unlikely._RNvMNtNtCs*_14chronik_broker8metadata7publishNtB?_8Metadata9*)
-    *(.text._RNvMNtNtCs*_14chronik_broker8security4httpNtNtB?_6config6Config18* .text.unlikely._RNvMNtNtCs*_14chronik_broker8security4httpNtNtB?_6config6Config18*)
-    *(.text._RNvMNtNtCs*_14chronik_broker8security4httpNtNtB?_6config6Config8* .text.unlikely._RNvMNtNtCs*_14chronik_broker8security4httpNtNtB?_6config6Config8*)
-    *(.text._RNvMNtNtCs*_14chronik_broker8security6* .text.unlikely._RNvMNtNtCs*_14chronik_broker8security6*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition12transactionsNtB?_9Partition2* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition12transactionsNtB?_9Partition2*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition4* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition4*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition6a* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition6a*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition6tieredNtB?_9Partition10s* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition6tieredNtB?_9Partition10s*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition6tieredNtB?_9Partition12r* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition6tieredNtB?_9Partition12r*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition6tieredNtB?_9Partition6* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition6tieredNtB?_9Partition6*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition7w* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition7w*)
-    *(.text._RNvMNtNtCs*_14chronik_broker9partition8* .text.unlikely._RNvMNtNtCs*_14chronik_broker9partition8*)
-    *(.text._RNvMNtNtCs*_15kafka_wire_core6encode5bytesINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE11write_bytesCs*_14* .text.unlikely._RNvMNtNtCs*_15kafka_wire_core6encode5bytesINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE11write_bytesCs*_14*)
-    *(.text._RNvMNtNtCs*_15kafka_wire_core6encode9array_lenINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE23write_compact_array_lenCs*_14* .text.unlikely._RNvMNtNtCs*_15kafka_wire_core6encode9array_lenINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE23write_compact_array_lenCs*_14*)
-    *(.text._RNvMNtNtCs*_18tracing_subscriber5layer7contextINtB?_7ContextNtNtNtB?_8registry7sharded8RegistryE14* .text.unlikely._RNvMNtNtCs*_18tracing_subscriber5layer7contextINtB?_7ContextNtNtNtB?_8registry7sharded8RegistryE14*)
-    *(.text._RNvMNtNtCs*_4core3n* .text.unlikely._RNvMNtNtCs*_4core3n*)
-    *(.text._RNvMNtNtCs*_4raft1* .text.unlikely._RNvMNtNtCs*_4raft1*)
-    *(.text._RNvMNtNtCs*_4raft7tracker8progressNtB?_8Progress5* .text.unlikely._RNvMNtNtCs*_4raft7tracker8progressNtB?_8Progress5*)
-    *(.text._RNvMNtNtCs*_4raft7tracker9inflightsNtB?_9Inflights3n* .text.unlikely._RNvMNtNtCs*_4raft7tracker9inflightsNtB?_9Inflights3n*)
-    *(.text._RNvMNtNtCs*_5tokio2* .text.unlikely._RNvMNtNtCs*_5tokio2*)
-    *(.text._RNvMNtNtCs*_5tokio4sync15batch_semaphoreNtB?_9Semaphore1* .text.unlikely._RNvMNtNtCs*_5tokio4sync15batch_semaphoreNtB?_9Semaphore1*)
-    *(.text._RNvMNtNtCs*_5tokio4time5sleepNtB?_5Sleep11* .text.unlikely._RNvMNtNtCs*_5tokio4time5sleepNtB?_5Sleep11*)
-    *(.text._RNvMNtNtCs*_5tokio4u* .text.unlikely._RNvMNtNtCs*_5tokio4u*)
-    *(.text._RNvMNtNtCs*_5tokio7runtime4* .text.unlikely._RNvMNtNtCs*_5tokio7runtime4*)
-    *(.text._RNvMNtNtCs*_5tokio7runtime6s* .text.unlikely._RNvMNtNtCs*_5tokio7runtime6s*)
-    *(.text._RNvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder1* .text.unlikely._RNvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder1*)
-    *(.text._RNvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder3* .text.unlikely._RNvMNtNtCs*_5tokio7runtime7builderNtB?_7Builder3*)
-    *(.text._RNvMNtNtCs*_5tokio7runtime7runtimeNtB?_7Runtime5* .text.unlikely._RNvMNtNtCs*_5tokio7runtime7runtimeNtB?_7Runtime5*)
-    *(.text._RNvMNtNtNtCs*_12clap_builder6parser7matches11matched_argNtB?_10MatchedArg13n* .text.unlikely._RNvMNtNtNtCs*_12clap_builder6parser7matches11matched_argNtB?_10MatchedArg13n*)
-    *(.text._RNvMNtNtNtCs*_12clap_builder6parser7matches11matched_argNtB?_10MatchedArg14* .text.unlikely._RNvMNtNtNtCs*_12clap_builder6parser7matches11matched_argNtB?_10MatchedArg14*)
-    *(.text._RNvMNtNtNtCs*_13chronik_state5group5share9heartbeatNtB?_6Groups19* .text.unlikely._RNvMNtNtNtCs*_13chronik_state5group5share9heartbeatNtB?_6Groups19*)
-    *(.text._RNvMNtNtNtCs*_13chronik_state5group8consumer15classic_membersNtB?_6Groups2* .text.unlikely._RNvMNtNtNtCs*_13chronik_state5group8consumer15classic_membersNtB?_6Groups2*)
-    *(.text._RNvMNtNtNtCs*_13chronik_state6access5quota8* .text.unlikely._RNvMNtNtNtCs*_13chronik_state6access5quota8*)
-    *(.text._RNvMNtNtNtCs*_13chronik_state9partition6* .text.unlikely._RNvMNtNtNtCs*_13chronik_state9partition6*)
-    *(.text._RNvMNtNtNtCs*_13chronik_state9partition9producers12transactionsNtB?_9Producers6* .text.unlikely._RNvMNtNtNtCs*_13chronik_state9partition9producers12transactionsNtB?_9Producers6*)
-    *(.text._RNvMNtNtNtCs*_13chronik_state9partition9producers4lateNtB?_14LateBeginnings5* .text.unlikely._RNvMNtNtNtCs*_13chronik_state9partition9producers4lateNtB?_14LateBeginnings5*)
-    *(.text._RNvMNtNtNtCs*_13chronik_state9partition9producers6storedNtB?_9Producers8* .text.unlikely._RNvMNtNtNtCs*_13chronik_state9partition9producers6storedNtB?_9Producers8*)
-    *(.text._RNvMNtNtNtCs*_14chronik_broker11coordinator5codec6fieldsNtB?_6Writer13* .text.unlikely._RNvMNtNtNtCs*_14chronik_broker11coordinator5codec6fieldsNtB?_6Writer13*)
-    *(.text._RNvMNtNtNtCs*_14chronik_broker11coordinator5codec6fieldsNtB?_6Writer15* .text.unlikely._RNvMNtNtNtCs*_14chronik_broker11coordinator5codec6fieldsNtB?_6Writer15*)
-    *(.text._RNvMNtNtNtCs*_14chronik_broker11coordinator5codec6fieldsNtB?_6Writer6* .text.unlikely._RNvMNtNtNtCs*_14chronik_broker11coordinator5codec6fieldsNtB?_6Writer6*)
-    *(.text._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder4* .text.unlikely._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder4*)
-    *(.text._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder5bytesNtNtB?_4core7Decoder10* .text.unlikely._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder5bytesNtNtB?_4core7Decoder10*)
-    *(.text._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder6* .text.unlikely._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder6*)
-    *(.text._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder9primitiveNtNtB?_4core7Decoder2* .text.unlikely._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder9primitiveNtNtB?_4core7Decoder2*)
-    *(.text._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder9primitiveNtNtB?_4core7Decoder8read_i3* .text.unlikely._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder9primitiveNtNtB?_4core7Decoder8read_i3*)
-    *(.text._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder9primitiveNtNtB?_4core7Decoder8read_i6* .text.unlikely._RNvMNtNtNtCs*_15kafka_wire_core6decode7decoder9primitiveNtNtB?_4core7Decoder8read_i6*)
-    *(.text._RNvMNtNtNtCs*_3mio3net3uds8listenerNtB?_12UnixListener9* .text.unlikely._RNvMNtNtNtCs*_3mio3net3uds8listenerNtB?_12UnixListener9*)
-    *(.text._RNvMNtNtNtCs*_3mio3s* .text.unlikely._RNvMNtNtNtCs*_3mio3s*)
-    *(.text._RNvMNtNtNtCs*_4toml2de6parser3* .text.unlikely._RNvMNtNtNtCs*_4toml2de6parser3*)
-    *(.text._RNvMNtNtNtCs*_4toml2de6parser8* .text.unlikely._RNvMNtNtNtCs*_4toml2de6parser8*)
-    *(.text._RNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream14* .text.unlikely._RNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream14*)
-    *(.text._RNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8* .text.unlikely._RNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8*)
-    *(.text._RNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener8* .text.unlikely._RNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener8*)
-    *(.text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtCs*_10* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtCs*_10*)
-    *(.text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtNtCs*_14chronik_broker3* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxNtNtNtCs*_14chronik_broker3*)
-    *(.text._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxTNtNtC* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync4mpsc4listINtB?_2TxTNtNtC*)
-    *(.text._RNvMNtNtNtCs*_5tokio4sync5watch10big_notifyNtB?_9BigNotify1* .text.unlikely._RNvMNtNtNtCs*_5tokio4sync5watch10big_notifyNtB?_9BigNotify1*)
-    *(.text._RNvMNtNtNtCs*_5tokio4u* .text.unlikely._RNvMNtNtNtCs*_5tokio4u*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime13local_runtime7runtimeNtB?_12LocalRuntime5* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime13local_runtime7runtimeNtB?_12LocalRuntime5*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime2io16registration_setNtB?_15RegistrationSet8* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime2io16registration_setNtB?_15RegistrationSet8*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime2io6* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime2io6*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime4task4listINtB?_10OwnedTasksINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE10bind_innerCs*_14* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime4task4listINtB?_10OwnedTasksINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE10bind_innerCs*_14*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime4task4listINtB?_10OwnedTasksINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE10bind_innerCs*_7* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime4task4listINtB?_10OwnedTasksINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE10bind_innerCs*_7*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime4task5stateNtB?_5State1* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime4task5stateNtB?_5State1*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime4task5stateNtB?_5State21* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime4task5stateNtB?_5State21*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime4ti* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime4ti*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime7* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime7*)
-    *(.text._RNvMNtNtNtCs*_5tokio7runtime9* .text.unlikely._RNvMNtNtNtCs*_5tokio7runtime9*)
-    *(.text._RNvMNtNtNtNtCs*_3std3sys3* .text.unlikely._RNvMNtNtNtNtCs*_3std3sys3*)
-    *(.text._RNvMs0_NtCs*_11chronik_log3* .text.unlikely._RNvMs0_NtCs*_11chronik_log3*)
-    *(.text._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage16* .text.unlikely._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage16*)
-    *(.text._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage2* .text.unlikely._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage2*)
-    *(.text._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage3* .text.unlikely._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage3*)
-    *(.text._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage6* .text.unlikely._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage6*)
-    *(.text._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage7* .text.unlikely._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage7*)
-    *(.text._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage8l* .text.unlikely._RNvMs0_NtCs*_11chronik_log7storageNtB?_7Storage8l*)
-    *(.text._RNvMs0_NtCs*_11chronik_log9partitionNtB?_12PartitionLog10m* .text.unlikely._RNvMs0_NtCs*_11chronik_log9partitionNtB?_12PartitionLog10m*)
-    *(.text._RNvMs0_NtCs*_11chronik_log9partitionNtB?_12PartitionLog11* .text.unlikely._RNvMs0_NtCs*_11chronik_log9partitionNtB?_12PartitionLog11*)
-    *(.text._RNvMs0_NtCs*_11chronik_log9partitionNtB?_12PartitionLog3* .text.unlikely._RNvMs0_NtCs*_11chronik_log9partitionNtB?_12PartitionLog3*)
-    *(.text._RNvMs0_NtCs*_13chronik_state5groupNtB?_6Groups1* .text.unlikely._RNvMs0_NtCs*_13chronik_state5groupNtB?_6Groups1*)
-    *(.text._RNvMs0_NtCs*_13chronik_state5groupNtB?_6Groups9* .text.unlikely._RNvMs0_NtCs*_13chronik_state5groupNtB?_6Groups9*)
-    *(.text._RNvMs0_NtCs*_4raft7trackerNtB?_15ProgressTracker1* .text.unlikely._RNvMs0_NtCs*_4raft7trackerNtB?_15ProgressTracker1*)
-    *(.text._RNvMs0_NtCs*_4raft7trackerNtB?_15ProgressTracker23* .text.unlikely._RNvMs0_NtCs*_4raft7trackerNtB?_15ProgressTracker23*)
-    *(.text._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE12* .text.unlikely._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE12*)
-    *(.text._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE15g* .text.unlikely._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE15g*)
-    *(.text._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE16* .text.unlikely._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE16*)
-    *(.text._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE3* .text.unlikely._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE3*)
-    *(.text._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE5* .text.unlikely._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE5*)
-    *(.text._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE7* .text.unlikely._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE7*)
-    *(.text._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE9* .text.unlikely._RNvMs0_NtCs*_4raft8raw_nodeINtB?_7RawNodeNtNtCs*_17chronik_consensus5store5StoreE9*)
-    *(.text._RNvMs0_NtNtCs*_11chronik_cli6* .text.unlikely._RNvMs0_NtNtCs*_11chronik_cli6*)
-    *(.text._RNvMs0_NtNtCs*_11chronik_log7records7b* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log7records7b*)
-    *(.text._RNvMs0_NtNtCs*_11chronik_log7s* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log7s*)
-    *(.text._RNvMs0_NtNtCs*_11chronik_log9partition3* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log9partition3*)
-    *(.text._RNvMs0_NtNtCs*_12clap_builder4* .text.unlikely._RNvMs0_NtNtCs*_12clap_builder4*)
-    *(.text._RNvMs0_NtNtCs*_13chronik_state8metadata5* .text.unlikely._RNvMs0_NtNtCs*_13chronik_state8metadata5*)
-    *(.text._RNvMs0_NtNtCs*_13chronik_state8metadata7* .text.unlikely._RNvMs0_NtNtCs*_13chronik_state8metadata7*)
-    *(.text._RNvMs0_NtNtCs*_14chronik_broker11coordinator5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE8* .text.unlikely._RNvMs0_NtNtCs*_14chronik_broker11coordinator5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE8*)
-    *(.text._RNvMs0_NtNtCs*_14chronik_broker3* .text.unlikely._RNvMs0_NtNtCs*_14chronik_broker3*)
-    *(.text._RNvMs0_NtNtCs*_14chronik_broker8* .text.unlikely._RNvMs0_NtNtCs*_14chronik_broker8*)
-    *(.text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE12write_stringCs*_14* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE12write_stringCs*_14*)
-    *(.text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE19write_tagged_fieldsCs*_14* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE19write_tagged_fieldsCs*_14*)
-    *(.text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE20write_compact_stringCs*_14* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE20write_compact_stringCs*_14*)
-    *(.text._RNvMs0_NtNtCs*_18tracing_subscriber6filter9directiveINtB?_12DirectiveSetNtB?_15StaticDirectiveE3addC* .text.unlikely._RNvMs0_NtNtCs*_18tracing_subscriber6filter9directiveINtB?_12DirectiveSetNtB?_15StaticDirectiveE3addC*)
-    *(.text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_15* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_15*)
-    *(.text._RNvMs0_NtNtCs*_8a* .text.unlikely._RNvMs0_NtNtCs*_8a*)
-    *(.text._RNvMs0_NtNtNtCs*_13chronik_state9partition9producers6storedNtB?_13ProducerState5* .text.unlikely._RNvMs0_NtNtNtCs*_13chronik_state9partition9producers6storedNtB?_13ProducerState5*)
-    *(.text._RNvMs0_NtNtNtCs*_14chronik_broker3* .text.unlikely._RNvMs0_NtNtNtCs*_14chronik_broker3*)
-    *(.text._RNvMs0_NtNtNtCs*_3std3* .text.unlikely._RNvMs0_NtNtNtCs*_3std3*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio4sync4mpsc4listINtB?_2RxNtNtCs*_10* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio4sync4mpsc4listINtB?_2RxNtNtCs*_10*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio4sync4mpsc4listINtB?_2RxNtNtNtCs*_14chronik_broker3* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio4sync4mpsc4listINtB?_2RxNtNtNtCs*_14chronik_broker3*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio4sync4mpsc4listINtB?_2RxTNtNtC* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio4sync4mpsc4listINtB?_2RxTNtNtC*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio4sync4t* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio4sync4t*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio7runtime2io1* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime2io1*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE10* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE10*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE15* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE15*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4*)
-    *(.text._RNvMs0_NtNtNtCs*_5tokio7runtime9* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime9*)
-    *(.text._RNvMs0_NtNtNtNtCs*_3std3sys4* .text.unlikely._RNvMs0_NtNtNtNtCs*_3std3sys4*)
-    *(.text._RNvMs16_NtCs*_3std4pathNtB?_4Path1* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path1*)
-    *(.text._RNvMs16_NtCs*_3std4pathNtB?_4Path5* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path5*)
-    *(.text._RNvMs16_NtCs*_3std4pathNtB?_4Path7* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path7*)
-    *(.text._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg7t* .text.unlikely._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg7t*)
-    *(.text._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg8t* .text.unlikely._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg8t*)
-    *(.text._RNvMs1_NtCs*_11chronik_log3walNtB?_7Placing9* .text.unlikely._RNvMs1_NtCs*_11chronik_log3walNtB?_7Placing9*)
-    *(.text._RNvMs1_NtCs*_11p* .text.unlikely._RNvMs1_NtCs*_11p*)
-    *(.text._RNvMs1_NtCs*_12chronik_wire5* .text.unlikely._RNvMs1_NtCs*_12chronik_wire5*)
-    *(.text._RNvMs1_NtCs*_12chronik_wire7* .text.unlikely._RNvMs1_NtCs*_12chronik_wire7*)
-    *(.text._RNvMs1_NtCs*_16p* .text.unlikely._RNvMs1_NtCs*_16p*)
-    *(.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5*)
-    *(.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIduNtCs*_10rustc_hash13FxBuildHasherE6insertCs*_11* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIduNtCs*_10rustc_hash13FxBuildHasherE6insertCs*_11*)
-    *(.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTR* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTR*)
-    *(.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapyN* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapyN*)
-    *(.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapyuINtNtCs*_4core4hash18BuildHasherDefaultNtC* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapyuINtNtCs*_4core4hash18BuildHasherDefaultNtC*)
-    *(.text._RNvMs1_NtNtCs*_11chronik_log7s* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log7s*)
-    *(.text._RNvMs1_NtNtCs*_11chronik_log9partition4readNtB?_12PartitionLog11* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition4readNtB?_12PartitionLog11*)
-    *(.text._RNvMs1_NtNtCs*_11chronik_log9partition4readNtB?_12PartitionLog4* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition4readNtB?_12PartitionLog4*)
-    *(.text._RNvMs1_NtNtCs*_11chronik_log9partition5filesNtB?_12SegmentFiles4* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition5filesNtB?_12SegmentFiles4*)
-    *(.text._RNvMs1_NtNtCs*_11chronik_log9partition5filesNtB?_12SegmentFiles9* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition5filesNtB?_12SegmentFiles9*)
-    *(.text._RNvMs1_NtNtCs*_14chronik_broker3* .text.unlikely._RNvMs1_NtNtCs*_14chronik_broker3*)
-    *(.text._RNvMs1_NtNtCs*_3std6thread9lifecycleINtB?_9JoinInneruE4joinCs*_1* .text.unlikely._RNvMs1_NtNtCs*_3std6thread9lifecycleINtB?_9JoinInneruE4joinCs*_1*)
-    *(.text._RNvMs1_NtNtNtCs*_5t* .text.unlikely._RNvMs1_NtNtNtCs*_5t*)
-    *(.text._RNvMs2_NtCs*_11chronik_log5* .text.unlikely._RNvMs2_NtCs*_11chronik_log5*)
-    *(.text._RNvMs2_NtCs*_11chronik_log7storageNtB?_6Shared12e* .text.unlikely._RNvMs2_NtCs*_11chronik_log7storageNtB?_6Shared12e*)
-    *(.text._RNvMs2_NtCs*_11chronik_log7storageNtB?_6Shared12n* .text.unlikely._RNvMs2_NtCs*_11chronik_log7storageNtB?_6Shared12n*)
-    *(.text._RNvMs2_NtCs*_11chronik_log7storageNtB?_6Shared13* .text.unlikely._RNvMs2_NtCs*_11chronik_log7storageNtB?_6Shared13*)
-    *(.text._RNvMs2_NtCs*_12s* .text.unlikely._RNvMs2_NtCs*_12s*)
-    *(.text._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10d* .text.unlikely._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10d*)
-    *(.text._RNvMs2_NtNtCs*_11chronik_log9partition5* .text.unlikely._RNvMs2_NtNtCs*_11chronik_log9partition5*)
-    *(.text._RNvMs2_NtNtCs*_12clap_builder7builder3argNtB?_3Arg19* .text.unlikely._RNvMs2_NtNtCs*_12clap_builder7builder3argNtB?_3Arg19*)
-    *(.text._RNvMs2_NtNtCs*_13chronik_state6access5quotaNtB?_6Quotas4* .text.unlikely._RNvMs2_NtNtCs*_13chronik_state6access5quotaNtB?_6Quotas4*)
-    *(.text._RNvMs2_NtNtCs*_13chronik_state8* .text.unlikely._RNvMs2_NtNtCs*_13chronik_state8*)
-    *(.text._RNvMs2_NtNtCs*_14* .text.unlikely._RNvMs2_NtNtCs*_14*)
-    *(.text._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_7* .text.unlikely._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_7*)
-    *(.text._RNvMs2_NtNtNtCs*_14chronik_broker3* .text.unlikely._RNvMs2_NtNtNtCs*_14chronik_broker3*)
-    *(.text._RNvMs2_NtNtNtCs*_5tokio3net4unix6streamNtB?_10UnixStream14* .text.unlikely._RNvMs2_NtNtNtCs*_5tokio3net4unix6streamNtB?_10UnixStream14*)
-    *(.text._RNvMs2_NtNtNtCs*_5tokio7* .text.unlikely._RNvMs2_NtNtNtCs*_5tokio7*)
-    *(.text._RNvMs3_Cs*_12thread_localINtB?_11ThreadLocalINtNtCs*_4core4cell7RefCellNtNtNtCs*_18tracing_subscriber8registry5stack9SpanStackEE3* .text.unlikely._RNvMs3_Cs*_12thread_localINtB?_11ThreadLocalINtNtCs*_4core4cell7RefCellNtNtNtCs*_18tracing_subscriber8registry5stack9SpanStackEE3*)
-    *(.text._RNvMs3_NtCs*_11chronik_log5* .text.unlikely._RNvMs3_NtCs*_11chronik_log5*)
-    *(.text._RNvMs3_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3* .text.unlikely._RNvMs3_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_3vec3VecN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_3vec3VecN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_3vec3Vech* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_3vec3Vech*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcI* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcI*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtCs*_1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtCs*_1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtNtC* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtNtC*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtNtNtCs*_14* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtNtNtCs*_14*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtNtNtCs*_5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync3ArcNtNtNtNtCs*_5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtB?_4sync4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_13serde_spanned7spanned7SpannedI* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_13serde_spanned7spanned7SpannedI*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_4core3cmp7ReverseTj* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_4core3cmp7ReverseTj*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_4core6option6OptionNtNtNtCs*_14* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_4core6option6OptionNtNtNtCs*_14*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_4core6result6ResultNtNtNtN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_4core6result6ResultNtNtNtN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_9addr2line8function15* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtCs*_9addr2line8function15*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_3std6* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_3std6*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_4core3ops5range5RangejEE8grow_oneCs*_13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_4core3ops5range5RangejEE8grow_oneCs*_13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_5gimli4read4u* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_5gimli4read4u*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_5t* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtCs*_5t*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtNtCs*_5t* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecINtNtNtNtCs*_5t*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtCs*_13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtCs*_13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtB* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtB*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_10raft_proto7eraftpb1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_10raft_proto7eraftpb1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_10raft_proto7eraftpb5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_10raft_proto7eraftpb5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_11chronik_cli5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_11chronik_cli5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_11chronik_cli7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_11chronik_cli7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_11chronik_l* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_11chronik_l*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_12chronik_wire5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_12chronik_wire5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_12cl* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_12cl*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_12t* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_12t*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_13chronik_state3ids5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_13chronik_state3ids5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_14chronik_broker7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_14chronik_broker7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_15chronik_council5codec8* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_15chronik_council5codec8*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_15chronik_council7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_15chronik_council7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_15kafka_wire_core6s* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_15kafka_wire_core6s*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_16chronik_security15principal_rules4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_16chronik_security15principal_rules4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_17chronik_consensus5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_17chronik_consensus5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_4raft6* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_4raft6*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_4raft8* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_4raft8*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_9addr2line4line7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_9addr2line4line7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_9addr2line8function1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtCs*_9addr2line8function1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_cli6config5peers4U* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_cli6config5peers4U*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_cli6config8* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_cli6config8*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log3wal5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log3wal5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log3wal7recover1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log3wal7recover1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log7r* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log7r*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log7storage10references3* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log7storage10references3*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log9partition3* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log9partition3*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log9partition4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_11chronik_log9partition4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12chronik_tier7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12chronik_tier7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder5error7context12* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder5error7context12*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder3a* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder3a*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder9* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_12clap_builder7builder9*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state8metadata6* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state8metadata6*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state9* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_13chronik_state9*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker3api10* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker3api10*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker3n* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker3n*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages12* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages12*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages14D* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages14D*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages16* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages16*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages9* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_14chronik_broker7cluster8messages9*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_18tracing_subscriber6* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_18tracing_subscriber6*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_3std3* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_3std3*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_4core4t* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtCs*_4core4t*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated10*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated11delete_acls20delete_acls_response22* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated11delete_acls20delete_acls_response22*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated11le* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated11le*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response10* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versions_response10*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12list_offsets20* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12list_offsets20*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_response24* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_response24*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12o* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated12o*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13a* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13a*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request20* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request20*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13create_topics22* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13create_topics22*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13d* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13d*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13e* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13e*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13offset_c* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13offset_c*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13offset_delete21offset_delete_request28* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated13offset_delete21offset_delete_request28*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated14* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated14*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum23* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum23*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum24describe_quorum_response12* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum24describe_quorum_response12*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum24describe_quorum_response8* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum24describe_quorum_response8*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum24describe_quorum_response9* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated15describe_quorum24describe_quorum_response9*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_cl* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_cl*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_configs24* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_configs24*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_configs25describe_configs_response21* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_configs25describe_configs_response21*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_configs25describe_configs_response22* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated16describe_configs25describe_configs_response22*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17create_partitions25create_partitions_request21* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17create_partitions25create_partitions_request21*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17create_partitions26* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17create_partitions26*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17describe_log_dirs25* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17describe_log_dirs25*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17describe_log_dirs26describe_log_dirs_response20* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17describe_log_dirs26describe_log_dirs_response20*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17describe_log_dirs26describe_log_dirs_response21* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17describe_log_dirs26describe_log_dirs_response21*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17l* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17l*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17share_acknowledge26* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17share_acknowledge26*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17t* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17t*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17write_txn_markers25write_txn_markers_request2* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17write_txn_markers25write_txn_markers_request2*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17write_txn_markers26write_txn_markers_response28* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17write_txn_markers26write_txn_markers_response28*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17write_txn_markers26write_txn_markers_response3* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated17write_txn_markers26write_txn_markers_response3*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated18* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated18*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated19* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated19*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated20share_group_describe29share_group_describe_response15* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated20share_group_describe29share_group_describe_response15*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated21a* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated21a*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22a* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22a*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22describe_client_quotas30* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22describe_client_quotas30*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22describe_client_quotas31describe_client_quotas_response1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22describe_client_quotas31describe_client_quotas_response1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22describe_client_quotas31describe_client_quotas_response9E* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22describe_client_quotas31describe_client_quotas_response9E*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response10* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response10*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response30TopologyDescriptionS* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response30TopologyDescriptionS*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response8* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response8*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response9* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated22streams_group_describe31streams_group_describe_response9*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23consumer_group_describe32consumer_group_describe_response15* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23consumer_group_describe32consumer_group_describe_response15*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23offset_for_leader_epoch31* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23offset_for_leader_epoch31*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23offset_for_leader_epoch32offset_for_leader_epoch_response2* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23offset_for_leader_epoch32offset_for_leader_epoch_response2*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request10* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request10*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request16* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request16*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request8* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request8*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request9* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated23streams_group_heartbeat31streams_group_heartbeat_request9*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25alter_share_group_offsets33* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25alter_share_group_offsets33*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25alter_share_group_offsets34alter_share_group_offsets_response35* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25alter_share_group_offsets34alter_share_group_offsets_response35*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25describe_topic_partitions34* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25describe_topic_partitions34*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25i* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated25i*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated28alter_user_scram_credentials37* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated28alter_user_scram_credentials37*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated28d* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated28d*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated28l* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated28l*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated29alter_partition_reassignments37alter_partition_reassignments_request1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated29alter_partition_reassignments37alter_partition_reassignments_request1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated29alter_partition_reassignments38alter_partition_reassignments_response25* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated29alter_partition_reassignments38alter_partition_reassignments_response25*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated31describe_user_scram_credentials4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated31describe_user_scram_credentials4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch14fetch_response12* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch14fetch_response12*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch14fetch_response18* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch14fetch_response18*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch14fetch_response2* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated5fetch14fetch_response2*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated7produce16produce_response1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated7produce16produce_response1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated7produce16produce_response20* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated7produce16produce_response20*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated7produce16produce_response24* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated7produce16produce_response24*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated8* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_10kafka_wire9generated8*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_12* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_12*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state5group7streams6* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state5group7streams6*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state5group7streams7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state5group7streams7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state5s* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state5s*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state8metadata7c*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state9partition9producers7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_13chronik_state9partition9producers7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtCs*_5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtNtCs*_3std12backtrace_rs9symbolize5gimli1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecNtNtNtNtNtCs*_3std12backtrace_rs9symbolize5gimli1*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecO* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecO*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtCs*_12cl* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtCs*_12cl*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtCs*_13chronik_state4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtCs*_13chronik_state4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtCs*_13chronik_state6a* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtCs*_13chronik_state6a*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecRNtNtNtN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecReE8grow_oneCs*_12c* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecReE8grow_oneCs*_12c*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecReE8grow_oneCs*_13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecReE8grow_oneCs*_13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArcN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArcN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArcS* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArcS*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceEA* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceEA*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceEI* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceEI*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceENtNtC* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceENtNtC*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceEy* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtB?_4sync3ArceEy*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtC* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTINtNtC*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtC* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtC*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6StringINtNtB?_3* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6StringINtNtB?_3*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6StringINtNtC* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6StringINtNtC*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6Stringl* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6Stringl*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6Stringt* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtB?_6string6Stringt*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_12chronik_wire7* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_12chronik_wire7*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_13chronik_state3ids5LogIdNtNtNtB* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_13chronik_state3ids5LogIdNtNtNtB*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_13chronik_state3ids5LogIdj* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_13chronik_state3ids5LogIdj*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_13chronik_state3ids7TopicIdI* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_13chronik_state3ids7TopicIdI*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_15kafka_wire_core4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_15kafka_wire_core4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_3std4* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtCs*_3std4*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_12chronik_t* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_12chronik_t*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_12cl* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_12cl*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_3s* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_3s*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_5* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtCs*_5*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTNtNtNtN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTRI* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTRI*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTRN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTRN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTReNtNtB* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTReNtNtB*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTReNtNtN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTReNtNtN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTd* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTd*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTjNtNtNtCs*_3* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTjNtNtNtCs*_3*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtB* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtB*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtCs*_4core6o* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtCs*_4core6o*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtCs*_4core6result6ResultI* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtCs*_4core6result6ResultI*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtCs*_4core6result6ResultN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlINtNtCs*_4core6result6ResultN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlNtC* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlNtC*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlNtNtNtCs*_13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlNtNtNtCs*_13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlx* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTlx*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTxj* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTxj*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTyI* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTyI*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTyN* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTyN*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTyyEE8grow_oneCs*_14* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecTyyEE8grow_oneCs*_14*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVech* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVech*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecjE8grow_oneCs*_12c* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecjE8grow_oneCs*_12c*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecjE8grow_oneCs*_13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecjE8grow_oneCs*_13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecl* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecl*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecmE8grow_oneCs*_13* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecmE8grow_oneCs*_13*)
-    *(.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecyE8grow_oneCs*_1* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVecyE8grow_oneCs*_1*)
-    *(.text._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command11* .text.unlikely._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command11*)
-    *(.text._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command17* .text.unlikely._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command17*)
-    *(.text._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command21* .text.unlikely._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command21*)
-    *(.text._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command9* .text.unlikely._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command9*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log3* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log3*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9partition7segment7SegmentEE4* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9partition7segment7SegmentEE4*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync4* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync4*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_10* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_10*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_11chronik_log9* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_11chronik_log9*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_14chronik_b* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_14chronik_b*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTNtNtCs*_13* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTNtNtCs*_13*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTxj* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTxj*)
-    *(.text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTy* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeTy*)
-    *(.text._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream1* .text.unlikely._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream1*)
-    *(.text._RNvMs4_NtCs*_11chronik_l* .text.unlikely._RNvMs4_NtCs*_11chronik_l*)
-    *(.text._RNvMs4_NtCs*_12clap_builder7* .text.unlikely._RNvMs4_NtCs*_12clap_builder7*)
-    *(.text._RNvMs4_NtCs*_12tr* .text.unlikely._RNvMs4_NtCs*_12tr*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growB* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growB*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_10k* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_10k*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_11* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_11*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_12chronik_w* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_12chronik_w*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_12tr* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_12tr*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_13chronik_s* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_13chronik_s*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_14chronik_b* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_14chronik_b*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_16c* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_16c*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_2* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_2*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_3s* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_3s*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_5* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner11finish_growCs*_5*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_10* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_10*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_12tr* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_12tr*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_2* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_2*)
-    *(.text._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_5* .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB?_11RawVecInner14grow_amortizedCs*_5*)
-    *(.text._RNvMs4_NtCs*_5t* .text.unlikely._RNvMs4_NtCs*_5t*)
-    *(.text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE10* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE10*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE11st* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE11st*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE12* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE12*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE13b* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE13b*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE15b* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE15b*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE16b* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE16b*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE16p* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE16p*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE18o* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE18o*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE20b* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE20b*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE23r* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE23r*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE4* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE4*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE5* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE5*)
-    *(.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE8* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE8*)
-    *(.text._RNvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10f* .text.unlikely._RNvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10f*)
-    *(.text._RNvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command14r* .text.unlikely._RNvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command14r*)
-    *(.text._RNvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command4* .text.unlikely._RNvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command4*)
-    *(.text._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind* .text.unlikely._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind*)
-    *(.text._RNvMs5_NtNtCs*_5tokio4sync5watchINtB?_6Senderb* .text.unlikely._RNvMs5_NtNtCs*_5tokio4sync5watchINtB?_6Senderb*)
-    *(.text._RNvMs5_NtNtCs*_5tokio4sync5watchINtB?_6Senderu* .text.unlikely._RNvMs5_NtNtCs*_5tokio4sync5watchINtB?_6Senderu*)
-    *(.text._RNvMs5_NtNtCs*_5tokio4sync5watchINtB?_6Sendery* .text.unlikely._RNvMs5_NtNtCs*_5tokio4sync5watchINtB?_6Sendery*)
-    *(.text._RNvMs5_NtNtCs*_5tokio4sync6notifyNtB?_6Notify2* .text.unlikely._RNvMs5_NtNtCs*_5tokio4sync6notifyNtB?_6Notify2*)
-    *(.text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtCs*_5tokio4util11linked_list10LinkedListINtNtNtB??_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEE4lockCs*_7* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtCs*_5tokio4util11linked_list10LinkedListINtNtNtB??_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEE4lockCs*_7*)
-    *(.text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtN* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexINtNtNtN*)
-    *(.text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexNtNtNtNtCs*_5tokio7runtime2io16registration_set6SyncedE4lockCs*_7* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINtB?_5MutexNtNtNtNtCs*_5tokio7runtime2io16registration_set6SyncedE4lockCs*_7*)
-    *(.text._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryNtNtB* .text.unlikely._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryNtNtB*)
-    *(.text._RNvMs6_NtCs*_5alloc2rcINtB?_2RcINtNtCs*_4core4cell10UnsafeCellINtNtN* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2RcINtNtCs*_4core4cell10UnsafeCellINtNtN*)
-    *(.text._RNvMs6_NtCs*_5alloc2rcINtB?_2RcINtNtCs*_4core4cell4* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2RcINtNtCs*_4core4cell4*)
-    *(.text._RNvMs6_NtCs*_5alloc2rcINtB?_2RcINtNtCs*_4core4cell7RefCellINtNtNtNtB* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2RcINtNtCs*_4core4cell7RefCellINtNtNtNtB*)
-    *(.text._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtC* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtC*)
-    *(.text._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtNtCs*_14chronik_broker3* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtNtCs*_14chronik_broker3*)
-    *(.text._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtNtCs*_14chronik_broker5* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtNtCs*_14chronik_broker5*)
-    *(.text._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtNtCs*_5tokio4s* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2RcNtNtNtCs*_5tokio4s*)
-    *(.text._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyNtNtNtCs*_4raft7tracker8progress8ProgressEE1* .text.unlikely._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyNtNtNtCs*_4raft7tracker8progress8ProgressEE1*)
-    *(.text._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyb* .text.unlikely._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyb*)
-    *(.text._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEE16with_capacity_inCs*_4* .text.unlikely._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEE16with_capacity_inCs*_4*)
-    *(.text._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEE17* .text.unlikely._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEE17*)
-    *(.text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryI* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryI*)
-    *(.text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringB* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringB*)
-    *(.text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtCs*_13* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryNtNtB?_6string6StringNtNtCs*_13*)
-    *(.text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRejE12insert_entryCs*_13* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryRejE12insert_entryCs*_13*)
-    *(.text._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryxN* .text.unlikely._RNvMs6_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_11VacantEntryxN*)
-    *(.text._RNvMs7_NtNtNtNtCs*_3st* .text.unlikely._RNvMs7_NtNtNtNtCs*_3st*)
-    *(.text._RNvMs7_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_13OccupiedEntryNtNtB?_6string6StringNtNtB* .text.unlikely._RNvMs7_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_13OccupiedEntryNtNtB?_6string6StringNtNtB*)
-    *(.text._RNvMs7_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_13OccupiedEntryTx* .text.unlikely._RNvMs7_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_13OccupiedEntryTx*)
-    *(.text._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6ApiKey2* .text.unlikely._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6ApiKey2*)
-    *(.text._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6ApiKey6* .text.unlikely._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6ApiKey6*)
-    *(.text._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6ApiKey9* .text.unlikely._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6ApiKey9*)
-    *(.text._RNvMs8_NtCs*_3s* .text.unlikely._RNvMs8_NtCs*_3s*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eEIB?_INtNtNtNtB?_11collections5btree3s* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eEIB?_INtNtNtNtB?_11collections5btree3s*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eENtNtC* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eENtNtC*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TNtNtCs*_13chronik_state3ids7TopicIdI* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TNtNtCs*_13chronik_state3ids7TopicIdI*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TlN* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TlN*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eEIB?_INtNtNtNtB?_11collections5btree3s* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eEIB?_INtNtNtNtB?_11collections5btree3s*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eENtNtC* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eENtNtC*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdI* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdI*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTlN* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTlN*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapN* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapN*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapl* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapl*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state8* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state8*)
-    *(.text._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state9* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state9*)
-    *(.text._RNvMsD_NtCs*_1* .text.unlikely._RNvMsD_NtCs*_1*)
-    *(.text._RNvMsD_NtN* .text.unlikely._RNvMsD_NtN*)
-    *(.text._RNvMsF_NtCs*_3s* .text.unlikely._RNvMsF_NtCs*_3s*)
-    *(.text._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutI* .text.unlikely._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutI*)
-    *(.text._RNvMsU_NtCs*_10raft_proto7eraftpbNtB?_7Message11* .text.unlikely._RNvMsU_NtCs*_10raft_proto7eraftpbNtB?_7Message11*)
-    *(.text._RNvMs_NtCs*_11parking_lot7condvarNtB?_7Condvar15notify_o* .text.unlikely._RNvMs_NtCs*_11parking_lot7condvarNtB?_7Condvar15notify_o*)
-    *(.text._RNvMs_NtCs*_11parking_lot7condvarNtB?_7Condvar19* .text.unlikely._RNvMs_NtCs*_11parking_lot7condvarNtB?_7Condvar19*)
-    *(.text._RNvMs_NtCs*_11toml_parser6sourceNtB?_3Raw10* .text.unlikely._RNvMs_NtCs*_11toml_parser6sourceNtB?_3Raw10*)
-    *(.text._RNvMs_NtCs*_11toml_parser6sourceNtB?_3Raw13* .text.unlikely._RNvMs_NtCs*_11toml_parser6sourceNtB?_3Raw13*)
-    *(.text._RNvMs_NtCs*_11toml_parser6sourceNtB?_3Raw14decode_n* .text.unlikely._RNvMs_NtCs*_11toml_parser6sourceNtB?_3Raw14decode_n*)
-    *(.text._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13FetchSessions5b* .text.unlikely._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13FetchSessions5b*)
-    *(.text._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13FetchSessions8* .text.unlikely._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13FetchSessions8*)
-    *(.text._RNvMs_NtCs*_14chronik_broker5s* .text.unlikely._RNvMs_NtCs*_14chronik_broker5s*)
-    *(.text._RNvMs_NtCs*_14chronik_broker6c* .text.unlikely._RNvMs_NtCs*_14chronik_broker6c*)
-    *(.text._RNvMs_NtCs*_14chronik_broker6upkeepNtB?_8Schedule5* .text.unlikely._RNvMs_NtCs*_14chronik_broker6upkeepNtB?_8Schedule5*)
-    *(.text._RNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata13l* .text.unlikely._RNvMs_NtCs*_14chronik_broker8metadataNtB?_8Metadata13l*)
-    *(.text._RNvMs_NtCs*_14chronik_broker8s* .text.unlikely._RNvMs_NtCs*_14chronik_broker8s*)
-    *(.text._RNvMs_NtCs*_15chronik_council7* .text.unlikely._RNvMs_NtCs*_15chronik_council7*)
-    *(.text._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5* .text.unlikely._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus5storeN* .text.unlikely._RNvMs_NtCs*_17chronik_consensus5storeN*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member12* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member12*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member14* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member14*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member3* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member3*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member4d* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member4d*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member5* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member5*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member7e* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member7e*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member7p* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member7p*)
-    *(.text._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member8s* .text.unlikely._RNvMs_NtCs*_17chronik_consensus6memberNtB?_6Member8s*)
-    *(.text._RNvMs_NtCs*_4raft4* .text.unlikely._RNvMs_NtCs*_4raft4*)
-    *(.text._RNvMs_NtCs*_4raft6* .text.unlikely._RNvMs_NtCs*_4raft6*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE10a* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE10a*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE12maybe_c* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE12maybe_c*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE13m* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE13m*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE18n* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE18n*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE22* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE22*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE4* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE4*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE6* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE6*)
-    *(.text._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE9* .text.unlikely._RNvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE9*)
-    *(.text._RNvMs_NtCs*_5alloc3vecINtB?_3VecINtN* .text.unlikely._RNvMs_NtCs*_5alloc3vecINtB?_3VecINtN*)
-    *(.text._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node8LeafNodeI* .text.unlikely._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node8LeafNodeI*)
-    *(.text._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node8LeafNodeNtNtB?_6string6StringB* .text.unlikely._RNvMs_NtCs*_5alloc5boxedINtB?_3BoxINtNtNtNtB?_11collections5btree4node8LeafNodeNtNtB?_6string6StringB*)
-    *(.text._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut13* .text.unlikely._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut13*)
-    *(.text._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8* .text.unlikely._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8*)
-    *(.text._RNvMs_NtNtCs*_11chronik_cli6config7problemNtB?_5Place4* .text.unlikely._RNvMs_NtNtCs*_11chronik_cli6config7problemNtB?_5Place4*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal10s* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal10s*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal12* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal12*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal9* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal9*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log4* .text.unlikely._RNvMs_NtNtCs*_11chronik_log4*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log7records7b* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7b*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log7s* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7s*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log9partition1* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition1*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log9partition7a* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition7a*)
-    *(.text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage2* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage2*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser12* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser12*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser15p* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser15p*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser15r* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser15r*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser16* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser16*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser19* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser19*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser5* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser6parserNtB?_6Parser5*)
-    *(.text._RNvMs_NtNtCs*_12clap_builder6parser9* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser9*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state4tier8* .text.unlikely._RNvMs_NtNtCs*_13chronik_state4tier8*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group4joinNtNtB?_7session7Session10* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group4joinNtNtB?_7session7Session10*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group4joinNtNtB?_7session7Session15* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group4joinNtNtB?_7session7Session15*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group4s* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group4s*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group5e* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group5e*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7c* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7c*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups13* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups13*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups2* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups2*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups5* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups5*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups9* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7offsetsNtB?_6Groups9*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7pendingNtB?_6Groups13d* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7pendingNtB?_6Groups13d*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7sessionNtB?_7Session1* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7sessionNtB?_7Session1*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state5group7sessionNtB?_7Session7* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group7sessionNtB?_7Session7*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata13alter_configsNtB?_10Controller17* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata13alter_configsNtB?_10Controller17*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata6* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata6*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller12a* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller12a*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller12c* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller12c*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller13* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller13*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller15* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7brokersNtB?_10Controller15*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata7versionNtNtB?_5image5Image9* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata7versionNtNtB?_5image5Image9*)
-    *(.text._RNvMs_NtNtCs*_13chronik_state8metadata8* .text.unlikely._RNvMs_NtNtCs*_13chronik_state8metadata8*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker11coordinator6groupsNtB?_11Coordinator1* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker11coordinator6groupsNtB?_11Coordinator1*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE1* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE1*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE5* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE5*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE6s* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtCs*_13chronik_state5group6GroupsE6s*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtB?_11transaction7machine18TransactionMachineE1* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtB?_11transaction7machine18TransactionMachineE1*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtCs*_13chronik_state5share5store10ShareStoreE6s* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker11coordinator7runtimeINtB?_7RuntimeNtNtNtCs*_13chronik_state5share5store10ShareStoreE6s*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection10* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection10*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection11* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection11*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection3* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection3*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection5* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection5*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection6* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker3net10connectionNtB?_10Connection6*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker8dispatch9authorizeNtB?_6Access2* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker8dispatch9authorizeNtB?_6Access2*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker8dispatch9authorizeNtB?_6Access6* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker8dispatch9authorizeNtB?_6Access6*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker8dispatch9authorizeNtB?_6Access7* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker8dispatch9authorizeNtB?_6Access7*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker8m* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker8m*)
-    *(.text._RNvMs_NtNtCs*_14chronik_broker9partition7* .text.unlikely._RNvMs_NtNtCs*_14chronik_broker9partition7*)
-    *(.text._RNvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4* .text.unlikely._RNvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4*)
-    *(.text._RNvMs_NtNtCs*_3std6* .text.unlikely._RNvMs_NtNtCs*_3std6*)
-    *(.text._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer13* .text.unlikely._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer13*)
-    *(.text._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer14* .text.unlikely._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer14*)
-    *(.text._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer5* .text.unlikely._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer5*)
-    *(.text._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer6* .text.unlikely._RNvMs_NtNtCs*_4raft10confchange7changerNtB?_7Changer6*)
-    *(.text._RNvMs_NtNtCs*_5alloc3f* .text.unlikely._RNvMs_NtNtCs*_5alloc3f*)
-    *(.text._RNvMs_NtNtCs*_5tokio4sync7oneshotINtB?_6Senderb* .text.unlikely._RNvMs_NtNtCs*_5tokio4sync7oneshotINtB?_6Senderb*)
-    *(.text._RNvMs_NtNtCs*_5tokio4util12sharded_listINtB?_10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE4pushCs*_7* .text.unlikely._RNvMs_NtNtCs*_5tokio4util12sharded_listINtB?_10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE4pushCs*_7*)
-    *(.text._RNvMs_NtNtCs*_5tokio7runtime4t* .text.unlikely._RNvMs_NtNtCs*_5tokio7runtime4t*)
-    *(.text._RNvMs_NtNtNtCs*_13chronik_state5group7streams5shardNtB?_6Groups21* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state5group7streams5shardNtB?_6Groups21*)
-    *(.text._RNvMs_NtNtNtCs*_13chronik_state5group8consumer8* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state5group8consumer8*)
-    *(.text._RNvMs_NtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state8metadata7c*)
-    *(.text._RNvMs_NtNtNtCs*_14chronik_broker3* .text.unlikely._RNvMs_NtNtNtCs*_14chronik_broker3*)
-    *(.text._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder1* .text.unlikely._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder1*)
-    *(.text._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder22* .text.unlikely._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder22*)
-    *(.text._RNvMs_NtNtNtCs*_5tokio7runtime2* .text.unlikely._RNvMs_NtNtNtCs*_5tokio7runtime2*)
-    *(.text._RNvMsa_Cs*_8* .text.unlikely._RNvMsa_Cs*_8*)
-    *(.text._RNvMsa_NtCs*_4core3fmtNtB?_9Formatter12* .text.unlikely._RNvMsa_NtCs*_4core3fmtNtB?_9Formatter12*)
-    *(.text._RNvMsa_NtCs*_4core3fmtNtB?_9Formatter3* .text.unlikely._RNvMsa_NtCs*_4core3fmtNtB?_9Formatter3*)
-    *(.text._RNvMsa_NtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RNvMsa_NtNtNtCs*_10kafka_wire9generated10*)
-    *(.text._RNvMsb_NtNtNtCs*_10k* .text.unlikely._RNvMsb_NtNtNtCs*_10k*)
-    *(.text._RNvMsc_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingNtNtB?_6string6StringB* .text.unlikely._RNvMsc_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingNtNtB?_6string6StringB*)
-    *(.text._RNvMsf_NtNtCs*_5t* .text.unlikely._RNvMsf_NtNtCs*_5t*)
-    *(.text._RNvMsh_NtNtC* .text.unlikely._RNvMsh_NtNtC*)
-    *(.text._RNvMsh_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvMsh_NtNtNtCs*_10kafka_wire9generated12*)
-    *(.text._RNvMsi_NtNtNtCs*_3std3sys2fs4unixNtB?_4File6* .text.unlikely._RNvMsi_NtNtNtCs*_3std3sys2fs4unixNtB?_4File6*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapI* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapI*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_13* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_13*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_14* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_14*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE6insertCs*_13* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE6insertCs*_13*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtC* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtC*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_15* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_15*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_1* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_1*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtN* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapRNtNtN*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReNtNtB* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReNtNtB*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtC* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtC*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtB?_7set_val9SetValZSTE6insertCs*_14* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtB?_7set_val9SetValZSTE6insertCs*_14*)
-    *(.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtNtCs*_13* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtNtCs*_13*)
-    *(.text._RNvMsl* .text.unlikely._RNvMsl*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDG0* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDG0*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDINtNtN* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDINtNtN*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_4* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_4*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk4* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk4*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk8DiskFileEL_E9dr* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk8DiskFileEL_E9dr*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_4core3* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_4core3*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_N* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_N*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eEIB* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eEIB*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eENtNtC* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eENtNtC*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TN* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TN*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TlN* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TlN*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eEIB?_INtNtNtNtB?_11collections5btree3s* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eEIB?_INtNtNtNtB?_11collections5btree3s*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eENtNtC* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTIB?_eENtNtC*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdI* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTNtNtCs*_13chronik_state3ids7TopicIdI*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTlN* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecTlN*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_14chronik_broker11coordinator5shard5ShardNtNtC* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_14chronik_broker11coordinator5shard5ShardNtNtC*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_3std6thread9lifecycle6PacketuEE9drop_slowCs*_1* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_3std6thread9lifecycle6PacketuEE9drop_slowCs*_1*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6SharedI* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6SharedI*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6Sharedb* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6Sharedb*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6Sharedu* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6Sharedu*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6Sharedy* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync5watch6Sharedy*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerINtNtCs*_4core6option6OptionNtNtNtCs*_14chronik_broker4* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerINtNtCs*_4core6option6OptionNtNtNtCs*_14chronik_broker4*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerINtNtNtCs*_14chronik_broker11coordinator5shard6AnswerN*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerNtNtNtCs*_13chronik_s* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerNtNtNtCs*_13chronik_s*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerNtNtNtCs*_14chronik_broker7cluster8messages16* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5InnerNtNtNtCs*_14chronik_broker7cluster8messages16*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5Innerb* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5Innerb*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5Inneru* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot5Inneru*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot6* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtCs*_5tokio4sync7oneshot6*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapNtNtB* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapNtNtB*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapT* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapT*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapl* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3map8BTreeMapl*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3set8BTreeSetI* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtB?_11collections5btree3set8BTreeSetI*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanNtNtCs*_10* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanNtNtCs*_10*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanNtNtNtCs*_14chronik_broker3* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanNtNtNtCs*_14chronik_broker3*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtC* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtC*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_11chronik_l* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_11chronik_l*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker1* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker1*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker4l* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker4l*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker4n* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker4n*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker5* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker5*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker9* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_14chronik_broker9*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_16chronik_security5n* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_16chronik_security5n*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_11chronik_l* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_11chronik_l*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state8metadata5image5* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state8metadata5image5*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state8metadata6* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state8metadata6*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state9* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_13chronik_state9*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_14chronik_broker7* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_14chronik_broker7*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_14chronik_broker9* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_14chronik_broker9*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_3std6thread6scoped9ScopeDataE9drop_slowCs*_1* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_3std6thread6scoped9ScopeDataE9drop_slowCs*_1*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_3std6thread6t* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_3std6thread6t*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_4core4sync6atomic9* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_4core4sync6atomic9*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio4s* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio4s*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio7* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_5tokio7*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_13chronik_state8* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_13chronik_state8*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_3* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_3*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_5tok* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_5tok*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSA* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSA*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSNtNtN* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSNtNtN*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSh* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSh*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSl* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcSl*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArceE9drop_slowCs*_1* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArceE9drop_slowCs*_1*)
-    *(.text._RNvMsn_NtCs*_5alloc4syncINtB?_3Arcu* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3Arcu*)
-    *(.text._RNvMso_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvMso_NtNtNtCs*_10kafka_wire9generated12*)
-    *(.text._RNvMsq_NtNtNtCs*_10kafka_wire9generated8* .text.unlikely._RNvMsq_NtNtNtCs*_10kafka_wire9generated8*)
-    *(.text._RNvMsr_NtCs*_3std4pathNtB?_7PathBuf14__set_e* .text.unlikely._RNvMsr_NtCs*_3std4pathNtB?_7PathBuf14__set_e*)
-    *(.text._RNvMsr_NtCs*_3std4pathNtB?_7PathBuf3* .text.unlikely._RNvMsr_NtCs*_3std4pathNtB?_7PathBuf3*)
-    *(.text._RNvMsr_NtCs*_4core3* .text.unlikely._RNvMsr_NtCs*_4core3*)
-    *(.text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutI* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutI*)
-    *(.text._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB* .text.unlikely._RNvMsu_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtB* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtB*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_3vec3VecR* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtB?_3vec3VecR*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtC* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtC*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_11* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_11*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_14* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_14*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_15* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB??_E10dying_nextCs*_15*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringINtNtB?_4sync3ArcINtB?_8BTreeMapNtNtCs*_13chronik_state3ids7TopicIdINtNtB?_3set8BTreeSetlEEEE10dying_nextC* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringINtNtB?_4sync3ArcINtB?_8BTreeMapNtNtCs*_13chronik_state3ids7TopicIdINtNtB?_3set8BTreeSetlEEEE10dying_nextC*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtB* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtB*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE10dying_nextC* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE10dying_nextC*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtNtCs*_13chronik_state5g* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringNtNtNtCs*_13chronik_state5g*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringsE10dying_nextCs*_13* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringsE10dying_nextCs*_13*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringsE10dying_nextCs*_14chronik_b* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringsE10dying_nextCs*_14chronik_b*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state1* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state1*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids5LogIdINtNtB* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids5LogIdINtNtB*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids5LogIdNtNtB* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids5LogIdNtNtB*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids5LogIdNtNtC* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids5LogIdNtNtC*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids7TopicIdj* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_13chronik_state3ids7TopicIdj*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_15* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtCs*_15*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNtCs*_13chronik_state5* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNtCs*_13chronik_state5*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNtCs*_4* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtNtCs*_4*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterReNtNtB?_7set_val9SetValZSTE10dying_nextCs*_13* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterReNtNtB?_7set_val9SetValZSTE10dying_nextCs*_13*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterReNtNtB?_7set_val9SetValZSTE10dying_nextCs*_14* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterReNtNtB?_7set_val9SetValZSTE10dying_nextCs*_14*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtC* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTINtNtC*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTNtNtN* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTNtNtN*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTxNtNtNtCs*_13chronik_state5group6timers5TimerENtNtB?_7set_val9SetValZSTE10dying_nextC* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterTxNtNtNtCs*_13chronik_state5group6timers5TimerENtNtB?_7set_val9SetValZSTE10dying_nextC*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlINtNtB?_4* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlINtNtB?_4*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtB?_7set_val9SetValZSTE10dying_nextCs*_13* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtB?_7set_val9SetValZSTE10dying_nextCs*_13*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtCs*_13chronik_state1* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtCs*_13chronik_state1*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtCs*_14* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtCs*_14*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtNtCs*_13chronik_state9* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterlNtNtNtCs*_13chronik_state9*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNtC* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNtC*)
-    *(.text._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNtNtCs*_5* .text.unlikely._RNvMsz_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIteryNtNtNtCs*_5*)
-    *(.text._RNvNtCs*_10ra* .text.unlikely._RNvNtCs*_10ra*)
-    *(.text._RNvNtCs*_11chronik_cli5print6s* .text.unlikely._RNvNtCs*_11chronik_cli5print6s*)
-    *(.text._RNvNtCs*_11chronik_cli5print8p* .text.unlikely._RNvNtCs*_11chronik_cli5print8p*)
-    *(.text._RNvNtCs*_11chronik_cli5sta* .text.unlikely._RNvNtCs*_11chronik_cli5sta*)
-    *(.text._RNvNtCs*_11chronik_cli6config13* .text.unlikely._RNvNtCs*_11chronik_cli6config13*)
-    *(.text._RNvNtCs*_11chronik_cli6config3* .text.unlikely._RNvNtCs*_11chronik_cli6config3*)
-    *(.text._RNvNtCs*_11chronik_cli6config4* .text.unlikely._RNvNtCs*_11chronik_cli6config4*)
-    *(.text._RNvNtCs*_11chronik_cli6config6* .text.unlikely._RNvNtCs*_11chronik_cli6config6*)
-    *(.text._RNvNtCs*_11chronik_cli9* .text.unlikely._RNvNtCs*_11chronik_cli9*)
-    *(.text._RNvNtCs*_11chronik_log1* .text.unlikely._RNvNtCs*_11chronik_log1*)
-    *(.text._RNvNtCs*_11chronik_log4d* .text.unlikely._RNvNtCs*_11chronik_log4d*)
-    *(.text._RNvNtCs*_11chronik_log4vote4* .text.unlikely._RNvNtCs*_11chronik_log4vote4*)
-    *(.text._RNvNtCs*_11chronik_log8snapshot1* .text.unlikely._RNvNtCs*_11chronik_log8snapshot1*)
-    *(.text._RNvNtCs*_11r* .text.unlikely._RNvNtCs*_11r*)
-    *(.text._RNvNtCs*_11tom* .text.unlikely._RNvNtCs*_11tom*)
-    *(.text._RNvNtCs*_12chronik_wire3api21* .text.unlikely._RNvNtCs*_12chronik_wire3api21*)
-    *(.text._RNvNtCs*_12chronik_wire5* .text.unlikely._RNvNtCs*_12chronik_wire5*)
-    *(.text._RNvNtCs*_12tr* .text.unlikely._RNvNtCs*_12tr*)
-    *(.text._RNvNtCs*_13chronik_state6* .text.unlikely._RNvNtCs*_13chronik_state6*)
-    *(.text._RNvNtCs*_13chronik_state8* .text.unlikely._RNvNtCs*_13chronik_state8*)
-    *(.text._RNvNtCs*_14chronik_broker1* .text.unlikely._RNvNtCs*_14chronik_broker1*)
-    *(.text._RNvNtCs*_14chronik_broker4n* .text.unlikely._RNvNtCs*_14chronik_broker4n*)
-    *(.text._RNvNtCs*_14chronik_broker5q* .text.unlikely._RNvNtCs*_14chronik_broker5q*)
-    *(.text._RNvNtCs*_14chronik_broker5start11* .text.unlikely._RNvNtCs*_14chronik_broker5start11*)
-    *(.text._RNvNtCs*_14chronik_broker5start14* .text.unlikely._RNvNtCs*_14chronik_broker5start14*)
-    *(.text._RNvNtCs*_14chronik_broker5start15* .text.unlikely._RNvNtCs*_14chronik_broker5start15*)
-    *(.text._RNvNtCs*_14chronik_broker5start8* .text.unlikely._RNvNtCs*_14chronik_broker5start8*)
-    *(.text._RNvNtCs*_14chronik_broker6repair5* .text.unlikely._RNvNtCs*_14chronik_broker6repair5*)
-    *(.text._RNvNtCs*_14chronik_broker6u* .text.unlikely._RNvNtCs*_14chronik_broker6u*)
-    *(.text._RNvNtCs*_15chronik_council4open1* .text.unlikely._RNvNtCs*_15chronik_council4open1*)
-    *(.text._RNvNtCs*_15chronik_council4open5* .text.unlikely._RNvNtCs*_15chronik_council4open5*)
-    *(.text._RNvNtCs*_15chronik_council5* .text.unlikely._RNvNtCs*_15chronik_council5*)
-    *(.text._RNvNtCs*_15chronik_council8d* .text.unlikely._RNvNtCs*_15chronik_council8d*)
-    *(.text._RNvNtCs*_16chronik_security15principal_rules11until_c* .text.unlikely._RNvNtCs*_16chronik_security15principal_rules11until_c*)
-    *(.text._RNvNtCs*_16p* .text.unlikely._RNvNtCs*_16p*)
-    *(.text._RNvNtCs*_3std2f* .text.unlikely._RNvNtCs*_3std2f*)
-    *(.text._RNvNtCs*_3std2rt1* .text.unlikely._RNvNtCs*_3std2rt1*)
-    *(.text._RNvNtCs*_3std3env4* .text.unlikely._RNvNtCs*_3std3env4*)
-    *(.text._RNvNtCs*_3std3env7* .text.unlikely._RNvNtCs*_3std3env7*)
-    *(.text._RNvNtCs*_3std4* .text.unlikely._RNvNtCs*_3std4*)
-    *(.text._RNvNtCs*_4core3fmt5* .text.unlikely._RNvNtCs*_4core3fmt5*)
-    *(.text._RNvNtCs*_5alloc4* .text.unlikely._RNvNtCs*_5alloc4*)
-    *(.text._RNvNtCs*_5alloc5boxed14box_new_uninit* .text.unlikely._RNvNtCs*_5alloc5boxed14box_new_uninit*)
-    *(.text._RNvNtCs*_5bytes5bytes11sh* .text.unlikely._RNvNtCs*_5bytes5bytes11sh*)
-    *(.text._RNvNtCs*_5bytes5bytes11static_drop* .text.unlikely._RNvNtCs*_5bytes5bytes11static_drop*)
-    *(.text._RNvNtCs*_5bytes5bytes12sh* .text.unlikely._RNvNtCs*_5bytes5bytes12sh*)
-    *(.text._RNvNtCs*_5bytes5bytes12static_clone* .text.unlikely._RNvNtCs*_5bytes5bytes12static_clone*)
-    *(.text._RNvNtCs*_5bytes5bytes13shared_to_v* .text.unlikely._RNvNtCs*_5bytes5bytes13shared_to_v*)
-    *(.text._RNvNtCs*_5bytes5bytes17* .text.unlikely._RNvNtCs*_5bytes5bytes17*)
-    *(.text._RNvNtCs*_5bytes5bytes18shared_to_v* .text.unlikely._RNvNtCs*_5bytes5bytes18shared_to_v*)
-    *(.text._RNvNtCs*_5bytes5bytes20promotable_e* .text.unlikely._RNvNtCs*_5bytes5bytes20promotable_e*)
-    *(.text._RNvNtCs*_5bytes5bytes21promotable_e* .text.unlikely._RNvNtCs*_5bytes5bytes21promotable_e*)
-    *(.text._RNvNtCs*_5bytes5bytes22promotable_even_to_v* .text.unlikely._RNvNtCs*_5bytes5bytes22promotable_even_to_v*)
-    *(.text._RNvNtCs*_5bytes9bytes_mut13* .text.unlikely._RNvNtCs*_5bytes9bytes_mut13*)
-    *(.text._RNvNtCs*_6crc32c9* .text.unlikely._RNvNtCs*_6crc32c9*)
-    *(.text._RNvNtCs*_7t* .text.unlikely._RNvNtCs*_7t*)
-    *(.text._RNvNtCs*_9g* .text.unlikely._RNvNtCs*_9g*)
-    *(.text._RNvNtCs*_9o* .text.unlikely._RNvNtCs*_9o*)
-    *(.text._RNvNtNtCs*_10st* .text.unlikely._RNvNtNtCs*_10st*)
-    *(.text._RNvNtNtCs*_11chronik_cli5start1* .text.unlikely._RNvNtNtCs*_11chronik_cli5start1*)
-    *(.text._RNvNtNtCs*_11chronik_cli5start6h* .text.unlikely._RNvNtNtCs*_11chronik_cli5start6h*)
-    *(.text._RNvNtNtCs*_11chronik_cli5start6n* .text.unlikely._RNvNtNtCs*_11chronik_cli5start6n*)
-    *(.text._RNvNtNtCs*_11chronik_cli5start7l* .text.unlikely._RNvNtNtCs*_11chronik_cli5start7l*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config10l* .text.unlikely._RNvNtNtCs*_11chronik_cli6config10l*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config11environment1* .text.unlikely._RNvNtNtCs*_11chronik_cli6config11environment1*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config3* .text.unlikely._RNvNtNtCs*_11chronik_cli6config3*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config4file7* .text.unlikely._RNvNtNtCs*_11chronik_cli6config4file7*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config4h* .text.unlikely._RNvNtNtCs*_11chronik_cli6config4h*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config4n* .text.unlikely._RNvNtNtCs*_11chronik_cli6config4n*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config5peers9* .text.unlikely._RNvNtNtCs*_11chronik_cli6config5peers9*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config5s* .text.unlikely._RNvNtNtCs*_11chronik_cli6config5s*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config5value10* .text.unlikely._RNvNtNtCs*_11chronik_cli6config5value10*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config5value12* .text.unlikely._RNvNtNtCs*_11chronik_cli6config5value12*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config7c* .text.unlikely._RNvNtNtCs*_11chronik_cli6config7c*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config9addresses3* .text.unlikely._RNvNtNtCs*_11chronik_cli6config9addresses3*)
-    *(.text._RNvNtNtCs*_11chronik_cli6config9addresses7* .text.unlikely._RNvNtNtCs*_11chronik_cli6config9addresses7*)
-    *(.text._RNvNtNtCs*_11chronik_log3wal5* .text.unlikely._RNvNtNtCs*_11chronik_log3wal5*)
-    *(.text._RNvNtNtCs*_11chronik_log4* .text.unlikely._RNvNtNtCs*_11chronik_log4*)
-    *(.text._RNvNtNtCs*_11chronik_log7records5check5* .text.unlikely._RNvNtNtCs*_11chronik_log7records5check5*)
-    *(.text._RNvNtNtCs*_11chronik_log7records7b* .text.unlikely._RNvNtNtCs*_11chronik_log7records7b*)
-    *(.text._RNvNtNtCs*_11chronik_log7storage4* .text.unlikely._RNvNtNtCs*_11chronik_log7storage4*)
-    *(.text._RNvNtNtCs*_11chronik_log7storage6* .text.unlikely._RNvNtNtCs*_11chronik_log7storage6*)
-    *(.text._RNvNtNtCs*_11chronik_log9partition5* .text.unlikely._RNvNtNtCs*_11chronik_log9partition5*)
-    *(.text._RNvNtNtCs*_11toml_parser6parser8document12* .text.unlikely._RNvNtNtCs*_11toml_parser6parser8document12*)
-    *(.text._RNvNtNtCs*_11toml_parser6parser8document14* .text.unlikely._RNvNtNtCs*_11toml_parser6parser8document14*)
-    *(.text._RNvNtNtCs*_11toml_parser6parser8document17o* .text.unlikely._RNvNtNtCs*_11toml_parser6parser8document17o*)
-    *(.text._RNvNtNtCs*_11toml_parser6parser8document18* .text.unlikely._RNvNtNtCs*_11toml_parser6parser8document18*)
-    *(.text._RNvNtNtCs*_11toml_parser6parser8document25on_e* .text.unlikely._RNvNtNtCs*_11toml_parser6parser8document25on_e*)
-    *(.text._RNvNtNtCs*_11toml_parser6parser8document9* .text.unlikely._RNvNtNtCs*_11toml_parser6parser8document9*)
-    *(.text._RNvNtNtCs*_11toml_parser7decoder6string15b* .text.unlikely._RNvNtNtCs*_11toml_parser7decoder6string15b*)
-    *(.text._RNvNtNtCs*_11toml_parser7decoder6string19d* .text.unlikely._RNvNtNtCs*_11toml_parser7decoder6string19d*)
-    *(.text._RNvNtNtCs*_12clap_builder6p* .text.unlikely._RNvNtNtCs*_12clap_builder6p*)
-    *(.text._RNvNtNtCs*_13chronik_state4tier8* .text.unlikely._RNvNtNtCs*_13chronik_state4tier8*)
-    *(.text._RNvNtNtCs*_13chronik_state5group5e* .text.unlikely._RNvNtNtCs*_13chronik_state5group5e*)
-    *(.text._RNvNtNtCs*_13chronik_state8metadata10topic_name8* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata10topic_name8*)
-    *(.text._RNvNtNtCs*_13chronik_state8metadata5image10s* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata5image10s*)
-    *(.text._RNvNtNtCs*_13chronik_state8metadata7configs13* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata7configs13*)
-    *(.text._RNvNtNtCs*_13chronik_state8metadata7configs2* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata7configs2*)
-    *(.text._RNvNtNtCs*_13chronik_state8metadata9* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata9*)
-    *(.text._RNvNtNtCs*_14chronik_broker11coordinator5codec6e* .text.unlikely._RNvNtNtCs*_14chronik_broker11coordinator5codec6e*)
-    *(.text._RNvNtNtCs*_14chronik_broker11coordinator5g* .text.unlikely._RNvNtNtCs*_14chronik_broker11coordinator5g*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api10* .text.unlikely._RNvNtNtCs*_14chronik_broker3api10*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api11le* .text.unlikely._RNvNtNtCs*_14chronik_broker3api11le*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api12a* .text.unlikely._RNvNtNtCs*_14chronik_broker3api12a*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api12l* .text.unlikely._RNvNtNtCs*_14chronik_broker3api12l*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api12offset_fetch15* .text.unlikely._RNvNtNtCs*_14chronik_broker3api12offset_fetch15*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api12offset_fetch5* .text.unlikely._RNvNtNtCs*_14chronik_broker3api12offset_fetch5*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api13create_topics6* .text.unlikely._RNvNtNtCs*_14chronik_broker3api13create_topics6*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api13create_topics7s* .text.unlikely._RNvNtNtCs*_14chronik_broker3api13create_topics7s*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api13d* .text.unlikely._RNvNtNtCs*_14chronik_broker3api13d*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api13offset_commit1* .text.unlikely._RNvNtNtCs*_14chronik_broker3api13offset_commit1*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api16find_coordinator1* .text.unlikely._RNvNtNtCs*_14chronik_broker3api16find_coordinator1*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api5f* .text.unlikely._RNvNtNtCs*_14chronik_broker3api5f*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api7brokers6* .text.unlikely._RNvNtNtCs*_14chronik_broker3api7brokers6*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api7brokers9* .text.unlikely._RNvNtNtCs*_14chronik_broker3api7brokers9*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api7configs13* .text.unlikely._RNvNtNtCs*_14chronik_broker3api7configs13*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api7p* .text.unlikely._RNvNtNtCs*_14chronik_broker3api7p*)
-    *(.text._RNvNtNtCs*_14chronik_broker3api8metadata1* .text.unlikely._RNvNtNtCs*_14chronik_broker3api8metadata1*)
-    *(.text._RNvNtNtCs*_14chronik_broker3net7* .text.unlikely._RNvNtNtCs*_14chronik_broker3net7*)
-    *(.text._RNvNtNtCs*_14chronik_broker3net8* .text.unlikely._RNvNtNtCs*_14chronik_broker3net8*)
-    *(.text._RNvNtNtCs*_14chronik_broker3net9committer12* .text.unlikely._RNvNtNtCs*_14chronik_broker3net9committer12*)
-    *(.text._RNvNtNtCs*_14chronik_broker3net9committer13* .text.unlikely._RNvNtNtCs*_14chronik_broker3net9committer13*)
-    *(.text._RNvNtNtCs*_14chronik_broker3net9committer14* .text.unlikely._RNvNtNtCs*_14chronik_broker3net9committer14*)
-    *(.text._RNvNtNtCs*_14chronik_broker3net9committer5* .text.unlikely._RNvNtNtCs*_14chronik_broker3net9committer5*)
-    *(.text._RNvNtNtCs*_14chronik_broker4tier6thread5* .text.unlikely._RNvNtNtCs*_14chronik_broker4tier6thread5*)
-    *(.text._RNvNtNtCs*_14chronik_broker5quota8requests1* .text.unlikely._RNvNtNtCs*_14chronik_broker5quota8requests1*)
-    *(.text._RNvNtNtCs*_14chronik_broker5quota8requests6h* .text.unlikely._RNvNtNtCs*_14chronik_broker5quota8requests6h*)
-    *(.text._RNvNtNtCs*_14chronik_broker7cluster4disk5* .text.unlikely._RNvNtNtCs*_14chronik_broker7cluster4disk5*)
-    *(.text._RNvNtNtCs*_14chronik_broker7cluster7c* .text.unlikely._RNvNtNtCs*_14chronik_broker7cluster7c*)
-    *(.text._RNvNtNtCs*_14chronik_broker8dispatch9authorize18* .text.unlikely._RNvNtNtCs*_14chronik_broker8dispatch9authorize18*)
-    *(.text._RNvNtNtCs*_14chronik_broker8metadata4load10* .text.unlikely._RNvNtNtCs*_14chronik_broker8metadata4load10*)
-    *(.text._RNvNtNtCs*_14chronik_broker8metadata4load12* .text.unlikely._RNvNtNtCs*_14chronik_broker8metadata4load12*)
-    *(.text._RNvNtNtCs*_14chronik_broker8metadata4load9* .text.unlikely._RNvNtNtCs*_14chronik_broker8metadata4load9*)
-    *(.text._RNvNtNtCs*_14chronik_broker8metadata7* .text.unlikely._RNvNtNtCs*_14chronik_broker8metadata7*)
-    *(.text._RNvNtNtCs*_14chronik_broker9partition4* .text.unlikely._RNvNtNtCs*_14chronik_broker9partition4*)
-    *(.text._RNvNtNtCs*_14chronik_broker9partition7examine7* .text.unlikely._RNvNtNtCs*_14chronik_broker9partition7examine7*)
-    *(.text._RNvNtNtCs*_3std3sys2fs10* .text.unlikely._RNvNtNtCs*_3std3sys2fs10*)
-    *(.text._RNvNtNtCs*_3std3sys2fs11* .text.unlikely._RNvNtNtCs*_3std3sys2fs11*)
-    *(.text._RNvNtNtCs*_3std3sys2fs6* .text.unlikely._RNvNtNtCs*_3std3sys2fs6*)
-    *(.text._RNvNtNtCs*_3std3sys2fs8* .text.unlikely._RNvNtNtCs*_3std3sys2fs8*)
-    *(.text._RNvNtNtCs*_3std6thread7current12* .text.unlikely._RNvNtNtCs*_3std6thread7current12*)
-    *(.text._RNvNtNtCs*_3std6thread9* .text.unlikely._RNvNtNtCs*_3std6thread9*)
-    *(.text._RNvNtNtCs*_4core3s* .text.unlikely._RNvNtNtCs*_4core3s*)
-    *(.text._RNvNtNtCs*_4core5slice6memchr7* .text.unlikely._RNvNtNtCs*_4core5slice6memchr7*)
-    *(.text._RNvNtNtCs*_4raf* .text.unlikely._RNvNtNtCs*_4raf*)
-    *(.text._RNvNtNtCs*_4rand4rngs6thread1* .text.unlikely._RNvNtNtCs*_4rand4rngs6thread1*)
-    *(.text._RNvNtNtCs*_4t* .text.unlikely._RNvNtNtCs*_4t*)
-    *(.text._RNvNtNtCs*_5tokio4s* .text.unlikely._RNvNtNtCs*_5tokio4s*)
-    *(.text._RNvNtNtCs*_5tokio4time5* .text.unlikely._RNvNtNtCs*_5tokio4time5*)
-    *(.text._RNvNtNtCs*_5tokio4time7* .text.unlikely._RNvNtNtCs*_5tokio4time7*)
-    *(.text._RNvNtNtCs*_5tokio6s* .text.unlikely._RNvNtNtCs*_5tokio6s*)
-    *(.text._RNvNtNtCs*_5tokio7runtime7* .text.unlikely._RNvNtNtCs*_5tokio7runtime7*)
-    *(.text._RNvNtNtNtCs*_11chronik_cli6config4file8* .text.unlikely._RNvNtNtNtCs*_11chronik_cli6config4file8*)
-    *(.text._RNvNtNtNtCs*_13chronik_state6access5quota8settings15* .text.unlikely._RNvNtNtNtCs*_13chronik_state6access5quota8settings15*)
-    *(.text._RNvNtNtNtCs*_13chronik_state6access5quota9* .text.unlikely._RNvNtNtNtCs*_13chronik_state6access5quota9*)
-    *(.text._RNvNtNtNtCs*_13chronik_state8metadata7configs5t* .text.unlikely._RNvNtNtNtCs*_13chronik_state8metadata7configs5t*)
-    *(.text._RNvNtNtNtCs*_13chronik_state8metadata7configs6* .text.unlikely._RNvNtNtNtCs*_13chronik_state8metadata7configs6*)
-    *(.text._RNvNtNtNtCs*_13chronik_state8metadata7configs8describe14* .text.unlikely._RNvNtNtNtCs*_13chronik_state8metadata7configs8describe14*)
-    *(.text._RNvNtNtNtCs*_13chronik_state8metadata7configs8s* .text.unlikely._RNvNtNtNtCs*_13chronik_state8metadata7configs8s*)
-    *(.text._RNvNtNtNtCs*_3std3sys2fs4unix9* .text.unlikely._RNvNtNtNtCs*_3std3sys2fs4unix9*)
-    *(.text._RNvNtNtNtCs*_3std3sys4* .text.unlikely._RNvNtNtNtCs*_3std3sys4*)
-    *(.text._RNvNtNtNtCs*_3std3sys6* .text.unlikely._RNvNtNtNtCs*_3std3sys6*)
-    *(.text._RNvNtNtNtCs*_4core3num7dec2flt5* .text.unlikely._RNvNtNtNtCs*_4core3num7dec2flt5*)
-    *(.text._RNvNtNtNtCs*_4core9core_arch3x865xsave7__xgetbv* .text.unlikely._RNvNtNtNtCs*_4core9core_arch3x865xsave7__xgetbv*)
-    *(.text._RNvNtNtNtCs*_4toml2de6parser3* .text.unlikely._RNvNtNtNtCs*_4toml2de6parser3*)
-    *(.text._RNvNtNtNtCs*_4toml2de6parser5v* .text.unlikely._RNvNtNtNtCs*_4toml2de6parser5v*)
-    *(.text._RNvNtNtNtCs*_4toml2de6parser8* .text.unlikely._RNvNtNtNtCs*_4toml2de6parser8*)
-    *(.text._RNvNtNtNtCs*_5tokio7* .text.unlikely._RNvNtNtNtCs*_5tokio7*)
-    *(.text._RNvNtNtNtNtCs*_3std3sys1* .text.unlikely._RNvNtNtNtNtCs*_3std3sys1*)
-    *(.text._RNvNtNtNtNtCs*_3std3sys2i* .text.unlikely._RNvNtNtNtNtCs*_3std3sys2i*)
-    *(.text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow1* .text.unlikely._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow1*)
-    *(.text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow3imp12* .text.unlikely._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow3imp12*)
-    *(.text._RNvNvMNtNtCs*_12* .text.unlikely._RNvNvMNtNtCs*_12*)
-    *(.text._RNvNvMNtNtCs*_4* .text.unlikely._RNvNvMNtNtCs*_4*)
-    *(.text._RNvNvMs0_NtNtNtCs*_3* .text.unlikely._RNvNvMs0_NtNtNtCs*_3*)
-    *(.text._RNvNvMsa_NtC* .text.unlikely._RNvNvMsa_NtC*)
-    *(.text._RNvNvNtCs*_11rand_chacha4guts11i* .text.unlikely._RNvNvNtCs*_11rand_chacha4guts11i*)
-    *(.text._RNvNvNtCs*_11rand_chacha4guts11refill_wide9* .text.unlikely._RNvNvNtCs*_11rand_chacha4guts11refill_wide9*)
-    *(.text._RNvNvNtCs*_3std2fs1* .text.unlikely._RNvNvNtCs*_3std2fs1*)
-    *(.text._RNvNvNtCs*_3std2fs4* .text.unlikely._RNvNvNtCs*_3std2fs4*)
-    *(.text._RNvNvNtCs*_5* .text.unlikely._RNvNvNtCs*_5*)
-    *(.text._RNvNvNtNtNtNtCs*_3* .text.unlikely._RNvNvNtNtNtNtCs*_3*)
-    *(.text._RNvXNtCs*_17chronik_consensus6l* .text.unlikely._RNvXNtCs*_17chronik_consensus6l*)
-    *(.text._RNvXNtCs*_4core3anyNtNtCs*_3std4* .text.unlikely._RNvXNtCs*_4core3anyNtNtCs*_3std4*)
-    *(.text._RNvXNtCs*_4core3anyNtNtCs*_5alloc6string6StringNtB?_3Any7type_idCs*_12* .text.unlikely._RNvXNtCs*_4core3anyNtNtCs*_5alloc6string6StringNtB?_3Any7type_idCs*_12*)
-    *(.text._RNvXNtCs*_4core3anybNtB?_3Any7type_idCs*_12* .text.unlikely._RNvXNtCs*_4core3anybNtB?_3Any7type_idCs*_12*)
-    *(.text._RNvXNtCs*_4core3fmtQNtNtCs*_5alloc6string6StringNtB?_5Write1* .text.unlikely._RNvXNtCs*_4core3fmtQNtNtCs*_5alloc6string6StringNtB?_5Write1*)
-    *(.text._RNvXNtCs*_4core3fmtQNtNtCs*_5alloc6string6StringNtB?_5Write9write_f* .text.unlikely._RNvXNtCs*_4core3fmtQNtNtCs*_5alloc6string6StringNtB?_5Write9write_f*)
-    *(.text._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt10* .text.unlikely._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt10*)
-    *(.text._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt4* .text.unlikely._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt4*)
-    *(.text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk1* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk1*)
-    *(.text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk4* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk4*)
-    *(.text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk5* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk5*)
-    *(.text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk6* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk6*)
-    *(.text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk8f* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk8f*)
-    *(.text._RNvXNtNtCs*_14chronik_broker11coordinator5groupNtNtCs*_13chronik_state5group6GroupsNtNtB?_7machine7Machine9* .text.unlikely._RNvXNtNtCs*_14chronik_broker11coordinator5groupNtNtCs*_13chronik_state5group6GroupsNtNtB?_7machine7Machine9*)
-    *(.text._RNvXNtNtCs*_3std6thread9s* .text.unlikely._RNvXNtNtCs*_3std6thread9s*)
-    *(.text._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB* .text.unlikely._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB*)
-    *(.text._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtN* .text.unlikely._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtN*)
-    *(.text._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapNtNtC* .text.unlikely._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapNtNtC*)
-    *(.text._RNvXNtNtCs*_4core6future6futureQ* .text.unlikely._RNvXNtNtCs*_4core6future6futureQ*)
-    *(.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder1* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder1*)
-    *(.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters1* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters1*)
-    *(.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB*)
-    *(.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters6* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters6*)
-    *(.text._RNvXNtNtNtCs*_18tracing_subscriber3* .text.unlikely._RNvXNtNtNtCs*_18tracing_subscriber3*)
-    *(.text._RNvXNtNtNtCs*_3std6* .text.unlikely._RNvXNtNtNtCs*_3std6*)
-    *(.text._RNvXNtNtNtCs*_4core3fmt3* .text.unlikely._RNvXNtNtNtCs*_4core3fmt3*)
-    *(.text._RNvXNtNtNtCs*_4core3ops8function5implsRNCNvMs0_NtCs*_4raft7trackerNtB?_15ProgressTracker11* .text.unlikely._RNvXNtNtNtCs*_4core3ops8function5implsRNCNvMs0_NtCs*_4raft7trackerNtB?_15ProgressTracker11*)
-    *(.text._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtC* .text.unlikely._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtC*)
-    *(.text._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB* .text.unlikely._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB*)
-    *(.text._RNvXNvNtNtCs*_5* .text.unlikely._RNvXNvNtNtCs*_5*)
-    *(.text._RNvXs0_NtCs*_11chronik_cli7* .text.unlikely._RNvXs0_NtCs*_11chronik_cli7*)
-    *(.text._RNvXs0_NtCs*_11chronik_cli8c* .text.unlikely._RNvXs0_NtCs*_11chronik_cli8c*)
-    *(.text._RNvXs0_NtCs*_14chronik_broker6* .text.unlikely._RNvXs0_NtCs*_14chronik_broker6*)
-    *(.text._RNvXs0_NtCs*_15k* .text.unlikely._RNvXs0_NtCs*_15k*)
-    *(.text._RNvXs0_NtCs*_5alloc5sliceSRShINtB?_6ConcathE6concatCs*_15* .text.unlikely._RNvXs0_NtCs*_5alloc5sliceSRShINtB?_6ConcathE6concatCs*_15*)
-    *(.text._RNvXs0_NtCs*_5alloc6b* .text.unlikely._RNvXs0_NtCs*_5alloc6b*)
-    *(.text._RNvXs0_NtNtCs*_11chronik_cli7cl* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli7cl*)
-    *(.text._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile4* .text.unlikely._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile4*)
-    *(.text._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8a* .text.unlikely._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8a*)
-    *(.text._RNvXs0_NtNtCs*_13chronik_state5group4* .text.unlikely._RNvXs0_NtNtCs*_13chronik_state5group4*)
-    *(.text._RNvXs0_NtNtCs*_14chronik_broker3* .text.unlikely._RNvXs0_NtNtCs*_14chronik_broker3*)
-    *(.text._RNvXs0_NtNtCs*_18tracing_subscriber3fmt6formatNtB?_6WriterNtNtCs*_4core3fmt5Write9write_f* .text.unlikely._RNvXs0_NtNtCs*_18tracing_subscriber3fmt6formatNtB?_6WriterNtNtCs*_4core3fmt5Write9write_f*)
-    *(.text._RNvXs0_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8RegistryNtNtCs*_12tracing_core10subscriber10Subscriber12* .text.unlikely._RNvXs0_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8RegistryNtNtCs*_12tracing_core10subscriber10Subscriber12*)
-    *(.text._RNvXs0_NtNtCs*_4core3str7* .text.unlikely._RNvXs0_NtNtCs*_4core3str7*)
-    *(.text._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_12* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_12*)
-    *(.text._RNvXs0_NtNtCs*_8a* .text.unlikely._RNvXs0_NtNtCs*_8a*)
-    *(.text._RNvXs0_NtNtNtCs*_18tracing_subscriber3fmt6format6escapeINtB?_11EscapeGuardR* .text.unlikely._RNvXs0_NtNtNtCs*_18tracing_subscriber3fmt6format6escapeINtB?_11EscapeGuardR*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_3* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_3*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters10t* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10t*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6co* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6co*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtB?_5* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtB?_5*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMNtB??_5imageNtB??_5Image14active_brokers0ENCNvN* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterIB?_INtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvMNtB??_5imageNtB??_5Image14active_brokers0ENCNvN*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterN* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterN*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterR* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterR*)
-    *(.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4Iterl* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4Iterl*)
-    *(.text._RNvXs0_NtNtNtCs*_5alloc11collections5btree3mapI* .text.unlikely._RNvXs0_NtNtNtCs*_5alloc11collections5btree3mapI*)
-    *(.text._RNvXs0_NtNtNtCs*_5alloc11collections9* .text.unlikely._RNvXs0_NtNtNtCs*_5alloc11collections9*)
-    *(.text._RNvXs0_NtNtNtCs*_5tokio7runtime7* .text.unlikely._RNvXs0_NtNtNtCs*_5tokio7runtime7*)
-    *(.text._RNvXs0_NvNtN* .text.unlikely._RNvXs0_NvNtN*)
-    *(.text._RNvXs13_NtC* .text.unlikely._RNvXs13_NtC*)
-    *(.text._RNvXs17_NtCs*_12* .text.unlikely._RNvXs17_NtCs*_12*)
-    *(.text._RNvXs1F_NtC* .text.unlikely._RNvXs1F_NtC*)
-    *(.text._RNvXs1Y_N* .text.unlikely._RNvXs1Y_N*)
-    *(.text._RNvXs1_NtCs*_11chronik_log7* .text.unlikely._RNvXs1_NtCs*_11chronik_log7*)
-    *(.text._RNvXs1_NtCs*_11toml_parser7decoderINtNtCs*_5alloc6borrow3CoweENtB?_13StringBuilder5* .text.unlikely._RNvXs1_NtCs*_11toml_parser7decoderINtNtCs*_5alloc6borrow3CoweENtB?_13StringBuilder5*)
-    *(.text._RNvXs1_NtCs*_11toml_parser7decoderINtNtCs*_5alloc6borrow3CoweENtB?_13StringBuilder8* .text.unlikely._RNvXs1_NtCs*_11toml_parser7decoderINtNtCs*_5alloc6borrow3CoweENtB?_13StringBuilder8*)
-    *(.text._RNvXs1_NtCs*_14chronik_broker6* .text.unlikely._RNvXs1_NtCs*_14chronik_broker6*)
-    *(.text._RNvXs1_NtCs*_15chronik_council5* .text.unlikely._RNvXs1_NtCs*_15chronik_council5*)
-    *(.text._RNvXs1_NtCs*_17* .text.unlikely._RNvXs1_NtCs*_17*)
-    *(.text._RNvXs1_NtNtCs*_11chronik_cli3* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli3*)
-    *(.text._RNvXs1_NtNtCs*_11chronik_cli4* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli4*)
-    *(.text._RNvXs1_NtNtCs*_11chronik_cli5g* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli5g*)
-    *(.text._RNvXs1_NtNtCs*_11chronik_cli5t* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli5t*)
-    *(.text._RNvXs1_NtNtCs*_11chronik_cli6* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli6*)
-    *(.text._RNvXs1_NtNtCs*_11chronik_cli7co* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli7co*)
-    *(.text._RNvXs1_NtNtCs*_5tokio4sync1* .text.unlikely._RNvXs1_NtNtCs*_5tokio4sync1*)
-    *(.text._RNvXs1_NtNtCs*_5tokio4sync6* .text.unlikely._RNvXs1_NtNtCs*_5tokio4sync6*)
-    *(.text._RNvXs1_NtNtCs*_5tokio4time7* .text.unlikely._RNvXs1_NtNtCs*_5tokio4time7*)
-    *(.text._RNvXs1_NtNtNtCs*_14chronik_broker3api5f* .text.unlikely._RNvXs1_NtNtNtCs*_14chronik_broker3api5f*)
-    *(.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvX* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvX*)
-    *(.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator17validate_requireds2* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator17validate_requireds2*)
-    *(.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator17validate_requireds4* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator17validate_requireds4*)
-    *(.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5*)
-    *(.text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_*)
-    *(.text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterlEENCNvMs* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterlEENCNvMs*)
-    *(.text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6filter6FilterINtNtNtB?_5s* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6filter6FilterINtNtNtB?_5s*)
-    *(.text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterI* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterI*)
-    *(.text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_11chronik_cli6* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_11chronik_cli6*)
-    *(.text._RNvXs1_NtNtNtCs*_5tokio7* .text.unlikely._RNvXs1_NtNtNtCs*_5tokio7*)
-    *(.text._RNvXs1b_NtCs*_3* .text.unlikely._RNvXs1b_NtCs*_3*)
-    *(.text._RNvXs1g_NtCs*_4core3fmtRDNtB?_5DebugEL_B?_3fmtCs*_18* .text.unlikely._RNvXs1g_NtCs*_4core3fmtRDNtB?_5DebugEL_B?_3fmtCs*_18*)
-    *(.text._RNvXs1g_NtCs*_4core3fmtRbNtB?_5Debug3fmtCs*_11chronik_c* .text.unlikely._RNvXs1g_NtCs*_4core3fmtRbNtB?_5Debug3fmtCs*_11chronik_c*)
-    *(.text._RNvXs1g_NtCs*_4core3fmtReNtB?_5Debug3fmtCs*_14r* .text.unlikely._RNvXs1g_NtCs*_4core3fmtReNtB?_5Debug3fmtCs*_14r*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtRNtNtCs*_5alloc6string6StringNtB?_7Display3fmtCs*_11* .text.unlikely._RNvXs1i_NtCs*_4core3fmtRNtNtCs*_5alloc6string6StringNtB?_7Display3fmtCs*_11*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtRNtNtCs*_5alloc6string6StringNtB?_7Display3fmtCs*_12cl* .text.unlikely._RNvXs1i_NtCs*_4core3fmtRNtNtCs*_5alloc6string6StringNtB?_7Display3fmtCs*_12cl*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtRNtNtNtB?_3net11socket_addr10SocketAddrNtB?_7Display3fmtCs*_14* .text.unlikely._RNvXs1i_NtCs*_4core3fmtRNtNtNtB?_3net11socket_addr10SocketAddrNtB?_7Display3fmtCs*_14*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtRNtNtNtB?_3net7ip_addr8Ipv4* .text.unlikely._RNvXs1i_NtCs*_4core3fmtRNtNtNtB?_3net7ip_addr8Ipv4*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_11* .text.unlikely._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_11*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_13chronik_s* .text.unlikely._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_13chronik_s*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_14chronik_b* .text.unlikely._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_14chronik_b*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_14r* .text.unlikely._RNvXs1i_NtCs*_4core3fmtReNtB?_7Display3fmtCs*_14r*)
-    *(.text._RNvXs1i_NtCs*_4core3fmtRlNtB?_7Display3fmtCs*_11chronik_l* .text.unlikely._RNvXs1i_NtCs*_4core3fmtRlNtB?_7Display3fmtCs*_11chronik_l*)
-    *(.text._RNvXs1o_NtCs*_4core3fmtRhNtB?_8LowerHex3fmtCs*_13chronik_s* .text.unlikely._RNvXs1o_NtCs*_4core3fmtRhNtB?_8LowerHex3fmtCs*_13chronik_s*)
-    *(.text._RNvXs1v_NtC* .text.unlikely._RNvXs1v_NtC*)
-    *(.text._RNvXs2_NtCs*_11c* .text.unlikely._RNvXs2_NtCs*_11c*)
-    *(.text._RNvXs2_NtCs*_12n* .text.unlikely._RNvXs2_NtCs*_12n*)
-    *(.text._RNvXs2_NtCs*_15c* .text.unlikely._RNvXs2_NtCs*_15c*)
-    *(.text._RNvXs2_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXs2_NtNtCs*_11chronik_cli5*)
-    *(.text._RNvXs2_NtNtCs*_11chronik_cli7* .text.unlikely._RNvXs2_NtNtCs*_11chronik_cli7*)
-    *(.text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile10s* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile10s*)
-    *(.text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile4* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile4*)
-    *(.text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile6* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile6*)
-    *(.text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8h* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8h*)
-    *(.text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8w* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8w*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10s* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10s*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10w* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10w*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver11k* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver11k*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver14* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver14*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver15* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver15*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver6* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver6*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver7k* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver7k*)
-    *(.text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver7n* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver7n*)
-    *(.text._RNvXs2_NtNtCs*_12clap_builder7builder10styled_strN* .text.unlikely._RNvXs2_NtNtCs*_12clap_builder7builder10styled_strN*)
-    *(.text._RNvXs2_NtNtCs*_3std3* .text.unlikely._RNvXs2_NtNtCs*_3std3*)
-    *(.text._RNvXs2_NtNtCs*_3std4* .text.unlikely._RNvXs2_NtNtCs*_3std4*)
-    *(.text._RNvXs2_NtNtCs*_4core3net7* .text.unlikely._RNvXs2_NtNtCs*_4core3net7*)
-    *(.text._RNvXs2_NtNtCs*_4core3nu* .text.unlikely._RNvXs2_NtNtCs*_4core3nu*)
-    *(.text._RNvXs2_NtNtCs*_4core3str5* .text.unlikely._RNvXs2_NtNtCs*_4core3str5*)
-    *(.text._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6* .text.unlikely._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6*)
-    *(.text._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINtB?_3VechEINtB?_10SpecExtendRhINtNtNtCs*_4core5slice4iter4IterhEE11spec_extendCs*_4* .text.unlikely._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINtB?_3VechEINtB?_10SpecExtendRhINtNtNtCs*_4core5slice4iter4IterhEE11spec_extendCs*_4*)
-    *(.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated10join_group18* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated10join_group18*)
-    *(.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated10s* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated10s*)
-    *(.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated12list_offsets20* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated12list_offsets20*)
-    *(.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated13c* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated13c*)
-    *(.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated13offset_commit21* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated13offset_commit21*)
-    *(.text._RNvXs2_NtNtNtCs*_4r* .text.unlikely._RNvXs2_NtNtNtCs*_4r*)
-    *(.text._RNvXs2_NtNtNtCs*_5alloc1* .text.unlikely._RNvXs2_NtNtNtCs*_5alloc1*)
-    *(.text._RNvXs3_NtCs*_15k* .text.unlikely._RNvXs3_NtCs*_15k*)
-    *(.text._RNvXs3_NtCs*_4core4b* .text.unlikely._RNvXs3_NtCs*_4core4b*)
-    *(.text._RNvXs3_NtCs*_9o* .text.unlikely._RNvXs3_NtCs*_9o*)
-    *(.text._RNvXs3_NtNtCs*_11chronik_cli6* .text.unlikely._RNvXs3_NtNtCs*_11chronik_cli6*)
-    *(.text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile13* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile13*)
-    *(.text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile4* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile4*)
-    *(.text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8a* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8a*)
-    *(.text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8w* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8w*)
-    *(.text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageN* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageN*)
-    *(.text._RNvXs3_NtNtCs*_5tokio4sync1* .text.unlikely._RNvXs3_NtNtCs*_5tokio4sync1*)
-    *(.text._RNvXs3_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiverINtNtN* .text.unlikely._RNvXs3_NtNtCs*_5tokio4sync7oneshotINtB?_8ReceiverINtNtN*)
-    *(.text._RNvXs3_NtNtCs*_5tokio4sync7oneshotINtB?_8Receiverb* .text.unlikely._RNvXs3_NtNtCs*_5tokio4sync7oneshotINtB?_8Receiverb*)
-    *(.text._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC* .text.unlikely._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtC*)
-    *(.text._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4* .text.unlikely._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker4*)
-    *(.text._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5* .text.unlikely._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_14chronik_broker5*)
-    *(.text._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5* .text.unlikely._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtCs*_13chronik_state8metadata5image5*)
-    *(.text._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtN* .text.unlikely._RNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtN*)
-    *(.text._RNvXs3_NtNtNtCs*_10kafka_wire9generated8* .text.unlikely._RNvXs3_NtNtNtCs*_10kafka_wire9generated8*)
-    *(.text._RNvXs3_NtNtNtCs*_3mio3net3tcp6streamNtB?_9TcpStreamNtNtNtB?_5event6source6Source8* .text.unlikely._RNvXs3_NtNtNtCs*_3mio3net3tcp6streamNtB?_9TcpStreamNtNtNtB?_5event6source6Source8*)
-    *(.text._RNvXs3_NtNtNtCs*_3mio3net3uds6streamNtB?_10UnixStreamNtNtNtB?_5event6source6Source8* .text.unlikely._RNvXs3_NtNtNtCs*_3mio3net3uds6streamNtB?_10UnixStreamNtNtNtB?_5event6source6Source8*)
-    *(.text._RNvXs3_NtNtNtCs*_4core3fmt3* .text.unlikely._RNvXs3_NtNtNtCs*_4core3fmt3*)
-    *(.text._RNvXs4_NtCs*_11c* .text.unlikely._RNvXs4_NtCs*_11c*)
-    *(.text._RNvXs4_NtCs*_12n* .text.unlikely._RNvXs4_NtCs*_12n*)
-    *(.text._RNvXs4_NtCs*_5a* .text.unlikely._RNvXs4_NtCs*_5a*)
-    *(.text._RNvXs4_NtNtCs*_11chronik_cli3* .text.unlikely._RNvXs4_NtNtCs*_11chronik_cli3*)
-    *(.text._RNvXs4_NtNtCs*_11chronik_cli4* .text.unlikely._RNvXs4_NtNtCs*_11chronik_cli4*)
-    *(.text._RNvXs4_NtNtCs*_11chronik_cli5g* .text.unlikely._RNvXs4_NtNtCs*_11chronik_cli5g*)
-    *(.text._RNvXs4_NtNtCs*_11chronik_cli5t* .text.unlikely._RNvXs4_NtNtCs*_11chronik_cli5t*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver10s* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver10s*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver10w* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver10w*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver11k* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver11k*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver14* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver14*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver15* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver15*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver6* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver6*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver7k* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver7k*)
-    *(.text._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver7n* .text.unlikely._RNvXs4_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuardNtB?_13EventReceiver7n*)
-    *(.text._RNvXs4_NtNtCs*_13chronik_state5* .text.unlikely._RNvXs4_NtNtCs*_13chronik_state5*)
-    *(.text._RNvXs4_NtNtCs*_3* .text.unlikely._RNvXs4_NtNtCs*_3*)
-    *(.text._RNvXs4_NtNtCs*_4core3net11socket_addrN* .text.unlikely._RNvXs4_NtNtCs*_4core3net11socket_addrN*)
-    *(.text._RNvXs4_NtNtCs*_5tokio4* .text.unlikely._RNvXs4_NtNtCs*_5tokio4*)
-    *(.text._RNvXs4_NtNtNtCs*_10kafka_wire9generated16f* .text.unlikely._RNvXs4_NtNtNtCs*_10kafka_wire9generated16f*)
-    *(.text._RNvXs4_NtNtNtCs*_10kafka_wire9generated9* .text.unlikely._RNvXs4_NtNtNtCs*_10kafka_wire9generated9*)
-    *(.text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleINtNtCs*_4core6result6ResultuNtN* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleINtNtCs*_4core6result6ResultuNtN*)
-    *(.text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleu* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleu*)
-    *(.text._RNvXs5_NtCs*_11chronik_cli9* .text.unlikely._RNvXs5_NtCs*_11chronik_cli9*)
-    *(.text._RNvXs5_NtCs*_14chronik_broker1* .text.unlikely._RNvXs5_NtCs*_14chronik_broker1*)
-    *(.text._RNvXs5_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXs5_NtNtCs*_11chronik_cli5*)
-    *(.text._RNvXs5_NtNtCs*_11chronik_cli7cluster9argumentsNtB?_14ClusterCommandNtNtCs*_12clap_builder6derive10Subcommand19* .text.unlikely._RNvXs5_NtNtCs*_11chronik_cli7cluster9argumentsNtB?_14ClusterCommandNtNtCs*_12clap_builder6derive10Subcommand19*)
-    *(.text._RNvXs5_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXs5_NtNtNtCs*_10kafka_wire9generated12*)
-    *(.text._RNvXs5_NtNtNtCs*_10kafka_wire9generated16i* .text.unlikely._RNvXs5_NtNtNtCs*_10kafka_wire9generated16i*)
-    *(.text._RNvXs5_NtNtNtCs*_11c* .text.unlikely._RNvXs5_NtNtNtCs*_11c*)
-    *(.text._RNvXs5_NtNtNtCs*_5tok* .text.unlikely._RNvXs5_NtNtNtCs*_5tok*)
-    *(.text._RNvXs6_NtNtCs*_11chronik_cli6* .text.unlikely._RNvXs6_NtNtCs*_11chronik_cli6*)
-    *(.text._RNvXs6_NtNtCs*_18tracing_subscriber6* .text.unlikely._RNvXs6_NtNtCs*_18tracing_subscriber6*)
-    *(.text._RNvXs6_NtNtCs*_4core3n* .text.unlikely._RNvXs6_NtNtCs*_4core3n*)
-    *(.text._RNvXs6_NtNtNtCs*_5tok* .text.unlikely._RNvXs6_NtNtNtCs*_5tok*)
-    *(.text._RNvXs7_NtCs*_11c* .text.unlikely._RNvXs7_NtCs*_11c*)
-    *(.text._RNvXs7_NtCs*_3std2fsR* .text.unlikely._RNvXs7_NtCs*_3std2fsR*)
-    *(.text._RNvXs7_NtCs*_4core3fmtN* .text.unlikely._RNvXs7_NtCs*_4core3fmtN*)
-    *(.text._RNvXs7_NtNtCs*_11chronik_cli3* .text.unlikely._RNvXs7_NtNtCs*_11chronik_cli3*)
-    *(.text._RNvXs7_NtNtCs*_11chronik_cli4* .text.unlikely._RNvXs7_NtNtCs*_11chronik_cli4*)
-    *(.text._RNvXs7_NtNtCs*_11chronik_cli5g* .text.unlikely._RNvXs7_NtNtCs*_11chronik_cli5g*)
-    *(.text._RNvXs7_NtNtCs*_11chronik_cli5t* .text.unlikely._RNvXs7_NtNtCs*_11chronik_cli5t*)
-    *(.text._RNvXs7_NtNtCs*_12clap_builder7* .text.unlikely._RNvXs7_NtNtCs*_12clap_builder7*)
-    *(.text._RNvXs7_NtNtCs*_13chronik_s* .text.unlikely._RNvXs7_NtNtCs*_13chronik_s*)
-    *(.text._RNvXs8_NtCs*_11chronik_cli9* .text.unlikely._RNvXs8_NtCs*_11chronik_cli9*)
-    *(.text._RNvXs8_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXs8_NtNtCs*_11chronik_cli5*)
-    *(.text._RNvXs8_NtNtCs*_11chronik_cli7* .text.unlikely._RNvXs8_NtNtCs*_11chronik_cli7*)
-    *(.text._RNvXs8_NtNtNtCs*_11c* .text.unlikely._RNvXs8_NtNtNtCs*_11c*)
-    *(.text._RNvXs8_NtNtNtCs*_4core3fmt3* .text.unlikely._RNvXs8_NtNtNtCs*_4core3fmt3*)
-    *(.text._RNvXs8_NtNtNtCs*_5tokio7* .text.unlikely._RNvXs8_NtNtNtCs*_5tokio7*)
-    *(.text._RNvXs9_NtCs*_11c* .text.unlikely._RNvXs9_NtCs*_11c*)
-    *(.text._RNvXs9_NtNtCs*_11chronik_cli6* .text.unlikely._RNvXs9_NtNtCs*_11chronik_cli6*)
-    *(.text._RNvXs9_NtNtNtCs*_4core3fmt3* .text.unlikely._RNvXs9_NtNtNtCs*_4core3fmt3*)
-    *(.text._RNvXs9_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlattenINtNtN* .text.unlikely._RNvXs9_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlattenINtNtN*)
-    *(.text._RNvXsB_NtNtNtCs*_5* .text.unlikely._RNvXsB_NtNtNtCs*_5*)
-    *(.text._RNvXsC_NtCs*_11chronik_cli9* .text.unlikely._RNvXsC_NtCs*_11chronik_cli9*)
-    *(.text._RNvXsC_NtNtCs*_12* .text.unlikely._RNvXsC_NtNtCs*_12*)
-    *(.text._RNvXsE_NtC* .text.unlikely._RNvXsE_NtC*)
-    *(.text._RNvXsG_NtCs*_11* .text.unlikely._RNvXsG_NtCs*_11*)
-    *(.text._RNvXsH_NtCs*_11* .text.unlikely._RNvXsH_NtCs*_11*)
-    *(.text._RNvXsH_NtNtN* .text.unlikely._RNvXsH_NtNtN*)
-    *(.text._RNvXsK_NtN* .text.unlikely._RNvXsK_NtN*)
-    *(.text._RNvXsO_NtCs*_5alloc4syncINtB?_4WeakDNtCs*_4s* .text.unlikely._RNvXsO_NtCs*_5alloc4syncINtB?_4WeakDNtCs*_4s*)
-    *(.text._RNvXsO_NtCs*_5alloc4syncINtB?_4WeakDNtNtCs*_4core3a* .text.unlikely._RNvXsO_NtCs*_5alloc4syncINtB?_4WeakDNtNtCs*_4core3a*)
-    *(.text._RNvXsO_NtCs*_5alloc6s* .text.unlikely._RNvXsO_NtCs*_5alloc6s*)
-    *(.text._RNvXsR_NtNtCs*_4core3fmt3numxNtB?_5Debug3fmt* .text.unlikely._RNvXsR_NtNtCs*_4core3fmt3numxNtB?_5Debug3fmt*)
-    *(.text._RNvXsW_NtCs*_3std4* .text.unlikely._RNvXsW_NtCs*_3std4*)
-    *(.text._RNvXsX_NtCs*_4core5arrayAINtNtNtCs*_13chronik_state8metadata10shared_map9SharedMapINtNtCs*_5alloc4sync3ArceEIB??_NtNtNtB?_6access5users10CredentialEEj2_NtNtB?_7default7Default7defaultC* .text.unlikely._RNvXsX_NtCs*_4core5arrayAINtNtNtCs*_13chronik_state8metadata10shared_map9SharedMapINtNtCs*_5alloc4sync3ArceEIB??_NtNtNtB?_6access5users10CredentialEEj2_NtNtB?_7default7Default7defaultC*)
-    *(.text._RNvXsX_NtNtCs*_4core3fmt3numyNtB?_5Debug3fmt* .text.unlikely._RNvXsX_NtNtCs*_4core3fmt3numyNtB?_5Debug3fmt*)
-    *(.text._RNvXsY_NtCs*_15* .text.unlikely._RNvXsY_NtCs*_15*)
-    *(.text._RNvXsY_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecI* .text.unlikely._RNvXsY_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecI*)
-    *(.text._RNvXsY_NtCs*_5alloc4syncINtB?_3ArcINtNtN* .text.unlikely._RNvXsY_NtCs*_5alloc4syncINtB?_3ArcINtNtN*)
-    *(.text._RNvXsY_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_11* .text.unlikely._RNvXsY_NtCs*_5alloc4syncINtB?_3ArcNtNtNtCs*_11*)
-    *(.text._RNvXsZ_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core3fmt5Write10write_char* .text.unlikely._RNvXsZ_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core3fmt5Write10write_char*)
-    *(.text._RNvXsZ_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core3fmt5Write9write_str* .text.unlikely._RNvXsZ_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core3fmt5Write9write_str*)
-    *(.text._RNvXs_NtCs*_11t* .text.unlikely._RNvXs_NtCs*_11t*)
-    *(.text._RNvXs_NtCs*_12tracing_core8c* .text.unlikely._RNvXs_NtCs*_12tracing_core8c*)
-    *(.text._RNvXs_NtCs*_13c* .text.unlikely._RNvXs_NtCs*_13c*)
-    *(.text._RNvXs_NtCs*_14chronik_broker7* .text.unlikely._RNvXs_NtCs*_14chronik_broker7*)
-    *(.text._RNvXs_NtCs*_15c* .text.unlikely._RNvXs_NtCs*_15c*)
-    *(.text._RNvXs_NtCs*_17chronik_consensus5* .text.unlikely._RNvXs_NtCs*_17chronik_consensus5*)
-    *(.text._RNvXs_NtCs*_4r* .text.unlikely._RNvXs_NtCs*_4r*)
-    *(.text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk1* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk1*)
-    *(.text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk4* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk4*)
-    *(.text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk5* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk5*)
-    *(.text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk6* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk6*)
-    *(.text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk8f* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk8f*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver10s* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver10s*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver10w* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver10w*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver11k* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver11k*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver14* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver14*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver15* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver15*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver6* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver6*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver7k* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver7k*)
-    *(.text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver7n* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver7n*)
-    *(.text._RNvXs_NtNtCs*_13chronik_state5group4kindNtNtB?_7classic12ClassicGroupNtB?_4Kind10group_type* .text.unlikely._RNvXs_NtNtCs*_13chronik_state5group4kindNtNtB?_7classic12ClassicGroupNtB?_4Kind10group_type*)
-    *(.text._RNvXs_NtNtCs*_13chronik_state5group4kindNtNtB?_7classic12ClassicGroupNtB?_4Kind15v* .text.unlikely._RNvXs_NtNtCs*_13chronik_state5group4kindNtNtB?_7classic12ClassicGroupNtB?_4Kind15v*)
-    *(.text._RNvXs_NtNtCs*_13chronik_state5group6t* .text.unlikely._RNvXs_NtNtCs*_13chronik_state5group6t*)
-    *(.text._RNvXs_NtNtCs*_14chronik_broker3net7s* .text.unlikely._RNvXs_NtNtCs*_14chronik_broker3net7s*)
-    *(.text._RNvXs_NtNtCs*_14chronik_broker5q* .text.unlikely._RNvXs_NtNtCs*_14chronik_broker5q*)
-    *(.text._RNvXs_NtNtCs*_15kafka_wire_core6e* .text.unlikely._RNvXs_NtNtCs*_15kafka_wire_core6e*)
-    *(.text._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber13* .text.unlikely._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber13*)
-    *(.text._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber14* .text.unlikely._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber14*)
-    *(.text._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber17* .text.unlikely._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber17*)
-    *(.text._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber2* .text.unlikely._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber2*)
-    *(.text._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber5ev* .text.unlikely._RNvXs_NtNtCs*_18tracing_subscriber5layer7layeredINtB?_7LayeredINtNtNtB?_6filter13layer_filters8FilteredINtNtCs*_5alloc5boxed3BoxDINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryENtNtCs*_4core6marker4SyncNtB??_4SendEL_EINtNtB?_6reload5LayerNtNtB??_7targets7TargetsB??_EB??_EB??_ENtNtCs*_12tracing_core10subscriber10Subscriber5ev*)
-    *(.text._RNvXs_NtNtCs*_3mio3net3udpNtB?_9UdpSocketNtNtNtB?_5event6source6Source8* .text.unlikely._RNvXs_NtNtCs*_3mio3net3udpNtB?_9UdpSocketNtNtNtB?_5event6source6Source8*)
-    *(.text._RNvXs_NtNtCs*_4core3str7* .text.unlikely._RNvXs_NtNtCs*_4core3str7*)
-    *(.text._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_3vec3VechEENtNtNtCs*_4core3ops4drop4Drop4dropCs*_1* .text.unlikely._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_3vec3VechEENtNtNtCs*_4core3ops4drop4Drop4dropCs*_1*)
-    *(.text._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1* .text.unlikely._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec10extract_ifINtB?_9ExtractIfNtNtC* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec10extract_ifINtB?_9ExtractIfNtNtC*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec10extract_ifINtB?_9ExtractIfNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec10extract_ifINtB?_9ExtractIfNtNtNtNtCs*_10kafka_wire9generated13*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_15chronik_council5codec8* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_15chronik_council5codec8*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12c* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12c*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1*)
-    *(.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtC* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtC*)
-    *(.text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQ* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQQ*)
-    *(.text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQRShENtNtB?_8buf_impl3Buf7* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQRShENtNtB?_8buf_impl3Buf7*)
-    *(.text._RNvXs_NtNtCs*_5tokio4time5sleepN* .text.unlikely._RNvXs_NtNtCs*_5tokio4time5sleepN*)
-    *(.text._RNvXs_NtNtCs*_5tokio6s* .text.unlikely._RNvXs_NtNtCs*_5tokio6s*)
-    *(.text._RNvXs_NtNtCs*_5tokio7runtime7* .text.unlikely._RNvXs_NtNtCs*_5tokio7runtime7*)
-    *(.text._RNvXs_NtNtNtCs*_18* .text.unlikely._RNvXs_NtNtNtCs*_18*)
-    *(.text._RNvXs_NtNtNtCs*_3mio3net3tcp8listenerNtB?_11TcpListenerNtNtNtB?_5event6source6Source8* .text.unlikely._RNvXs_NtNtNtCs*_3mio3net3tcp8listenerNtB?_11TcpListenerNtNtNtB?_5event6source6Source8*)
-    *(.text._RNvXs_NtNtNtCs*_3mio3net3uds8listenerNtB?_12UnixListenerNtNtNtB?_5event6source6Source8* .text.unlikely._RNvXs_NtNtNtCs*_3mio3net3uds8listenerNtB?_12UnixListenerNtNtNtB?_5event6source6Source8*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_IB* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_IB*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterN* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterN*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_10filter_map9FilterMapINtNtB* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_10filter_map9FilterMapINtNtB*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapINtNtNtB?_5slice4iter4IterN* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapINtNtNtB?_5slice4iter4IterN*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6option8IntoIterN* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6option8IntoIterN*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtCs*_15* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtCs*_15*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB*)
-    *(.text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtN* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNtN*)
-    *(.text._RNvXs_NtNtNtCs*_5tokio7runtime1* .text.unlikely._RNvXs_NtNtNtCs*_5tokio7runtime1*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecIB?_N* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecIB?_N*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3s* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder3s*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder6* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder7builder6*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state5* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state5*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecT* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecT*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VechENtNtCs*_4core5clone5Clone5cloneCs*_12c* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VechENtNtCs*_4core5clone5Clone5cloneCs*_12c*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecjENtNtCs*_4core5clone5Clone5cloneCs*_12cl* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecjENtNtCs*_4core5clone5Clone5cloneCs*_12cl*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3Vecl* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3Vecl*)
-    *(.text._RNvXsa_NtCs*_5alloc3vecINtB?_3VecyENtNtCs*_4core5clone5Clone5cloneCs*_4* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3VecyENtNtCs*_4core5clone5Clone5cloneCs*_4*)
-    *(.text._RNvXsa_NtNtCs*_11chronik_cli3* .text.unlikely._RNvXsa_NtNtCs*_11chronik_cli3*)
-    *(.text._RNvXsa_NtNtCs*_11chronik_cli4* .text.unlikely._RNvXsa_NtNtCs*_11chronik_cli4*)
-    *(.text._RNvXsa_NtNtCs*_11chronik_cli5g* .text.unlikely._RNvXsa_NtNtCs*_11chronik_cli5g*)
-    *(.text._RNvXsa_NtNtCs*_11chronik_cli5t* .text.unlikely._RNvXsa_NtNtCs*_11chronik_cli5t*)
-    *(.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated12list_offsets20* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated12list_offsets20*)
-    *(.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20*)
-    *(.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated13o* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated13o*)
-    *(.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated5fetch13* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated5fetch13*)
-    *(.text._RNvXsb_NtCs*_11chronik_c* .text.unlikely._RNvXsb_NtCs*_11chronik_c*)
-    *(.text._RNvXsb_NtCs*_9hashbrown3rawINtB?_8RawTableTy* .text.unlikely._RNvXsb_NtCs*_9hashbrown3rawINtB?_8RawTableTy*)
-    *(.text._RNvXsb_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXsb_NtNtCs*_11chronik_cli5*)
-    *(.text._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8on_ev* .text.unlikely._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8on_ev*)
-    *(.text._RNvXsb_NtNtNtCs*_10kafka_wire9generated10s* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated10s*)
-    *(.text._RNvXsb_NtNtNtCs*_10kafka_wire9generated11leave_group1* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated11leave_group1*)
-    *(.text._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21*)
-    *(.text._RNvXsb_NtNtNtCs*_3s* .text.unlikely._RNvXsb_NtNtNtCs*_3s*)
-    *(.text._RNvXsc_NtNtCs*_11chronik_cli6backup9argumentsN* .text.unlikely._RNvXsc_NtNtCs*_11chronik_cli6backup9argumentsN*)
-    *(.text._RNvXsc_NtNtCs*_11chronik_cli6config5* .text.unlikely._RNvXsc_NtNtCs*_11chronik_cli6config5*)
-    *(.text._RNvXsc_NtNtCs*_11chronik_cli6config8* .text.unlikely._RNvXsc_NtNtCs*_11chronik_cli6config8*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserFG_RL0_eEINtNtCs*_4core6result6ResultNtNtCs*_11chronik_cli8position13PositionRangeNtNtCs*_5alloc6string6StringENtB?_14AnyValueParser15* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserFG_RL0_eEINtNtCs*_4core6result6ResultNtNtCs*_11chronik_cli8position13PositionRangeNtNtCs*_5alloc6string6StringENtB?_14AnyValueParser15*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_15BoolValueParserNtB?_14AnyValueParser1* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_15BoolValueParserNtB?_14AnyValueParser1*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_15BoolValueParserNtB?_14AnyValueParser7* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_15BoolValueParserNtB?_14AnyValueParser7*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_17StringValueParserNtB?_14AnyValueParser1* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_17StringValueParserNtB?_14AnyValueParser1*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_17StringValueParserNtB?_14AnyValueParser7* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_17StringValueParserNtB?_14AnyValueParser7*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_18PathBufValueParserNtB?_14AnyValueParser1* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_18PathBufValueParserNtB?_14AnyValueParser1*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_18PathBufValueParserNtB?_14AnyValueParser7* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_18PathBufValueParserNtB?_14AnyValueParser7*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_19OsStringValueParserNtB?_14AnyValueParser15* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder12value_parserNtB?_19OsStringValueParserNtB?_14AnyValueParser15*)
-    *(.text._RNvXsc_NtNtCs*_12clap_builder7builder3* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder3*)
-    *(.text._RNvXsc_NtNtCs*_18tracing_subscriber3fmt6formatNtB?_14DefaultVisitorNtNtCs*_12tracing_core5field5Visit10* .text.unlikely._RNvXsc_NtNtCs*_18tracing_subscriber3fmt6formatNtB?_14DefaultVisitorNtNtCs*_12tracing_core5field5Visit10*)
-    *(.text._RNvXsc_NtNtCs*_18tracing_subscriber3fmt6formatNtB?_14DefaultVisitorNtNtCs*_12tracing_core5field5Visit12record_d* .text.unlikely._RNvXsc_NtNtCs*_18tracing_subscriber3fmt6formatNtB?_14DefaultVisitorNtNtCs*_12tracing_core5field5Visit12record_d*)
-    *(.text._RNvXsc_NtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RNvXsc_NtNtNtCs*_10kafka_wire9generated10*)
-    *(.text._RNvXsc_NtNtNtCs*_3s* .text.unlikely._RNvXsc_NtNtNtCs*_3s*)
-    *(.text._RNvXsd_NtNtCs*_11chronik_cli3acl9argumentsN* .text.unlikely._RNvXsd_NtNtCs*_11chronik_cli3acl9argumentsN*)
-    *(.text._RNvXsd_NtNtCs*_11chronik_cli5group9argumentsN* .text.unlikely._RNvXsd_NtNtCs*_11chronik_cli5group9argumentsN*)
-    *(.text._RNvXsd_NtNtCs*_11chronik_cli5t* .text.unlikely._RNvXsd_NtNtCs*_11chronik_cli5t*)
-    *(.text._RNvXsd_NtNtNtCs*_10kafka_wire9generated8* .text.unlikely._RNvXsd_NtNtNtCs*_10kafka_wire9generated8*)
-    *(.text._RNvXsd_NtNtNtCs*_11c* .text.unlikely._RNvXsd_NtNtNtCs*_11c*)
-    *(.text._RNvXsd_NtNtNtCs*_4core3fmt3* .text.unlikely._RNvXsd_NtNtNtCs*_4core3fmt3*)
-    *(.text._RNvXse_NtCs*_12t* .text.unlikely._RNvXse_NtCs*_12t*)
-    *(.text._RNvXse_NtNtCs*_11* .text.unlikely._RNvXse_NtNtCs*_11*)
-    *(.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINtNtCs*_4core6o* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINtNtCs*_4core6o*)
-    *(.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtCs*_13* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtCs*_13*)
-    *(.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_10* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_10*)
-    *(.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_15* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_15*)
-    *(.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_17chronik_consensus5*)
-    *(.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder10* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_12clap_builder7builder10*)
-    *(.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_3* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_3*)
-    *(.text._RNvXse_NtNtNtCs*_4core3fmt3* .text.unlikely._RNvXse_NtNtNtCs*_4core3fmt3*)
-    *(.text._RNvXsf_NtCs*_11c* .text.unlikely._RNvXsf_NtCs*_11c*)
-    *(.text._RNvXsf_NtNtCs*_12clap_builder7* .text.unlikely._RNvXsf_NtNtCs*_12clap_builder7*)
-    *(.text._RNvXsf_NtNtCs*_4core5slice3cmpN* .text.unlikely._RNvXsf_NtNtCs*_4core5slice3cmpN*)
-    *(.text._RNvXsf_NtNtCs*_4core5slice3cmpRN* .text.unlikely._RNvXsf_NtNtCs*_4core5slice3cmpRN*)
-    *(.text._RNvXsg_NtNtCs*_11chronik_cli5t* .text.unlikely._RNvXsg_NtNtCs*_11chronik_cli5t*)
-    *(.text._RNvXsg_NtNtCs*_11chronik_cli7* .text.unlikely._RNvXsg_NtNtCs*_11chronik_cli7*)
-    *(.text._RNvXsg_NtNtNtCs*_11* .text.unlikely._RNvXsg_NtNtNtCs*_11*)
-    *(.text._RNvXsh_NtCs*_12tracing_core5fieldReNtB?_5Value6recordCs*_14* .text.unlikely._RNvXsh_NtCs*_12tracing_core5fieldReNtB?_5Value6recordCs*_14*)
-    *(.text._RNvXsh_NtCs*_4core3fmte* .text.unlikely._RNvXsh_NtCs*_4core3fmte*)
-    *(.text._RNvXsh_NtNtCs*_11* .text.unlikely._RNvXsh_NtNtCs*_11*)
-    *(.text._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20* .text.unlikely._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20*)
-    *(.text._RNvXsi_NtCs*_11chronik_c* .text.unlikely._RNvXsi_NtCs*_11chronik_c*)
-    *(.text._RNvXsi_NtCs*_3s* .text.unlikely._RNvXsi_NtCs*_3s*)
-    *(.text._RNvXsi_NtNtCs*_13c* .text.unlikely._RNvXsi_NtNtCs*_13c*)
-    *(.text._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13* .text.unlikely._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13*)
-    *(.text._RNvXsi_NtNtNtCs*_4core3f* .text.unlikely._RNvXsi_NtNtNtCs*_4core3f*)
-    *(.text._RNvXsj_NtCs*_11* .text.unlikely._RNvXsj_NtCs*_11*)
-    *(.text._RNvXsj_NtCs*_3* .text.unlikely._RNvXsj_NtCs*_3*)
-    *(.text._RNvXsj_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXsj_NtNtNtCs*_10kafka_wire9generated12*)
-    *(.text._RNvXsj_NtNtNtCs*_11* .text.unlikely._RNvXsj_NtNtNtCs*_11*)
-    *(.text._RNvXsj_NtNtNtCs*_4core3fmt3* .text.unlikely._RNvXsj_NtNtNtCs*_4core3fmt3*)
-    *(.text._RNvXsk_NtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXsk_NtNtNtCs*_10kafka_wire9generated13*)
-    *(.text._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterlI* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree3mapINtB?_4IterlI*)
-    *(.text._RNvXsl_NtCs*_12t* .text.unlikely._RNvXsl_NtCs*_12t*)
-    *(.text._RNvXsl_NtNtCs*_12c* .text.unlikely._RNvXsl_NtNtCs*_12c*)
-    *(.text._RNvXsm_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXsm_NtNtCs*_11chronik_cli5*)
-    *(.text._RNvXsm_NtNtCs*_18* .text.unlikely._RNvXsm_NtNtCs*_18*)
-    *(.text._RNvXsm_NtNtNtCs*_11chronik_cli7* .text.unlikely._RNvXsm_NtNtNtCs*_11chronik_cli7*)
-    *(.text._RNvXsn_NtCs*_11chronik_c* .text.unlikely._RNvXsn_NtCs*_11chronik_c*)
-    *(.text._RNvXsn_NtNtCs*_11c* .text.unlikely._RNvXsn_NtNtCs*_11c*)
-    *(.text._RNvXso_NtCs*_11chronik_c* .text.unlikely._RNvXso_NtCs*_11chronik_c*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecIB?_N* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecIB?_N*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecINtNtC* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecINtNtC*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_4raft9read_only9* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_4raft9read_only9*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder4*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3s* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3s*)
-    *(.text._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtN* .text.unlikely._RNvXso_NtCs*_5alloc3vecINtB?_3VecNtNtNtN*)
-    *(.text._RNvXsp_NtCs*_10* .text.unlikely._RNvXsp_NtCs*_10*)
-    *(.text._RNvXsp_NtCs*_12* .text.unlikely._RNvXsp_NtCs*_12*)
-    *(.text._RNvXsp_NtNtCs*_3std2io5stdioRNtB?_6StderrNtB?_5Write9write_a* .text.unlikely._RNvXsp_NtNtCs*_3std2io5stdioRNtB?_6StderrNtB?_5Write9write_a*)
-    *(.text._RNvXsp_NtNtNtCs*_11* .text.unlikely._RNvXsp_NtNtNtCs*_11*)
-    *(.text._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core3fmt7Display3fmt* .text.unlikely._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core3fmt7Display3fmt*)
-    *(.text._RNvXsq_NtNtCs*_11* .text.unlikely._RNvXsq_NtNtCs*_11*)
-    *(.text._RNvXsr_Cs*_4slogINtB?_4FuseNtNtCs*_17chronik_consensus6logger7ForwardENtB?_5Drain3* .text.unlikely._RNvXsr_Cs*_4slogINtB?_4FuseNtNtCs*_17chronik_consensus6logger7ForwardENtB?_5Drain3*)
-    *(.text._RNvXsr_NtCs*_11c* .text.unlikely._RNvXsr_NtCs*_11c*)
-    *(.text._RNvXsr_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated12*)
-    *(.text._RNvXsr_NtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated13*)
-    *(.text._RNvXst_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRINtNtCs*_5alloc4* .text.unlikely._RNvXst_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRINtNtCs*_5alloc4*)
-    *(.text._RNvXst_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRRNtNtCs*_5a* .text.unlikely._RNvXst_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRRNtNtCs*_5a*)
-    *(.text._RNvXst_NtCs*_5alloc5boxedINtB?_3BoxDG* .text.unlikely._RNvXst_NtCs*_5alloc5boxedINtB?_3BoxDG*)
-    *(.text._RNvXst_NtCs*_5alloc5boxedINtB?_3BoxDINtNtNtCs*_4core3ops8function6FnOnceT* .text.unlikely._RNvXst_NtCs*_5alloc5boxedINtB?_3BoxDINtNtNtCs*_4core3ops8function6FnOnceT*)
-    *(.text._RNvXst_NtNtCs*_1* .text.unlikely._RNvXst_NtNtCs*_1*)
-    *(.text._RNvXst_NtNtCs*_4core3str7patternReNtB?_7Pattern15is_contained_in* .text.unlikely._RNvXst_NtNtCs*_4core3str7patternReNtB?_7Pattern15is_contained_in*)
-    *(.text._RNvXsu_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRINtNtCs*_5alloc4* .text.unlikely._RNvXsu_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRINtNtCs*_5alloc4*)
-    *(.text._RNvXsu_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRRNtNtCs*_5* .text.unlikely._RNvXsu_NtCs*_12tracing_core5fieldINtB?_12DisplayValueRRNtNtCs*_5*)
-    *(.text._RNvXsw_NtNtCs*_11c* .text.unlikely._RNvXsw_NtNtCs*_11c*)
-    *(.text._RNvXsy_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtC* .text.unlikely._RNvXsy_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterINtNtC*)
-    *(.text._RNvXsy_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB* .text.unlikely._RNvXsy_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8IntoIterNtNtB?_6string6StringB*)
-    *(.text._RNvXsz_NtCs*_15c* .text.unlikely._RNvXsz_NtCs*_15c*)
-    *(.text._RNvXsz_NtNtCs*_11* .text.unlikely._RNvXsz_NtNtCs*_11*)
-    *(.text._RNvXsz_NtNtNtCs*_10k* .text.unlikely._RNvXsz_NtNtNtCs*_10k*)
-    *(.text._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E13* .text.unlikely._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E13*)
-    *(.text._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E17* .text.unlikely._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E17*)
-    *(.text._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E2* .text.unlikely._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E2*)
-    *(.text._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8* .text.unlikely._RNvYINtNtNtCs*_18tracing_subscriber3fmt9fmt_layer5LayerNtNtNtB?_8registry7sharded8RegistryNtNtB?_6format13DefaultFieldsNtB??_6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8*)
-    *(.text._RNvYNCNCNvM* .text.unlikely._RNvYNCNCNvM*)
-    *(.text._RNvYNCNKNvNtNtCs*_5tokio7* .text.unlikely._RNvYNCNKNvNtNtCs*_5tokio7*)
-    *(.text._RNvYNCNvMNtNtCs*_11chronik_log9partition6* .text.unlikely._RNvYNCNvMNtNtCs*_11chronik_log9partition6*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker11coordinator14internal_topic7* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker11coordinator14internal_topic7*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api10* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api10*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api11le* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api11le*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api12* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api12*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api13c* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api13c*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api13delete_t* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api13delete_t*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api13offset_c* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api13offset_c*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api16f* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api16f*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api16i* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api16i*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api5* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api5*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api8* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api8*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3api9h* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3api9h*)
-    *(.text._RNvYNCNvNtNtCs*_14chronik_broker3n* .text.unlikely._RNvYNCNvNtNtCs*_14chronik_broker3n*)
-    *(.text._RNvYNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quota_v10* .text.unlikely._RNvYNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quota_v10*)
-    *(.text._RNvYNtNtNtCs*_18tracing_subscriber3fmt6format14DefaultVisitorNtNtCs*_12tracing_core5field5Visit10record_i* .text.unlikely._RNvYNtNtNtCs*_18tracing_subscriber3fmt6format14DefaultVisitorNtNtCs*_12tracing_core5field5Visit10record_i*)
-    *(.text._RNvYNtNtNtCs*_18tracing_subscriber3fmt6format14DefaultVisitorNtNtCs*_12tracing_core5field5Visit10record_u* .text.unlikely._RNvYNtNtNtCs*_18tracing_subscriber3fmt6format14DefaultVisitorNtNtCs*_12tracing_core5field5Visit10record_u*)
-    *(.text._RNvYNtNtNtCs*_4core3num5error15TryFromIntErrorNtNtB?_5error5Error5causeCs*_1* .text.unlikely._RNvYNtNtNtCs*_4core3num5error15TryFromIntErrorNtNtB?_5error5Error5causeCs*_1*)
-    *(.text._RNvYNvNtNtC* .text.unlikely._RNvYNvNtNtC*)
-    *(.text._RNvYNvYRN* .text.unlikely._RNvYNvYRN*)
-    *(.text._RNvYRShNtNtNtCs*_5bytes3buf8buf_impl3Buf13copy_to_bytesCs*_17* .text.unlikely._RNvYRShNtNtNtCs*_5bytes3buf8buf_impl3Buf13copy_to_bytesCs*_17*)
-  }
+ .text.called :
+ {
+ *crt1.o(.text)
+ *(.text.main)
+ *(
+.text._RINCNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6settle0s_00sECs*_13chronik_kafka* .text.unlikely._RINCNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6settle0s_00sECs*_13chronik_kafka*
+.text._RINvMCs*_* .text.unlikely._RINvMCs*_*
+.text._RINvMNtCs*_11chronik_log7optionsNtB?_14StorageOptions3newRNtNtCs*_3std4path7PathBufECs*_12chronik_no* .text.unlikely._RINvMNtCs*_11chronik_log7optionsNtB?_14StorageOptions3newRNtNtCs*_3std4path7PathBufECs*_12chronik_no*
+.text._RINvMNtCs*_11toml_parser6sourceNtB?_6S* .text.unlikely._RINvMNtCs*_11toml_parser6sourceNtB?_6S*
+.text._RINvMNtCs*_12chronik_* .text.unlikely._RINvMNtCs*_12chronik_*
+.text._RINvMNtCs*_14chronik_config7problemNtB?_7Proble* .text.unlikely._RINvMNtCs*_14chronik_config7problemNtB?_7Proble*
+.text._RINvMNtCs*_17chronik_consensus10membershipNtB?_10Membership2ofAyj1_ECs*_21chronik_metad* .text.unlikely._RINvMNtCs*_17chronik_consensus10membershipNtB?_10Membership2ofAyj1_ECs*_21chronik_metad*
+.text._RINvMNtCs*_21chronik_metadata_raft4ra* .text.unlikely._RINvMNtCs*_21chronik_metadata_raft4ra*
+.text._RINvMNtCs*_4core3stre* .text.unlikely._RINvMNtCs*_4core3stre*
+.text._RINvMNtCs*_4core5sliceSINtNtCs*_5alloc4sync3ArcINtNtB?_3v* .text.unlikely._RINvMNtCs*_4core5sliceSINtNtCs*_5alloc4sync3ArcINtNtB?_3v*
+.text._RINvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser6parser5event5Event3getjE* .text.unlikely._RINvMNtCs*_4core5sliceSNtNtNtCs*_11toml_parser6parser5event5Event3getjE*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_1* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_1*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_conf* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_5alloc6string6StringE3zipB?_ECs*_14chronik_conf*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtNtCs*_15kafka_wire_core6decode7decoder5array12BoundedCountE3mapINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionNtNtNtNtCs*_15kafka_wire_core6decode7decoder5array12BoundedCountE3mapINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5Val* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value5Val*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13C* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtCs*_15chronik_runtime6config13C*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_11toml_parser6parser5event5EventE3map* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_11toml_parser6parser5event5EventE3map*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_15chronik_replica9partitio* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionRNtNtNtCs*_15chronik_replica9partitio*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionReE11map_or_elseNtNtCs*_5alloc6string6StringNCNvNtB??_3fmt6format0NvYeNtNtB??_6borrow7ToOwned8to_ownedECs*_1* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionReE11map_or_elseNtNtCs*_5alloc6string6StringNCNvNtB??_3fmt6format0NvYeNtNtB??_6borrow7ToOwned8to_ownedECs*_1*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionReE3mapNtNtCs*_11toml_parser6source3RawNC* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionReE3mapNtNtCs*_11toml_parser6source3RawNC*
+.text._RINvMNtCs*_4core6optionINtB?_6OptionjE14unwrap_or_elseNCNvNtCs*_11toml_parser5lexer8lex_atoms_0EB??_* .text.unlikely._RINvMNtCs*_4core6optionINtB?_6OptionjE14unwrap_or_elseNCNvNtCs*_11toml_parser5lexer8lex_atoms_0EB??_*
+.text._RINvMNtCs*_4toml3mapINtB?_3MapINtNtCs* .text.unlikely._RINvMNtCs*_4toml3mapINtB?_3MapINtNtCs*
+.text._RINvMNtCs*_5alloc5sliceS* .text.unlikely._RINvMNtCs*_5alloc5sliceS*
+.text._RINvMNtNtCs*_12clap_builder* .text.unlikely._RINvMNtNtCs*_12clap_builder*
+.text._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMap* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10shared_mapINtB?_9SharedMap*
+.text._RINvMNtNtCs*_13chronik_state8metadata10successionNtB?_10Controller9take_overNCNvNtNtCs*_18c* .text.unlikely._RINvMNtNtCs*_13chronik_state8metadata10successionNtB?_10Controller9take_overNCNvNtNtCs*_18c*
+.text._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE15write_known_tagNCINvMsq_NtNtNtCs*_10kafka_wire9* .text.unlikely._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE15write_known_tagNCINvMsq_NtNtNtCs*_10kafka_wire9*
+.text._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE26write_merged_tagged_fieldsKj4_NCINvMsq_NtNtNtCs*_10ka* .text.unlikely._RINvMNtNtCs*_15kafka_wire_core6encode9tag_mergeINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE26write_merged_tagged_fieldsKj4_NCINvMsq_NtNtNtCs*_10ka*
+.text._RINvMNtNtCs*_18tracing_subscriber6filter* .text.unlikely._RINvMNtNtCs*_18tracing_subscriber6filter*
+.text._RINvMNtNtCs*_3std* .text.unlikely._RINvMNtNtCs*_3std*
+.text._RINvMNtNtCs*_4core3fmt2rtNtB?_8Argument11new_display* .text.unlikely._RINvMNtNtCs*_4core3fmt2rtNtB?_8Argument11new_display*
+.text._RINvMNtNtCs*_4core3fmt2rtNtB?_8Argument9new_debugReECs*_14regex_automata* .text.unlikely._RINvMNtNtCs*_4core3fmt2rtNtB?_8Argument9new_debugReECs*_14regex_automata*
+.text._RINvMNtNtCs*_4raft6quorum5jointNtB?_13Configuration11vote_resultNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11vote_result0EB?_* .text.unlikely._RINvMNtNtCs*_4raft6quorum5jointNtB?_13Configuration11vote_resultNCNvMs0_NtB?_7trackerNtB??_15ProgressTracker11vote_result0EB?_*
+.text._RINvMNtNtCs*_5alloc3vec10extract_ifINtB* .text.unlikely._RINvMNtNtCs*_5alloc3vec10extract_ifINtB*
+.text._RINvMNtNtCs*_5tokio7runtime7runtimeNtB?_7Runtime14block_on_innerNCNCNvMs_NtNtCs*_11chronik_c* .text.unlikely._RINvMNtNtCs*_5tokio7runtime7runtimeNtB?_7Runtime14block_on_innerNCNCNvMs_NtNtCs*_11chronik_c*
+.text._RINvMNtNtCs*_5tokio7runtime7runtimeNtB?_7Runtime8block_onNCNCNvMs_NtNtCs*_11chronik_c* .text.unlikely._RINvMNtNtCs*_5tokio7runtime7runtimeNtB?_7Runtime8block_onNCNCNvMs_NtNtCs*_11chronik_c*
+.text._RINvMNtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches10remove_one* .text.unlikely._RINvMNtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches10remove_one*
+.text._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsi_NtNtNtCs*_10kafka_wire9* .text.unlikely._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsi_NtNtNtCs*_10kafka_wire9*
+.text._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsz_NtNtNtCs*_10kafka_wire9* .text.unlikely._RINvMNtNtNtCs*_15kafka_wire_core6decode7decoder6taggedNtNtB?_4core7Decoder23read_tagged_fields_withNCNvXsz_NtNtNtCs*_10kafka_wire9*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedINtNtB?_4sync3ArceENtNtB?_7set_va*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringB??_NtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtB?_5alloc6GlobalECs*_13chronik_state* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringB??_NtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtB?_3vec9into_iter8IntoIterTB??_B??_EEENtNtB?_5alloc6GlobalECs*_13chronik_state*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_14LeafOrInternalE* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_14LeafOrInternalE*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringsNtB??_14LeafOrInternalE9* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtB?_6string6StringsNtB??_14LeafOrInternalE9*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtCs*_15kafka_wire_core6string8StrBytesNtNtB?_7set_val9SetValZSTNtB?* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedNtNtCs*_15kafka_wire_core6string8StrBytesNtNtB?_7set_val9SetValZSTNtB?*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedRNtNtCs*_14chronik_config8settings6*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterB??_ENCINvMse_NtB?_3setINtB??_8BTreeSetB??_E16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterB??_B??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterB??_ENCINvMse_NtB?_3setINtB??_8BTreeSetB??_E16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReRShNtB??_14LeafOrInternalE* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedReRShNtB??_14LeafOrInternalE*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedResNtB??_14LeafOrInternalE9* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedResNtB??_14LeafOrInternalE9*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterlB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterlENCINvMse_NtB?_3setINtB??_8BTreeSetlE16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtB?_7set_val9SetValZSTNtB??_14LeafOrInternalE9bulk_pushINtNtB?_17dedup_sorted_iter15DedupSortedIterlB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_3vec9into_iter8IntoIterlENCINvMse_NtB?_3setINtB??_8BTreeSetlE16from_sorted_iterB??_E0EENtNtB?_5alloc6GlobalECs*_13chronik_state*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtNtCs*_13chronik_state9partition6leader8Standin* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6appendINtNtB?_4node7NodeRefNtNtB?_6marker5OwnedlNtNtNtCs*_13chronik_state9partition6leader8Standin*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
+.text._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMNtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
+.text._RINvMNtNtNtCs*_5tokio* .text.unlikely._RINvMNtNtNtCs*_5tokio*
+.text._RINvMNtNtNtNtCs*_3std2os4unix3net4addrNtB?_10SocketAddr13from_pathnameRNtNtB?_4path7PathBufECs*_12ch* .text.unlikely._RINvMNtNtNtNtCs*_3std2os4unix3net4addrNtB?_10SocketAddr13from_pathnameRNtNtB?_4path7PathBufECs*_12ch*
+.text._RINvMNtNtNtNtCs*_4core5slice4sort6stable5mergeINtB?_10MergeStateRNtNtCs*_14chronik_config8settings6OriginE8merge_upNvYB??_NtNtB?_3c* .text.unlikely._RINvMNtNtNtNtCs*_4core5slice4sort6stable5mergeINtB?_10MergeStateRNtNtCs*_14chronik_config8settings6OriginE8merge_upNvYB??_NtNtB?_3c*
+.text._RINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6* .text.unlikely._RINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api6*
+.text._RINvMs0_NtNtCs*_12clap_builder* .text.unlikely._RINvMs0_NtNtCs*_12clap_builder*
+.text._RINvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4Node8traverseuNCNCINvMs0_B?_NtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNt* .text.unlikely._RINvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4Node8traverseuNCNCINvMs0_B?_NtB?_4Debt7pay_allINtNtCs*_5alloc4sync3ArcNtNt*
+.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3std4path7PathBufECs*_11c* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_3std4path7PathBufECs*_11c*
+.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_5alloc6string6StringECs*_* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_oneNtNtCs*_5alloc6string6StringECs*_*
+.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onebECs*_11chronik_cli* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onebECs*_11chronik_cli*
+.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onelECs*_11chronik_cli* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onelECs*_11chronik_cli*
+.text._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onetECs*_11chronik_cli* .text.unlikely._RINvMs0_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches14try_remove_onetECs*_11chronik_cli*
+.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S*
+.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNt*
+.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
+.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
+.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNt* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutNtNt*
+.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutRe* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutRe*
+.text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co*
+.text._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3* .text.unlikely._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3*
+.text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native*
+.text._RINvMs16_NtCs*_3std4pathNtB?_4Pa* .text.unlikely._RINvMs16_NtCs*_3std4pathNtB?_4Pa*
+.text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1*
+.text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapluNtCs*_10rustc_hash13FxBuildHasherE6removelECs*_13chronik_ka* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapluNtCs*_10rustc_hash13FxBuildHasherE6removelECs*_13chronik_ka*
+.text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*
+.text._RINvMs1_NtNtCs*_12clap_builder7builder* .text.unlikely._RINvMs1_NtNtCs*_12clap_builder7builder*
+.text._RINvMs1_NtNtCs*_13chronik_* .text.unlikely._RINvMs1_NtNtCs*_13chronik_*
+.text._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group*
+.text._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9* .text.unlikely._RINvMs1_NtNtCs*_8arc_swap4debt4listNtB?_9*
+.text._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_t* .text.unlikely._RINvMs1_NtNtNtCs*_12clap_builder6parser7matches11arg_matchesNtB?_10ArgMatches16try_remove_arg_t*
+.text._RINvMs1_NtNtNtCs*_5tokio7runtime9scheduler14* .text.unlikely._RINvMs1_NtNtNtCs*_5tokio7runtime9scheduler14*
+.text._RINvMs1v_NtNtCs*_4core4sync6atom* .text.unlikely._RINvMs1v_NtNtCs*_4core4sync6atom*
+.text._RINvMs1w_Cs*_4slogNtB?_11OwnedKV* .text.unlikely._RINvMs1w_Cs*_4slogNtB?_11OwnedKV*
+.text._RINvMs2_NtCs*_12tracing_core10dispatcherN* .text.unlikely._RINvMs2_NtCs*_12tracing_core10dispatcherN*
+.text._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_11chronik_cli* .text.unlikely._RINvMs2_NtCs*_3std2fsNtB?_4File4openReECs*_11chronik_cli*
+.text._RINvMs2_NtCs*_4core3fmtNtB?_9Arguments3newKj* .text.unlikely._RINvMs2_NtCs*_4core3fmtNtB?_9Arguments3newKj*
+.text._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a* .text.unlikely._RINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a*
+.text._RINvMs2_NtNtCs*_1* .text.unlikely._RINvMs2_NtNtCs*_1*
+.text._RINvMs2_NtNtCs*_3std6thread5localINtB?_8L* .text.unlikely._RINvMs2_NtNtCs*_3std6thread5localINtB?_8L*
+.text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_localINtNtCs*_4co* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle11spawn_localINtNtCs*_4co*
+.text._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle5spawnNCNvNtCs*_13chronik_admin6server6accept0EB??_* .text.unlikely._RINvMs2_NtNtNtCs*_5tokio7runtime9scheduler14current_threadNtB?_6Handle5spawnNCNvNtCs*_13chronik_admin6server6accept0EB??_*
+.text._RINvMs3_NtCs*_5alloc3stre7replacecECs*_11fancy_regex* .text.unlikely._RINvMs3_NtCs*_5alloc3stre7replacecECs*_11fancy_regex*
+.text._RINvMs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RINvMs3_NtNtCs*_18tracing_subscriber*
+.text._RINvMs3_NtNtCs*_5alloc11collections9vec_de* .text.unlikely._RINvMs3_NtNtCs*_5alloc11collections9vec_de*
+.text._RINvMs4_NtCs*_12clap_builder7mkeymapNtB?_7MKeyMap8mut_argsNCNvNtCs*_11chro* .text.unlikely._RINvMs4_NtCs*_12clap_builder7mkeymapNtB?_7MKeyMap8mut_argsNCNvNtCs*_11chro*
+.text._RINvMs4_NtNtCs*_18tracing_subscriber3fmt6writerNtB?_13BoxMakeWriter3newNCNvNtNtCs*_11chronik_cli5start7logging9to_stderr0EB??_* .text.unlikely._RINvMs4_NtNtCs*_18tracing_subscriber3fmt6writerNtB?_13BoxMakeWriter3newNCNvNtNtCs*_11chronik_cli5start7logging9to_stderr0EB??_*
+.text._RINvMs4_NtNtNtNtCs*_5alloc11collections* .text.unlikely._RINvMs4_NtNtNtNtCs*_5alloc11collections*
+.text._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_* .text.unlikely._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_*
+.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId*
+.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC*
+.text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild*
+.text._RINvMs7_NtNtNtCs*_5tokio7runtime9sche* .text.unlikely._RINvMs7_NtNtNtCs*_5tokio7runtime9sche*
+.text._RINvMs8_NtCs*_5alloc2rcINtB?_2RcNtNtCs** .text.unlikely._RINvMs8_NtCs*_5alloc2rcINtB?_2RcNtNtCs**
+.text._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_6chrono* .text.unlikely._RINvMs8_NtNtCs*_4core3ops5rangeINtB?_14RangeInclusivexE8containsxECs*_6chrono*
+.text._RINvMs8_NtNtNtCs*_5alloc11collections5btree4* .text.unlikely._RINvMs8_NtNtNtCs*_5alloc11collections5btree4*
+.text._RINvMs9_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs9_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5OwnedTReB??_ENtNtCs*_14chronik_co*
+.text._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S*
+.text._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed* .text.unlikely._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed*
+.text._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE* .text.unlikely._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE*
+.text._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??* .text.unlikely._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??*
+.text._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMsK_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
+.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S*
+.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed*
+.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_4EdgeE16insert_recursingNtNtB?_5alloc6GlobalNCNvMs6_NtNtB?_3map5entryINtB??_11VacantEntryB??_B??_E12insert_entry0ECs*_13chronik_kafka* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_4EdgeE16insert_recursingNtNtB?_5alloc6GlobalNCNvMs6_NtNtB?_3map5entryINtB??_11VacantEntryB??_B??_E12insert_entry0ECs*_13chronik_kafka*
+.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringsNtB??_4LeafENtB??_4EdgeE*
+.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group*
+.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_4LeafENtB??_4EdgeE* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_4LeafENtB??_4EdgeE*
+.text._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMsN_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
+.text._RINvMs_NtCs*_15chronik_runtime8settingsNtB?_6Reader9described* .text.unlikely._RINvMs_NtCs*_15chronik_runtime8settingsNtB?_6Reader9described*
+.text._RINvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE5sliceINtNtCs*_4core6opti* .text.unlikely._RINvMs_NtCs*_4raft8raft_logINtB?_7RaftLogNtNtCs*_17chronik_consensus5store5StoreE5sliceINtNtCs*_4core6opti*
+.text._RINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coordinator7runtime5shard5ShardNtNtCs*_13chronik_state5group6GroupsEEE10retain_mutNCINvB?_6reta* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coordinator7runtime5shard5ShardNtNtCs*_13chronik_state5group6GroupsEEE10retain_mutNCINvB?_6reta*
+.text._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNt* .text.unlikely._RINvMs_NtCs*_5alloc3vecINtB?_3VecNtNt*
+.text._RINvMs_NtNtCs*_12clap_builder7builder3argNt* .text.unlikely._RINvMs_NtNtCs*_12clap_builder7builder3argNt*
+.text._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtN* .text.unlikely._RINvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E7measureNCINvMsq_NtNtN*
+.text._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_* .text.unlikely._RINvMs_NtNtCs*_4raft6quorum8majorityNtB?_*
+.text._RINvMs_NtNtCs*_8arc_swap4debt7helpingNtB?_5Slots4helpNCNvXs3_NtNtB?_8strategy6hybridINtB??_14HybridStrategyNtB??_13DefaultConfigEINtNtB??_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNt* .text.unlikely._RINvMs_NtNtCs*_8arc_swap4debt7helpingNtB?_5Slots4helpNCNvXs3_NtNtB?_8strategy6hybridINtB??_14HybridStrategyNtB??_13DefaultConfigEINtNtB??_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNt*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtB?_6string8StrBytesNCNvXsb_NtNtNtCs*_10kafka_wire9* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtB?_6string8StrBytesNCNvXsb_NtNtNtCs*_10kafka_wire9*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated10*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_request* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_request*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request2* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request2*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request2* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request2*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_vecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada*
+.text._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_veclNvMNtB?_9primitiveB??_8r* .text.unlikely._RINvMs_NtNtNtCs*_15kafka_wire_core6decode7decoder5arrayNtNtB?_4core7Decoder8read_veclNvMNtB?_9primitiveB??_8r*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_4LeafENtB??_2KVE1* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3vec3VechENtB??_4LeafENtB??_2KVE1*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryIN* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTNtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryIN*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberNtB??_* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberNtB??_*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partiti* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partiti*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??_4Leaf* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group6timers5TimerxNtB??_4Leaf*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtB??_5ReplyEENtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryINtB??_13OccupiedEntryB??_B??_E9remove_kv0NtNtB?_5alloc6GlobalEB??_* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_13chronik_state5group7message6TicketINtNtNtCs*_5tokio4sync7oneshot6SenderINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtB??_5ReplyEENtB??_4LeafENtB??_2KVE14remove_leaf_kvNCNvMs7_NtNtB?_3map5entryINtB??_13OccupiedEntryB??_B??_E9remove_kv0NtNtB?_5alloc6GlobalEB??_*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_4LeafENtB??_2KVE14* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrmNtB??_4LeafENtB??_2KVE14*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutjNtNtNtNtNtNtCs*_3std3sys3pal4* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB?_4node6HandleINtB?_7NodeRefNtNtB?_6marker3MutjNtNtNtNtNtNtCs*_3std3sys3pal4*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutINtNtCs*_13serde_spanned7spanned7S*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtB?_6string6String* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtB?_6string6String*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutNtNtNtCs*_*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker3MutTxNtNtNtCs*_13chronik_state5gro*
+.text._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5Immut* .text.unlikely._RINvMs_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5Immut*
+.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner13drop_elementsTy* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner13drop_elementsTy*
+.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTINtNtCs*_5alloc3vec3VechENtNtCs*_4raft9r* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTINtNtCs*_5alloc3vec3VechENtNtCs*_4raft9r*
+.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTy* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner16drop_inner_tableTy*
+.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner17new_uninitializedNtNtCs*_5alloc5alloc6GlobalECs*_4raft* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner17new_uninitializedNtNtCs*_5alloc5alloc6GlobalECs*_4raft*
+.text._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_11chronik_log* .text.unlikely._RINvMsa_NtCs*_9hashbrown3rawNtB?_13RawTableInner22fallible_with_capacityNtNtCs*_5alloc5alloc6GlobalECs*_11chronik_log*
+.text._RINvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingINtNtCs*_13serde_spanned7spann* .text.unlikely._RINvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeafRangeNtNtNtB?_4node6marker5DyingINtNtCs*_13serde_spanned7spann*
+.text._RINvMsd_NtNtCs*_18tracing_subscriber6filt* .text.unlikely._RINvMsd_NtNtCs*_18tracing_subscriber6filt*
+.text._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8sett* .text.unlikely._RINvMse_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8sett*
+.text._RINvMsh_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RINvMsh_NtNtNtCs*_5alloc11collections5btree*
+.text._RINvMsi_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvMsi_NtCs*_21chronik_metadata_raft5c*
+.text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdI* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTNtNtCs*_13chronik_state3ids5LogIdI*
+.text._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTy* .text.unlikely._RINvMsi_NtCs*_9hashbrown3rawINtB?_12RawIterRangeTy*
+.text._RINvMsi_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RINvMsi_NtNtNtCs*_5alloc11collections5btree*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecIB?_lEE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecIB?_lEE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecINtNt*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE14extend_trustedINtNt*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_11chronik_cli4exi* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5array4iter8IntoIterNtNtCs*_11chronik_cli4exi*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_5slice4iter4IterNtNtNtB??*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryE14extend_trustedIN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryE14extend_trustedIN*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitE16extend_desugaredINtNtNtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitE16extend_desugaredINtNtNtN*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_kafka5reply3RunE14extend_* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_kafka5reply3RunE14extend_*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE1* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_14chronik_config7problem7ProblemE1*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9FileErrorE14extend_t* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_16chronik_security4file9FileErrorE14extend_t*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_17chronik_consensus5entry5*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointE14extend_truste* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointE14extend_truste*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_12clap_builder*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state5group* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state5group*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE14extend_trustedINtNtNtNtCs*_4core4iter8adapte* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE14extend_trustedINtNtNtNtCs*_4core4iter8adapte*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7FlattenI* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7FlattenI*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtB?_12BrokerRecordEENCNvNtNtCs*_18chronik_control* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtB?_12BrokerRecordEENCNvNtNtCs*_18chronik_control*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringE*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrE16extend_desugaredINtNtNtNtB?_4iter8adapters10filter_map9FilterMapINt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrE16extend_desugaredINtNtNtNtB?_4iter8adapters10filter_map9FilterMapINt*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicE10extract_ifNCNCNvNtNtNtCs* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicE10extract_ifNCNCNvNtNtNtCs*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6common7brokers9* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6common7brokers9*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_state8metadata7configs8* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_state8metadata7configs8*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecRNtNtCs*_14chronik_config8settings6OriginE14extend_trustedI* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecRNtNtCs*_14chronik_config8settings6OriginE14extend_trustedI*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecReE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecReE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringINtNtCs*_4core6option6OptionRNtNtCs*_14chronik_config* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringINtNtCs*_4core6option6OptionRNtNtCs*_14chronik_config*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringsEE16extend_desugaredINtN* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringsEE16extend_desugaredINtN*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_1* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_1*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTRe* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTRe*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTTReB?_ENtNtCs*_14chronik_con*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTjINtNtCs*_4core6result6ResultRelElEE16extend_desugared* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTjINtNtCs*_4core6result6ResultRelElEE16extend_desugared*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTlNtNtNtCs*_13chronik_state9partition6leader8Standin* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecTlNtNtNtCs*_13chronik_state9partition6leader8Standin*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VechE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EECs*_13chronik_state* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VechE14extend_trustedINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EECs*_13chronik_state*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VeclE14extend_trustedINtNtNtNtCs*_4core4iter8adapters*
+.text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs*
+.text._RINvMsj_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree*
+.text._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono* .text.unlikely._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono*
+.text._RINvMsm_NtCs*_4core5arrayA* .text.unlikely._RINvMsm_NtCs*_4core5arrayA*
+.text._RINvMso_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RINvMso_NtCs*_5alloc4syncINtB?_3Arc*
+.text._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMsp_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
+.text._RINvMsq_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versi* .text.unlikely._RINvMsq_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versi*
+.text._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch* .text.unlikely._RINvMsr_NtCs*_3std4pathNtB?_7PathBuf4pushRNtB?_4PathECs*_11ch*
+.text._RINvMst_NtNtCs*_12clap_builder7* .text.unlikely._RINvMst_NtNtCs*_12clap_builder7*
+.text._RINvMsx_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RINvMsx_NtNtCs*_12clap_builder7builder12v*
+.text._RINvMsx_NtNtCs*_4core3str7patternNtB?_14TwoWaySearcher4nextNtB?_9MatchOnlyECs*_5yasna* .text.unlikely._RINvMsx_NtNtCs*_4core3str7patternNtB?_14TwoWaySearcher4nextNtB?_9MatchOnlyECs*_5yasna*
+.text._RINvMsx_NtNtCs*_4core3str7patternNtB?_14TwoWaySearcher9next_backNtB?_9MatchOnlyECs*_12object_store* .text.unlikely._RINvMsx_NtNtCs*_4core3str7patternNtB?_14TwoWaySearcher9next_backNtB?_9MatchOnlyECs*_12object_store*
+.text._RINvNtCs*_10kafka_wire7message21ensur* .text.unlikely._RINvNtCs*_10kafka_wire7message21ensur*
+.text._RINvNtCs*_10serde_json3ser* .text.unlikely._RINvNtCs*_10serde_json3ser*
+.text._RINvNtCs*_11chronik_cli9arguments4takeNtNtCs*_* .text.unlikely._RINvNtCs*_11chronik_cli9arguments4takeNtNtCs*_*
+.text._RINvNtCs*_12chronik_node3run3runNCNvNtCs*_11c* .text.unlikely._RINvNtCs*_12chronik_node3run3runNCNvNtCs*_11c*
+.text._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtC* .text.unlikely._RINvNtCs*_12chronik_wire5frame6framedNCINvB?_15encode_responseNtNtNtNtC*
+.text._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated1*
+.text._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12Fe* .text.unlikely._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12Fe*
+.text._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
+.text._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated9heartbeat17heartbeat_req* .text.unlikely._RINvNtCs*_12chronik_wire6decode12decode_frontNtNtNtNtCs*_10kafka_wire9generated9heartbeat17heartbeat_req*
+.text._RINvNtCs*_13chronik_lines7suggest7closestINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6St* .text.unlikely._RINvNtCs*_13chronik_lines7suggest7closestINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6St*
+.text._RINvNtCs*_14chronik_config4node6numberxjEB?_* .text.unlikely._RINvNtCs*_14chronik_config4node6numberxjEB?_*
+.text._RINvNtCs*_15chronik_runtime* .text.unlikely._RINvNtCs*_15chronik_runtime*
+.text._RINvNtCs*_18tracing_subscriber5layer18subscriber_is_none* .text.unlikely._RINvNtCs*_18tracing_subscriber5layer18subscriber_is_none*
+.text._RINvNtCs*_21chronik_metadata_raft5codec6narrow* .text.unlikely._RINvNtCs*_21chronik_metadata_raft5codec6narrow*
+.text._RINvNtCs*_21chronik_metadata_raft7journal11each_recordNCNvMB?_NtB?_7Journal4read0EB* .text.unlikely._RINvNtCs*_21chronik_metadata_raft7journal11each_recordNCNvMB?_NtB?_7Journal4read0EB*
+.text._RINvNtCs*_3std2fs* .text.unlikely._RINvNtCs*_3std2fs*
+.text._RINvNtCs*_3std2io17default_write_fmtNtNtB?_5stdio10StderrLockECs*_12clap_builde* .text.unlikely._RINvNtCs*_3std2io17default_write_fmtNtNtB?_5stdio10StderrLockECs*_12clap_builde*
+.text._RINvNtCs*_3std2io19default_read_to_endNtNtB?_2fs4FileEB?_* .text.unlikely._RINvNtCs*_3std2io19default_read_to_endNtNtB?_2fs4FileEB?_*
+.text._RINvNtCs*_3std2io19default_read_to_endRNtNtB?_2fs4FileEB?_* .text.unlikely._RINvNtCs*_3std2io19default_read_to_endRNtNtB?_2fs4FileEB?_*
+.text._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces* .text.unlikely._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces*
+.text._RINvNtCs*_3std3env6var_osReECs*_12clap_builder* .text.unlikely._RINvNtCs*_3std3env6var_osReECs*_12clap_builder*
+.text._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_* .text.unlikely._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_*
+.text._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s* .text.unlikely._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s*
+.text._RINvNtCs*_4core3ptr13drop_in_placeAINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeAINtNt*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB??_3vec3VecINtNtB?_6option* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB??_3vec3VecINtNtB?_6option*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_4cell*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6option*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtCs*_3std2fs*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtNtCs*_13chronik_state8metadata6topics8TopicKeyNtNtCs*_13chroni* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNtNtCs*_13chronik_state8metadata6topics8TopicKeyNtNtCs*_13chroni*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNvNtNtCs*_5tokio4task4coop11with_budget10ResetGuardNtNtNtCs*_3std6thread5local11AccessErrorEECs*_11chronik_cli* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultNtNvNtNtCs*_5tokio4task4coop11with_budget10ResetGuardNtNtNtCs*_3std6thread5local11AccessErrorEECs*_11chronik_cli*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultTNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamNtNtNtB?_3net11socket_addr10SocketAddrENtNtNtCs*_3std2io5error5ErrorEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6ResultTNtNtNtNtCs*_3mio3net3tcp6stream9TcpStreamNtNtNtB?_3net11socket_addr10SocketAddrENtNtNtCs*_3std2io5error5ErrorEECs*_12chronik_node*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6Resultu* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtB?_6result6Resultu*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_13*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_19chronik_coordinator7runt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_19chronik_coordinator7runt*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_3mio9io_source8IoSourceNtN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_3mio9io_source8IoSourceNtN*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_4*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecAhj10_EECs*_18chronik_controller* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecAhj10_EECs*_18chronik_controller*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecIB?_NtNtNtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3Arc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtB?_4sync3Arc*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEEEC*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4sync4mpsc9unbounded15Unb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecINtNtNtNtCs*_5tokio4sync4mpsc9unbounded15Unb*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtB?_6string6StringEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtB?_6string6StringEECs*_1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtB?_3net11socket_addr10SocketAddr* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtB?_3net11socket_addr10SocketAddr*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated11leave_group20leave_group_response14MemberResponseEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated11leave_group20leave_group_response14MemberResponseEECs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request14FetchPartitionEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request14FetchPartitionEECs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_12clap_builder6parser7matc*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecReEECs*_10simple_dns* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecReEECs*_10simple_dns*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecT* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecT*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VechEECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VechEECs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VeclEECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VeclEECs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecyEECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc3vec3VecyEECs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc4sync3Arc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc4sync3Arc*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc4sync4WeakeRNtNtB?_5alloc6GlobalEECs*_14regex_automata* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc4sync4WeakeRNtNtB?_5alloc6GlobalEECs*_14regex_automata*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDG_INtNtNtB?_3ops8function2FnTRL0_NtNtNtCs*_11chronik_c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDG_INtNtNtB?_3ops8function2FnTRL0_NtNtNtCs*_11chronik_c*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDINtNtCs*_6rustls12common_state5StateNtNtNtB??_6server11server_conn20Serv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDINtNtCs*_6rustls12common_state5StateNtNtNtB??_6server11server_conn20Serv*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtB?_5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_EECs*_12clap_builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxDNtNtB?_5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_EECs*_12clap_builder*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtCs*_19chronik_coordinator7runtime5shard6ActiveNtNtCs*_13chronik_state5group6GroupsEEEB??_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtCs*_19chronik_coordinator7runtime5shard6ActiveNtNtCs*_13chronik_state5group6GroupsEEEB??_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinIB?_DNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB?_4sync3ArcNtNtNtB??_9scheduler14current_threa* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinIB?_DNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB?_4sync3ArcNtNtNtB??_9scheduler14current_threa*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_13chronik_state5group7classic12ClassicGroupEECs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtCs*_13chronik_state5group7classic12ClassicGroupEECs*_19chronik_coordinator*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_5tokio7runtime9scheduler14current_thread4CoreEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxNtNtNtNtCs*_5tokio7runtime9scheduler14current_thread4CoreEECs*_1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxSNtNtCs*_15chronik_runtime7metrics1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc5boxed3BoxSNtNtCs*_15chronik_runtime7metrics1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc6borrow3CoweEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc6borrow3CoweEECs*_1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc7raw_vec6RawVec* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc7raw_vec6RawVec*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableT* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableT*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12clap_builder4util*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12futures_util6stream15futures_ordered14FuturesOrderedNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_12futures_util6stream15futures_ordered14FuturesOrderedNCNCNvMNtNtNtCs*_13chronik_kafk*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_15chronik_runtime7reactor7waiting7Waiting* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_15chronik_runtime7reactor7waiting7Waiting*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard8RequestsNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard8RequestsNtNtNtCs*_13chronik_state*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDeque* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections9vec_deque8VecDeque*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIter*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io12poll_evented11PollEventedNtNtNtNtCs*_3mio3net3tcp* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io12poll_evented11PollEventedNtNtNtNtCs*_3mio3net3tcp*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot6SenderbEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot6SenderbEECs*_1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverINtNtNtCs*_19chronik_coordinator7runtime5shard6AnswerNtNtNtCs*_13chronik_state*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverbEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiverbEECs*_12chronik_node*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync7oneshot8ReceiveruEECs*_1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_impluE0EECs*_18chronik_contro* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4task4coop4CoopNCINvNtNtB?_4sync5watch12changed_impluE0EECs*_18chronik_contro*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEEECs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_15chronik_replica* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4time7timeout7TimeoutNtNtNtB?_4sync6notify8NotifiedEECs*_15chronik_replica*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util12sharded_list10ShardGuardINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEEECs*_5tonic*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4util9cacheline11CachePaddedNtNtNtNtB?_4sync4task12atomic_waker11AtomicWakerEECs*_5tonic*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4loom3std11unsafe_cell10UnsafeCellINtNtB?_6option6OptionNtNtNtB?_4task4wake5WakerEEEC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4loom3std11unsafe_cell10UnsafeCellINtNtB?_6option6OptionNtNtNtB?_4task4wake5WakerEEEC*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtCs*_13chronik_state3ids5L* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc4chan4ChanTNtNtCs*_13chronik_state3ids5L*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio4sync4mpsc9unbounded1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinINtNtCs*_5allo* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core4CellINtNtB?_3pin3PinINtNtCs*_5allo*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core5StageINtNtB?_3pin3PinINtNtCs*_5allo* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4core5StageINtNtB?_3pin3PinINtNtCs*_5allo*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_5tonic*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collecti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collecti*
+.text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api10partitions13PartitionApisE12decode_largeNtNtNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api10partitions13PartitionApisE12decode_largeNtNtNtNtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4loadNCNCNvMB?_INtB?_18CoordinatorRuntimeB??_E4read00E0ECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group6GroupsE4loadNCNCNvMB?_INtB?_18CoordinatorRuntimeB??_E4read00E0ECs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6decideINtNt*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCINvNtNtCs*_5tokio4sync5watch12changed_implb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvNtNtCs*_5tokio4sync5watch12changed_implb*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtCs*_19chronik_coordinator*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB?_16Share* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB?_16Share*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtCs*_15chronik_replica6repair4w* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtCs*_15chronik_replica6repair4w*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtNtNtCs*_13chronik_kafka3api6groups10join_group6handle0s_0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtNtNtCs*_13chronik_kafka3api6groups10join_group6handle0s_0EB?_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_12chronik_node*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_r*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_15chronik_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_15chronik_r*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_19chronik_coordinator*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_13chronik_kafka3api*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener6accept0ECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNtCs*_5tokio3net3tcp8listenerNtB?_11TcpListener6accept0ECs*_12chronik_node*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_Nt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_Nt*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_13chronik_kafka3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtCs*_13chronik_kafka3*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api10partitions22alter_replica_log_dirs6h* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api10partitions22alter_replica_log_dirs6h*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0EB?_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api6*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api7consume* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvNtNtNtCs*_13chronik_kafka3api7consume*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus4work6EffectECs*_18chronik_controller* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus4work6EffectECs*_18chronik_controller*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus5store13SavedSnapshotECs*_18chronik_controller* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_17chronik_consensus5store13SavedSnapshotECs*_18chronik_controller*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_18chronik_controller10disk_watch11DiskMonitor* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_18chronik_controller10disk_watch11DiskMonitor*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_19chronik_coordinator*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft4raft*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_21chronik_metadata_raft5codec*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_3std*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_4raft*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_5*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_7socket26socket6SocketECs** .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_7socket26socket6SocketECs**
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtB?_4task4wake5WakerECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtB?_4task4wake5WakerECs*_1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli5start4* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli5start4*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12chronik_node*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_12clap_builder*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_r*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_5*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated10*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated11leave_group*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated12*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated13*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated16* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated16*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestECs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_10kafka_wire9generated8metadata1*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_11chronik_log9partition6shared10references5QueueEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_11chronik_log9partition6shared10references5QueueEB?_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7match* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_12clap_builder6parser7match*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state6access3acl5index4AclsE*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state8metadata7configs7dynamic15DynamicSettings* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state8metadata7configs7dynamic15DynamicSettings*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition9producers4late14LateBeginningsECs** .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_13chronik_state9partition9producers4late14LateBeginningsECs**
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_3* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_3*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_4toml2de6parser7devalue7DeValueEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_4toml2de6parser7devalue7DeValueEB?_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtCs*_5tokio*
+.text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtNt*
+.text._RINvNtCs*_4core3ptr13drop_in_placeSINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSINtNt*
+.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_13chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_13chronik_*
+.text._RINvNtCs*_4core3ptr13drop_in_placeST* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeST*
+.text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtCs*_5alloc4sync3ArceEIB?_INtNtNtNtB?_11collections5btree3set8BTreeSetB?_EEEECs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtCs*_5alloc4sync3ArceEIB?_INtNtNtNtB?_11collections5btree3set8BTreeSetB?_EEEECs*_13*
+.text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtNtCs*_5tokio*
+.text._RINvNtCs*_4core3ptr13drop_in_placeTNC* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNC*
+.text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringB?_EECs*_12object_store* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringB?_EECs*_12object_store*
+.text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringINtNtB?_3vec3VeclEEECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtCs*_5alloc6string6StringINtNtB?_3vec3VeclEEECs*_13chronik_kafka*
+.text._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4sync6notify8NotifiedN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTNtNtNtCs*_5tokio4sync6notify8NotifiedN*
+.text._RINvNtCs*_4core3ptr13drop_in_placeTReNtNtCs*_5alloc6string6StringEECs*_12object_store* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTReNtNtCs*_5alloc6string6StringEECs*_12object_store*
+.text._RINvNtCs*_4core5slice20copy_from_slice_implINtNtNtB?_3mem12maybe_uninit11MaybeUninithEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core5slice20copy_from_slice_implINtNtNtB?_3mem12maybe_uninit11MaybeUninithEECs*_7reqwest*
+.text._RINvNtCs*_4raft4util10limit_sizeNtNt* .text.unlikely._RINvNtCs*_4raft4util10limit_sizeNtNt*
+.text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12object_store* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_12object_store*
+.text._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringECs*_13chronik_kafka*
+.text._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12object_store* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12object_store*
+.text._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m*
+.text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c*
+.text._RINvNtNtCs*_11toml_parser6parser8docume* .text.unlikely._RINvNtNtCs*_11toml_parser6parser8docume*
+.text._RINvNtNtCs*_13chronik_state8metadata10shared_map8position* .text.unlikely._RINvNtNtCs*_13chronik_state8metadata10shared_map8position*
+.text._RINvNtNtCs*_18tracing_subscriber6filte* .text.unlikely._RINvNtNtCs*_18tracing_subscriber6filte*
+.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceFENtNtB?_7process8ExitCod* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceFENtNtB?_7process8ExitCod*
+.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCN* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNCINvNtNtB?_6thread9lifecycle15spawn_uncheckedNCN*
+.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_12chronik_node3run5close00uEB??_* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_12chronik_node3run5close00uEB??_*
+.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvCs*_13chronik_admin5spawn* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvCs*_13chronik_admin5spawn*
+.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvMs_NtNtCs*_11chronik_cli5start* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvMs_NtNtCs*_11chronik_cli5start*
+.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_15chronik_r* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_15chronik_r*
+.text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_15chronik_runtime6commit6writer12spa* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_15chronik_runtime6commit6writer12spa*
+.text._RINvNtNtCs*_3std4sync6poison10map_result* .text.unlikely._RINvNtNtCs*_3std4sync6poison10map_result*
+.text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_12chronik_node3run5close00* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_12chronik_node3run5close00*
+.text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvCs*_13chronik_admin5spawn* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvCs*_13chronik_admin5spawn*
+.text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_NtNtCs*_11chronik_cli5s* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNvMs_NtNtCs*_11chronik_cli5s*
+.text._RINvNtNtCs*_4core3str11validations* .text.unlikely._RINvNtNtCs*_4core3str11validations*
+.text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp*
+.text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chronik_node* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chronik_node*
+.text._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra* .text.unlikely._RINvNtNtCs*_4core4iter8adapters11try_processINtNtB?_3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra*
+.text._RINvNtNtCs*_4core4sync6atomic* .text.unlikely._RINvNtNtCs*_4core4sync6atomic*
+.text._RINvNtNtCs*_4core5slice5index5rangeINtNtNtB?_3ops5range5RangejEECs*_17chronik_consensus* .text.unlikely._RINvNtNtCs*_4core5slice5index5rangeINtNtNtB?_3ops5range5RangejEECs*_17chronik_consensus*
+.text._RINvNtNtCs*_4core5slice5index5rangeNtNtNtB?_3ops5range9Range* .text.unlikely._RINvNtNtCs*_4core5slice5index5rangeNtNtNtB?_3ops5range9Range*
+.text._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr* .text.unlikely._RINvNtNtCs*_4core6future7poll_fn7poll_fnuNvNtCs*_5tokio5trace10tr*
+.text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtCs*_4core4iter8adapters12GenericShuntINtNtB??_3map3MapINtNtB?_9into_iter8IntoIterNtNtCs*_21chronik_metadata_ra*
+.text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB?_9into_iter8IntoIterNtNtNtCs*_15chronik_runtime6config8s*
+.text._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIter* .text.unlikely._RINvNtNtCs*_5alloc3vec16in_place_collect18from_iter_in_placeINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIter*
+.text._RINvNtNtCs*_5prost8encoding5* .text.unlikely._RINvNtNtCs*_5prost8encoding5*
+.text._RINvNtNtCs*_5prost8encoding6* .text.unlikely._RINvNtNtCs*_5prost8encoding6*
+.text._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_21chronik_metadata_raft5codec8EndpointQRShEB??_* .text.unlikely._RINvNtNtCs*_5prost8encoding7message14merge_repeatedNtNtCs*_21chronik_metadata_raft5codec8EndpointQRShEB??_*
+.text._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5prost8encoding7message5mergeNtNtCs*_21chronik_metadata_raft5c*
+.text._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtNtCs*_5prost8encoding7message6encodeNtNtCs*_21chronik_metadata_raft5c*
+.text._RINvNtNtCs*_5tokio4sync* .text.unlikely._RINvNtNtCs*_5tokio4sync*
+.text._RINvNtNtCs*_5tokio4task5local1* .text.unlikely._RINvNtNtCs*_5tokio4task5local1*
+.text._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6accept0EB?_* .text.unlikely._RINvNtNtCs*_5tokio4task5spawn11spawn_innerNCNvNtCs*_13chronik_admin6server6accept0EB?_*
+.text._RINvNtNtCs*_5tokio4time7timeout7timeoutINtNtNtB?_4sync7oneshot8ReceiverbEECs*_13chronik_kafka* .text.unlikely._RINvNtNtCs*_5tokio4time7timeout7timeoutINtNtNtB?_4sync7oneshot8ReceiverbEECs*_13chronik_kafka*
+.text._RINvNtNtCs*_5tokio4util4wake1* .text.unlikely._RINvNtNtCs*_5tokio4util4wake1*
+.text._RINvNtNtCs*_5tokio7runtime4task8new_taskINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtCs*_5tokio7runtime4task8new_taskINtNtCs*_4core3pin3PinINtNtCs**
+.text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoNtNtCs*_* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intoNtNtCs*_*
+.text._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_11chronik_cli* .text.unlikely._RINvNtNtNtCs*_12clap_builder6parser7matches11arg_matches20unwrap_downcast_intobECs*_11chronik_cli*
+.text._RINvNtNtNtCs*_3std2io5error14repr_bitpacked* .text.unlikely._RINvNtNtNtCs*_3std2io5error14repr_bitpacked*
+.text._RINvNtNtNtCs*_4core3num7dec2flt6lemire13comp* .text.unlikely._RINvNtNtNtCs*_4core3num7dec2flt6lemire13comp*
+.text._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt* .text.unlikely._RINvNtNtNtCs*_4core4iter8adapters7flatten17and_then_or_clearINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNt*
+.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
+.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB??_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt*
+.text._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtCs*_4core5slice4sort6stable14driftsort_mainTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree3mem7replaceINtNtB?_4node*
+.text._RINvNtNtNtCs*_5alloc11collections5btree4node12slice_insertINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree4node12slice_insertINtNtCs*_13serde_spanned7spanned7S*
+.text._RINvNtNtNtCs*_5alloc11collections5btree4node13move_to_slice* .text.unlikely._RINvNtNtNtCs*_5alloc11collections5btree4node13move_to_slice*
+.text._RINvNtNtNtCs*_5tokio4sync4mpsc4* .text.unlikely._RINvNtNtNtCs*_5tokio4sync4mpsc4*
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputINtNtCs*_4core3pin3PinINtNtCs**
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw15try_read_outputNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs** .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw21drop_join_handle_slowINtNtCs*_4core3pin3PinINtNtCs**
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputINtNtB?_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_13chronik_kafka*
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw4pollNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_18chronik_controller* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw7deallocINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEECs*_18chronik_controller*
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw8scheduleINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw8scheduleINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_threa*
+.text._RINvNtNtNtCs*_5tokio7runtime4task3raw8shutdownINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task3raw8shutdownINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB?_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
+.text._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11cancel_taskINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
+.text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
+.text._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime4task7harness11poll_futureNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+.text._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCN* .text.unlikely._RINvNtNtNtCs*_5tokio7runtime7context7runtime13enter_runtimeNCINvMNtNtB?_9scheduler14current_threadNtB??_13CurrentThread8block_onNCN*
+.text._RINvNtNtNtNtCs*_3std3sys* .text.unlikely._RINvNtNtNtNtCs*_3std3sys*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared5pivot11median3_recTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailR* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailR*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6String* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTNtNtCs*_5alloc6string6String*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort11insert_tailTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort4_stableTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort4_stableTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort8_stableNtNtCs*_12chronik_wire12api_version* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort12sort8_stableNtNtCs*_12chronik_wire12api_version*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort19bidirectional_mergeRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort19bidirectional_mergeRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort19bidirectional_mergeTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort19bidirectional_mergeTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftNtNtCs*_3std4path7PathBufNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_11chronik_log* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftNtNtCs*_3std4path7PathBufNvYB??_NtNtB?_3cmp10PartialOrd2ltECs*_11chronik_log*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftNtNtNtCs*_15kafka_wire_core6encode5k* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort25insertion_sort_shift_leftNtNtNtCs*_15kafka_wire_core6encode5k*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort31small_sort_general_with_scratchRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort31small_sort_general_with_scratchRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort31small_sort_general_with_scratchTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6shared9smallsort31small_sort_general_with_scratchTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift10create_runTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift16stable_quicksortTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTNtNtCs*_13chronik_state3ids5LogIdxENCINvMNtCs*_5alloc5sliceSB?_7sort_byNCINvXs1o_NtNtNtB??_11collections5btree3mapINtB??_8BTreeMapB?_xEINtNtNtNtB?_4iter6traits7collect12FromIteratorB?_E9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5drift4sortTTReB?_ENtNtCs*_14chronik_con*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5merge5mergeNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5merge5mergeNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable5merge5mergeRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable5merge5mergeRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort16stable_partitionRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort16stable_partitionRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort16stable_partitionTTReB??_ENtNtCs*_14chronik_config8settings5EntryENCINvMNtCs*_5alloc5sliceSB??_7* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort16stable_partitionTTReB??_ENtNtCs*_14chronik_config8settings5EntryENCINvMNtCs*_5alloc5sliceSB??_7*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortNtNtCs*_12chronik_wire12api_versions13AdvertisedA* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortNtNtCs*_12chronik_wire12api_versions13AdvertisedA*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtCs*_14chronik_config8settings6*
+.text._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortTTReB??_ENtNtCs*_14chronik_co*
+.text._RINvNvMs2_NtCs*_5alloc7raw_vecINt* .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINt*
+.text._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readNtNtB?_2fs4FileEB?_* .text.unlikely._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readNtNtB?_2fs4FileEB?_*
+.text._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readRNtNtB?_2fs4FileEB?_* .text.unlikely._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readRNtNtB?_2fs4FileEB?_*
+.text._RINvNvNtCs*_4core3ptr25swap_nonoverlapping_bytes26swap_nonoverlapping_chunksKj8_ECs*_12clap_builder* .text.unlikely._RINvNvNtCs*_4core3ptr25swap_nonoverlapping_bytes26swap_nonoverlapping_chunksKj8_ECs*_12clap_builder*
+.text._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeNtNtB?_6string6StringB??_NtNtB?_5alloc6GlobalE* .text.unlikely._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeNtNtB?_6string6StringB??_NtNtB?_5alloc6GlobalE*
+.text._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeTReB??_ENtNtCs*_14chronik_* .text.unlikely._RINvNvXs0_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMappppENtNtCs*_4core5clone5Clone5clone13clone_subtreeTReB??_ENtNtCs*_14chronik_*
+.text._RINvXNtNtCs*_11chronik_cli5start6escapeNtB?_13EscapedFieldsNtNtNtCs*_18tracing_subscriber3fmt6format12FormatFields13format_fieldsRNtNtCs*_12tracing_core5event5EventEB?_* .text.unlikely._RINvXNtNtCs*_11chronik_cli5start6escapeNtB?_13EscapedFieldsNtNtNtCs*_18tracing_subscriber3fmt6format12FormatFields13format_fieldsRNtNtCs*_12tracing_core5event5EventEB?_*
+.text._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp* .text.unlikely._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtB?_6filter6FilterIB?_INtNtNtB?_3str4iter5Sp*
+.text._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chroni* .text.unlikely._RINvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapINtNtNtB?_3ops5range5RangejENCNvMs_NtNtCs*_12chroni*
+.text._RINvXNtNtCs*_5alloc3vec14spec_from_elemNtNtCs*_13chronik_state4disk9DiskW* .text.unlikely._RINvXNtNtCs*_5alloc3vec14spec_from_elemNtNtCs*_13chronik_state4disk9DiskW*
+.text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5Entry* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtCs*_10raft_proto7eraftpb5Entry*
+.text._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6r* .text.unlikely._RINvXNvMNtCs*_5alloc5sliceSp9to_vec_inNtNtNtCs*_13chronik_state8metadata6r*
+.text._RINvXs0_Cs*_13tracing_serdeNtB?_14Ser* .text.unlikely._RINvXs0_Cs*_13tracing_serdeNtB?_14Ser*
+.text._RINvXs0_NtCs*_17chronik_consensus5s* .text.unlikely._RINvXs0_NtCs*_17chronik_consensus5s*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_INtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB?_6option6OptionRNtNtCs*_14chronik_config6schema3KeyEEENCNvNtB??_11environment7unknown0ENCINvNtCs*_13chronik_lines7suggest7closestB?_E0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4fin* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_INtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB?_6option6OptionRNtNtCs*_14chronik_config6schema3KeyEEENCNvNtB??_11environment7unknown0ENCINvNtCs*_13chronik_lines7suggest7closestB?_E0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4fin*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_NtNtCs*_3std3env6VarsOsNC* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_NtNtCs*_3std3env6VarsOsNC*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10skip_while9SkipWhileINtNt* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10skip_while9SkipWhileINtNt*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VeclEEINtNtNtB?_3ops5range9RangeFromlEENCNvMs0_NtNtCs*_13chronik_stat* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VeclEEINtNtNtB?_3ops5range9RangeFromlEENCNvMs0_NtNtCs*_13chronik_stat*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message15CommitPar* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message15CommitPar*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6option* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6option*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtB?_6option4IterNtNtNtCs*_13chronik_state5group* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtB?_6option4IterNtNtNtCs*_13chronik_state5group*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEEIB??_B??_ENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvB?_12map_try_foldTRB??_RB??_EB??_uINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCNvB??_6values0NCINvNvB??_8find_map5checkB??_B* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEEIB??_B??_ENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvB?_12map_try_foldTRB??_RB??_EB??_uINtNtNtB?_3ops12control_flow11ControlFlowRIB??_NtNtB??_5image5TopicEENCNvB??_6values0NCINvNvB??_8find_map5checkB??_B*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEEIB??_B??_ENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvB?_12map_try_foldTRB??_RB??_EB??_uINtNtNtB?_3ops12control_flow11ControlFlowTNtB??_5LogIdRNtNtB??_5image9PartitionEENCNvB??_6values0NCINvNtB?_10filter_map19filter_map_try_foldB??_RIB??_NtB??_5TopicEuB??_NCNvMB??_NtB??_5Image6topics0NCIB??_B??_IB?_IB?_IB?_IB??_IB??_IB??_TlB??_EEEEIB??_B??_ENCNvMB??_IB??_lB??_E4iter0ENCB??_s_0ENCNCNvMs_NtB??_7membersB??_10partitions00EuB??_NCB??_0NCINvNvMsg_B??_INtB??_13FlattenCompatppE13iter_try_fold7flattenB??_uB??_NCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvNvB??_4find5checkB??_QNCNvB??_18convert_partitionss* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEEIB??_B??_ENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvB?_12map_try_foldTRB??_RB??_EB??_uINtNtNtB?_3ops12control_flow11ControlFlowTNtB??_5LogIdRNtNtB??_5image9PartitionEENCNvB??_6values0NCINvNtB?_10filter_map19filter_map_try_foldB??_RIB??_NtB??_5TopicEuB??_NCNvMB??_NtB??_5Image6topics0NCIB??_B??_IB?_IB?_IB?_IB??_IB??_IB??_TlB??_EEEEIB??_B??_ENCNvMB??_IB??_lB??_E4iter0ENCB??_s_0ENCNCNvMs_NtB??_7membersB??_10partitions00EuB??_NCB??_0NCINvNvMsg_B??_INtB??_13FlattenCompatppE13iter_try_fold7flattenB??_uB??_NCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvNvB??_4find5checkB??_QNCNvB??_18convert_partitionss*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTNtNtNtCs*_13chronik_state6access5quota5ScopeINtNtNtB??_8metadata10shared_map9SharedMapIB??_eEIB??_B??_NtB??_6LimitsEEEEEEIB??_B??_ENCNvMB??_IB??_B??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3any5checkTRB??_RB?* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTNtNtNtCs*_13chronik_state6access5quota5ScopeINtNtNtB??_8metadata10shared_map9SharedMapIB??_eEIB??_B??_NtB??_6LimitsEEEEEEIB??_B??_ENCNvMB??_IB??_B??_B??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3any5checkTRB??_RB?*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTRlRB??_EQNCNvM* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTRlRB??_EQNCNvM*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5Range* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3ops5range5Range*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4trimENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNtB?_6filter15filter_try_foldReuINtNtNtB?_3ops12control_flow11ControlFlowIB??_TNtNtNtB?_3net7ip_ad* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter5SplitcENvMB??_e4trimENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNtB?_6filter15filter_try_foldReuINtNtNtB?_3ops12control_flow11ControlFlowIB??_TNtNtNtB?_3net7ip_ad*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIter* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5array4iter8IntoIter*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTIB??_eENtNtCs*_13chronik_state3ids7TopicIdEEEENCNvMNtNtB??_8metadata10shared_mapINtB??_9SharedMapB??_B??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTRlRB??_EENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_B??_uB??_NCB??_s_0NCINvNvB??_4find5checkB??_QNCNvM* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvMsg_NtB?_7flattenINtB??_13FlattenCompatppE13iter_try_fold7flattenIB?_B??_EuINtNtNtB?_3ops12control_flow11ControlFlowTRlRB??_EENCINvNvXsi_B??_B??_B??_8try_fold7flattenB??_uB??_NCINvB?_12map_try_foldRB??_B??_uB??_NCB??_s_0NCINvNvB??_4find5checkB??_QNCNvM*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtNtCs*_12clap_builder4util5g* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterINtNtNtCs*_12clap_builder4util5g*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5EntryENvYNtNtCs*_17chronik_consens* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_10raft_proto7eraftpb5EntryENvYNtNtCs*_17chronik_consens*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_12clap_builder7mkeymap3KeyEN* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_12clap_builder7mkeymap3KeyEN*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config7problem5PlaceENCNvMs1_B??_NtB??_7Problem6gu* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config7problem5PlaceENCNvMs1_B??_NtB??_7Problem6gu*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_15kafka_wire_core6string8St* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_15kafka_wire_core6string8St*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_16chronik_security4* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_16chronik_security4*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_21chronik_metadata_raft5codec8EndpointENvYB??_NtNtCs*_* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtCs*_21chronik_metadata_raft5codec8EndpointENvYB??_NtNtCs*_*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Socket* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Socket*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrEN* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder6os_str5OsStrEN*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message13LeavingMemberENCNvMs_NtB??_7sessionNtB??_7Se* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message13LeavingMemberENCNvMs_NtB??_7sessionNtB??_7Se*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata6* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata6*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata8features16SupportedFeatur* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state8metadata8features16SupportedFeatur*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14ListenerConfigENCNvNtNt* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtCs*_15chronik_runtime6config8security14ListenerConfigENCNvNtNt*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated10*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated12*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state9partition9producers7abor* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state9partition9producers7abor*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3Ke* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6schema3Ke*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB?* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterTNtNtCs*_5alloc6string6StringINtNtB?*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterlENCNvMNtNtNtCs*_13chronik_state* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_5slice4iter4IterlENCNvMNtNtNtCs*_13chronik_state*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtCs*_5alloc3vec*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringB??_ENCNvMs0_NtNtCs*_13chronik_state* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringB??_ENCNvMs0_NtNtCs*_13chronik_state*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringINtB??_8BTreeMapxIB??_B??_IB??_lNtNtNtCs** .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringINtB??_8BTreeMapxIB??_B??_IB??_lNtNtNtCs**
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberENCNv* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map4IterNtNtB??_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberENCNv*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValuesNtNtB??_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberENCNvMs_NtB??_7classicNtB??_12C* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValuesNtNtB??_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberENCNvMs_NtB??_7classicNtB??_12C*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvB??_20min_in_sync_replica* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvB??_20min_in_sync_replica*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtNtCs*_18chronik_controller8* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtNtCs*_5alloc11collections5btree3map6ValueslINtNtB??_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtNtCs*_18chronik_controller8*
+.text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6VarsOsNCNvNtCs*_* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6VarsOsNCNvNtCs*_*
+.text._RINvXs1A_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1A_NtCs*_21chronik_metadat*
+.text._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
+.text._RINvXs1g_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1g_NtCs*_21chronik_metadat*
+.text._RINvXs1i_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13* .text.unlikely._RINvXs1i_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13*
+.text._RINvXs1n_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXs1n_NtCs*_21chronik_metadata_ra*
+.text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6String* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6String*
+.text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_15kafka_wire_core6string8StrBytesNtNtCs*_12chronik_wire10error_code9ErrorCodeEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_15kafka_wire_core6string8StrBytesNtNtCs*_12chronik_wire10error_code9ErrorCodeEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorTB??_B??_EE9from_iterINtNtNtB??_8adapters10filter_map9FilterMapINt*
+.text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmEINtNtNtN* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmEINtNtNtN*
+.text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRShEINtNtNtNtCs*_4core4ite* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapReRShEINtNtNtNtCs*_4core4ite*
+.text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTReB??_ENtNtCs*_14chronik_co*
+.text._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNt* .text.unlikely._RINvXs1o_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNt*
+.text._RINvXs1t_NtCs*_21chronik_metadat* .text.unlikely._RINvXs1t_NtCs*_21chronik_metadat*
+.text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNvMs_B?_B?_16should_show_h* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder14possible_value13PossibleValueENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNvMs_B?_B?_16should_show_h*
+.text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterReENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXsf_NtB?_3cmpB?_NtB*
+.text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3allNCNvNvNtB?_5ascii8is_ascii7run* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3allNCNvNvNtB?_5ascii8is_ascii7run*
+.text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXs1n_NtCs*_6winnow6* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator3anyNCNvXs1n_NtCs*_6winnow6*
+.text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCINvXs6_NtCs*_6winnow6streamRSh* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCINvXs6_NtCs*_6winnow6streamRSh*
+.text._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCNvNtCs*_6winnow6stream7memchr30ECs*_11toml_parser* .text.unlikely._RINvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8positionNCNvNtCs*_6winnow6stream7memchr30ECs*_11toml_parser*
+.text._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQRShEECs*_17chronik_consen* .text.unlikely._RINvXs2_NtCs*_5bytes9bytes_mutNtB?_8BytesMutNtNtNtB?_3buf7buf_mut6BufMut3putINtNtB?_4take4TakeQRShEECs*_17chronik_consen*
+.text._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5* .text.unlikely._RINvXs3_NtCs*_5prost8encodingINtNtCs*_5*
+.text._RINvXs3_NtNtNtCs*_4core4iter6traits7collectT* .text.unlikely._RINvXs3_NtNtNtCs*_4core4iter6traits7collectT*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterINt*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtCs*_*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_1* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_1*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_kafka3api6common7brokers9* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_kafka3api6common7brokers9*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8describe17ConfigDescriptionENtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtNtCs*_13chronik_state8metadata7configs8describe17ConfigDescriptionENtNtNt*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtB?_6string6StringINtB?_3VecTlINtNtCs*_4core6option6Opt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtB?_6string6StringINtB?_3VecTlINtNtCs*_4core6option6Opt*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTReNtNtB?_6string6StringEENtNtNt*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTjNtNt*
+.text._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTlNtNtCs*_12chronik_wire10error* .text.unlikely._RINvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTlNtNtCs*_12chronik_wire10error*
+.text._RINvXs5_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RINvXs5_NtNtNtCs*_10kafka_wire9generated*
+.text._RINvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc* .text.unlikely._RINvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc*
+.text._RINvXs6_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr* .text.unlikely._RINvXs6_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr*
+.text._RINvXs9_NtCs*_4core5arrayAhj10_NtNtB?_4hash4* .text.unlikely._RINvXs9_NtCs*_4core5arrayAhj10_NtNtB?_4hash4*
+.text._RINvXsE_NtCs*_3std4pathNtB?_7PathBufINt* .text.unlikely._RINvXsE_NtCs*_3std4pathNtB?_7PathBufINt*
+.text._RINvXsG_NtNtNtCs*_10kafka_wire9gene* .text.unlikely._RINvXsG_NtNtNtCs*_10kafka_wire9gene*
+.text._RINvXsM_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsM_NtCs*_21chronik_metadata_ra*
+.text._RINvXsS_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsS_NtCs*_21chronik_metadata_ra*
+.text._RINvXsY_NtCs*_21chronik_metadat* .text.unlikely._RINvXsY_NtCs*_21chronik_metadat*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters3revINtB?_3RevINtNtNt* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters3revINtB?_3RevINtNtNt*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10S* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10S*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapIB?_INtNtNtCs*_5alloc3vec9into_iter8* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapIB?_INtNtNtCs*_5alloc3vec9into_iter8*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Soc* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_addr10Soc*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtB?_6*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtB?_7sources4once4OnceNtNtCs*_12chronik_wire3ap* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtB?_7sources4once4OnceNtNtCs*_12chronik_wire3ap*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtCs*_5alloc3vec9into_iter8* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtCs*_5alloc3vec9into_iter8*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtNtCs*_* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNtNtNtCs*_*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6sche* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterRNtNtCs*_14chronik_config6sche*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_a* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterTReNtNtNtB?_3net11socket_a*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_3all5checkhNCNvNtCs*_14chronik_config5value7is_*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4fold* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator4fold*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checklQNCNvNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4IterlEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checklQNCNvNtNtNtCs*_13chronik_kafka3api*
+.text._RINvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTjRhEQNCNvNtNtCs*_11toml_parse* .text.unlikely._RINvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvB??_4find5checkTjRhEQNCNvNtNtCs*_11toml_parse*
+.text._RINvXs_NvMNtCs*_5alloc5sliceSp9to_* .text.unlikely._RINvXs_NvMNtCs*_5alloc5sliceSp9to_*
+.text._RINvXsb_NtNtCs*_5alloc5boxed4iterINtB?_3BoxSNtNtNtCs*_13chronik_kafka* .text.unlikely._RINvXsb_NtNtCs*_5alloc5boxed4iterINtB?_3BoxSNtNtNtCs*_13chronik_kafka*
+.text._RINvXsc_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXsc_NtCs*_21chronik_metadata_ra*
+.text._RINvXsd_NtNtCs*_18tracing_subscriber3fmt9fm* .text.unlikely._RINvXsd_NtNtCs*_18tracing_subscriber3fmt9fm*
+.text._RINvXsd_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RINvXsd_NtNtNtCs*_10kafka_wire9generated1*
+.text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters5chain5ChainINtNtB??_3map* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtB?_6string6StringEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters5chain5ChainINtNtB??_3map*
+.text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtCs*_13chronik_state3ids7TopicIdEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters6filter6FilterINtNtB??_3ma* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtCs*_13chronik_state3ids7TopicIdEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters6filter6FilterINtNtB??_3ma*
+.text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetNtNtCs*_15kafka_wire_core6string8S*
+.text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8settings6* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetRNtNtCs*_14chronik_config8settings6*
+.text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5group* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetReEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorB??_E9from_iterINtNtNtB??_8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtCs*_13chronik_state5group*
+.text._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEE* .text.unlikely._RINvXsd_NtNtNtCs*_5alloc11collections5btree3setINtB?_8BTreeSetlEINtNtNtNtCs*_4core4iter6traits7collect12FromIteratorlE9from_iterINtNtNtB??_8adapters6copied6CopiedINtNtNtB??_5slice4iter4IterlEE*
+.text._RINvXse_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co* .text.unlikely._RINvXse_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co*
+.text._RINvXsi_NtCs*_5alloc3vecINtB?_3Vec* .text.unlikely._RINvXsi_NtCs*_5alloc3vecINtB?_3Vec*
+.text._RINvXsj_NtNtNtCs*_10kafka_wire9generated13offset_commit22offset_commit_res* .text.unlikely._RINvXsj_NtNtNtCs*_10kafka_wire9generated13offset_commit22offset_commit_res*
+.text._RINvXsk_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offse* .text.unlikely._RINvXsk_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offse*
+.text._RINvXsl_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top* .text.unlikely._RINvXsl_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top*
+.text._RINvXsn_NtCs*_21chronik_metadat* .text.unlikely._RINvXsn_NtCs*_21chronik_metadat*
+.text._RINvXsr_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RINvXsr_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
+.text._RINvXst_NtCs*_21chronik_metadata_ra* .text.unlikely._RINvXst_NtCs*_21chronik_metadata_ra*
+.text._RINvXst_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RINvXst_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
+.text._RINvXsz_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvXsz_NtCs*_21chronik_metadata_raft5c*
+.text._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye* .text.unlikely._RINvYINtNtCs*_10serde_json3ser8CompoundNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptorNtB?_16CompactFormatterENtNtCs*_10serde_core3ser12SerializeMap15serialize_entrye*
+.text._RINvYINtNtCs*_4core* .text.unlikely._RINvYINtNtCs*_4core*
+.text._RINvYINtNtNtCs*_4core3ops5range* .text.unlikely._RINvYINtNtNtCs*_4core3ops5range*
+.text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12object_store* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator8try_foldjNCINvNtNtB??_8adapters3map12map_try_foldRB?_jjINtNtB?_6option6OptionjENCNCINvNtB?_3str17join_generic_copyehB?_E00NvMs9_NtB?_3numj11checked_addE0B??_ECs*_12object_store*
+.text._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6sh* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterNtNtNtNtCs*_11chronik_log9partition6sh*
+.text._RINvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvXs_NtNtB?_8adapters9enumerateINtB??_9EnumeratepEB?_8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB?_4find5checkB??_QNCNvNtNtCs*_11toml_parse* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvXs_NtNtB?_8adapters9enumerateINtB??_9EnumeratepEB?_8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB?_4find5checkB??_QNCNvNtNtCs*_11toml_parse*
+.text._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_6chrono* .text.unlikely._RINvYINtNtNtCs*_4core5slice4iter7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator8try_folduNCINvNvB?_3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0INtNtNtB?_3ops12control_flow11ControlFlowuEECs*_6chrono*
+.text._RINvYINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_to* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_7flatten7FlatMapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_to*
+.text._RINvYINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB?_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated*
+.text._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?_5cycle5* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters4take4TakeINtNtB?_4skip4SkipINtNtB?_5cycle5*
+.text._RINvYINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB?_3map3MapINtNtNtB?_5slice4* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB?_3map3MapINtNtNtB?_5slice4*
+.text._RINvYINtNtNtNtCs*_4core4iter8adapters6c* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters6c*
+.text._RINvYINtNtNtNtCs*_4core4iter8adapters9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8itera* .text.unlikely._RINvYINtNtNtNtCs*_4core4iter8adapters9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENtNtNtB?_6traits8itera*
+.text._RINvYNtCs*_10rustc_hash13FxBuildHasherNtNtCs*_4core4hash11BuildHasher8hash_oneRTRelEECs*_13chronik_kafka* .text.unlikely._RINvYNtCs*_10rustc_hash13FxBuildHasherNtNtCs*_4core4hash11BuildHasher8hash_oneRTRelEECs*_13chronik_kafka*
+.text._RINvYNtNtCs*_10serde_json3ser16CompactFormatterNtB?_9Formatter1* .text.unlikely._RINvYNtNtCs*_10serde_json3ser16CompactFormatterNtB?_9Formatter1*
+.text._RINvYNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvYNtNtCs*_21chronik_metadata_raft5c*
+.text._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3Rng9gen_rangejINtNtNtCs** .text.unlikely._RINvYNtNtNtCs*_4rand4rngs6thread9ThreadRngNtNtB?_3rng3Rng9gen_rangejINtNtNtCs**
+.text._RNCINvCs*_20signal_hook_registry8re* .text.unlikely._RNCINvCs*_20signal_hook_registry8re*
+.text._RNCINvMNtCs*_21chronik_metadata_raft4raftNtB?_12MetadataRaft5applyNCNCNvMs_NtCs*_18chronik_controller8metadataNtB??_8Metadata6settle0s_0E0Cs*_13chronik_kafka* .text.unlikely._RNCINvMNtCs*_21chronik_metadata_raft4raftNtB?_12MetadataRaft5applyNCNCNvMs_NtCs*_18chronik_controller8metadataNtB??_8Metadata6settle0s_0E0Cs*_13chronik_kafka*
+.text._RNCINvMNtCs*_21chronik_metadata_raft4raftNtB?_12MetadataRaft5applyNCNvNtNtCs*_18chronik_contro* .text.unlikely._RNCINvMNtCs*_21chronik_metadata_raft4raftNtB?_12MetadataRaft5applyNCNvNtNtCs*_18chronik_contro*
+.text._RNCINvMNtNtCs*_13chronik_kafka5quota9mutationsNtB?* .text.unlikely._RNCINvMNtNtCs*_13chronik_kafka5quota9mutationsNtB?*
+.text._RNCINvMNtNtCs*_4core3net6parserNtB?_6Pars* .text.unlikely._RNCINvMNtNtCs*_4core3net6parserNtB?_6Pars*
+.text._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4D* .text.unlikely._RNCINvMs0_NtCs*_8arc_swap4debtNtB?_4D*
+.text._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once* .text.unlikely._RNCINvMs0_NtNtCs*_3std4sync4onceNtB?_4Once*
+.text._RNCINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a* .text.unlikely._RNCINvMs2_NtCs*_9once_cell3impINtB?_8OnceCellINtNtNtNtCs*_3std4sync6poison6rwlock6RwLockINtNtCs*_5a*
+.text._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9parti* .text.unlikely._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecINtNtB?_4sync3ArcNtNtNtCs*_11chronik_log9parti*
+.text._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6topics13delete_topics5As* .text.unlikely._RNCINvMs_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6topics13delete_topics5As*
+.text._RNCINvMsm_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spann* .text.unlikely._RNCINvMsm_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5DyingINtNtCs*_13serde_spanned7spann*
+.text._RNCINvNtCs*_13chronik_lines7suggest7closestINtNtNtCs*_4core5array4iter8IntoIterReKje_EE0Cs*_14chronik_config* .text.unlikely._RNCINvNtCs*_13chronik_lines7suggest7closestINtNtNtCs*_4core5array4iter8IntoIterReKje_EE0Cs*_14chronik_config*
+.text._RNCINvNtCs*_3std2rt10lang_startNtNtB?_7pro* .text.unlikely._RNCINvNtCs*_3std2rt10lang_startNtNtB?_7pro*
+.text._RNCINvNtNtCs*_11chronik_log* .text.unlikely._RNCINvNtNtCs*_11chronik_log*
+.text._RNCINvNtNtCs*_5tokio* .text.unlikely._RNCINvNtNtCs*_5tokio*
+.text._RNCINvNtNtNtCs*_4core4iter8adapters3map12map_try_foldRNtNtCs*_5alloc6string6StringjjINtNtB?_6option6OptionjENCNCINvNtB??_3str17join_generic_copyehB??_E00NvMs9_NtB?_3numj11checked_addE0Cs*_12object_store* .text.unlikely._RNCINvNtNtNtCs*_4core4iter8adapters3map12map_try_foldRNtNtCs*_5alloc6string6StringjjINtNtB?_6option6OptionjENCNCINvNtB??_3str17join_generic_copyehB??_E00NvMs9_NtB?_3numj11checked_addE0Cs*_12object_store*
+.text._RNCINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtCs*_14chronik_config8settings6* .text.unlikely._RNCINvNtNtNtNtCs*_4core5slice4sort6stable9quicksort9quicksortRNtNtCs*_14chronik_config8settings6*
+.text._RNCINvNvNtNtNtNtCs*_4core4iter6traits12double_ended19DoubleEndedIterator5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0Cs*_6chrono* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits12double_ended19DoubleEndedIterator5rfind5checkjNCNvNtNtB?_3str7pattern13simd_contains0E0Cs*_6chrono*
+.text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0Cs*_6chrono* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator3any5checkRShNCNvNtNtB?_3str7pattern13simd_containss_0E0Cs*_6chrono*
+.text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4find5checkTjRhEQNCNvNtNtCs*_11toml_parse* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4find5checkTjRhEQNCNvNtNtCs*_11toml_parse*
+.text._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator8find_map5checkcNtNtCs*_14chronik_config* .text.unlikely._RNCINvNvNtNtNtNtCs*_4core4iter6traits8iterator8Iterator8find_map5checkcNtNtCs*_14chronik_config*
+.text._RNCINvNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumeratepENtNtNtB?_6traits8iterator8Iterator8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB??_4find5checkB??_QNCNvNtNtCs*_11toml_parse* .text.unlikely._RNCINvNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumeratepENtNtNtB?_6traits8iterator8Iterator8try_fold9enumerateRhuINtNtNtB?_3ops12control_flow11ControlFlowTjB??_EENCINvNvB??_4find5checkB??_QNCNvNtNtCs*_11toml_parse*
+.text._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtB?_3map3MapIB??_INtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENCNCNvMs_NtNtCs*_19chronik_coord* .text.unlikely._RNCINvNvXsi_NtNtNtCs*_4core4iter8adapters7flattenINtB?_13FlattenCompatppENtNtNtB?_6traits8iterator8Iterator8try_fold7flattenINtNtB?_3map3MapIB??_INtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_5alloc4sync3ArcINtNtB??_3vec3VecTlNtNtNtCs*_13chronik_state8metadata5image9PartitionEEEEIB??_B??_ENCNvMNtB??_10shared_mapINtB??_9SharedMaplB??_E4iter0ENCB??_s_0ENCNCNvMs_NtNtCs*_19chronik_coord*
+.text._RNCINvXs6_NtCs*_6winnow6streamRSh* .text.unlikely._RNCINvXs6_NtCs*_6winnow6streamRSh*
+.text._RNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n* .text.unlikely._RNCNCINvNtCs*_15chronik_runtime6thread16spawn_event_loopNCNCNvMs_NtNtCs*_12chronik_n*
+.text._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12object_store* .text.unlikely._RNCNCINvNtCs*_5alloc3str17join_generic_copyehNtNtB?_6string6StringE00Cs*_12object_store*
+.text._RNCNCNvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group6GroupsE4load0s_0Cs*_13chronik_kafka* .text.unlikely._RNCNCNvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group6GroupsE4load0s_0Cs*_13chronik_kafka*
+.text._RNCNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina* .text.unlikely._RNCNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina*
+.text._RNCNCNvMs_NtNtCs*_11chronik_cli5start6reloadNtB?_6Reload5spawn00B?_* .text.unlikely._RNCNCNvMs_NtNtCs*_11chronik_cli5start6reloadNtB?_6Reload5spawn00B?_*
+.text._RNCNCNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6delete00B?_* .text.unlikely._RNCNCNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6delete00B?_*
+.text._RNCNCNvXs_NtNtCs*_12chronik_node6wiring* .text.unlikely._RNCNCNvXs_NtNtCs*_12chronik_node6wiring*
+.text._RNCNCNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fe* .text.unlikely._RNCNCNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fe*
+.text._RNCNCNvXsd_NtNtNtCs*_10kafka_wire9genera* .text.unlikely._RNCNCNvXsd_NtNtNtCs*_10kafka_wire9genera*
+.text._RNCNKNvN* .text.unlikely._RNCNKNvN*
+.text._RNCNvMNtCs*_12chronik_node* .text.unlikely._RNCNvMNtCs*_12chronik_node*
+.text._RNCNvMNtCs*_14chronik_config8securityNtB?_7TlsKeys5fi* .text.unlikely._RNCNvMNtCs*_14chronik_config8securityNtB?_7TlsKeys5fi*
+.text._RNCNvMNtCs*_15chronik_runtime* .text.unlikely._RNCNvMNtCs*_15chronik_runtime*
+.text._RNCNvMNtCs*_19chronik_coordinator* .text.unlikely._RNCNvMNtCs*_19chronik_coordinator*
+.text._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou* .text.unlikely._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou*
+.text._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text* .text.unlikely._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text*
+.text._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio* .text.unlikely._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio*
+.text._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12*
+.text._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor*
+.text._RNCNvMNtNtCs*_13chronik_kafka7request7auditedINtB?_7Re* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka7request7auditedINtB?_7Re*
+.text._RNCNvMNtNtCs*_15chronik_replica9partition7wait* .text.unlikely._RNCNvMNtNtCs*_15chronik_replica9partition7wait*
+.text._RNCNvMNtNtCs*_18chronik_controller8metadata12producer_idsNtB?_8Metad* .text.unlikely._RNCNvMNtNtCs*_18chronik_controller8metadata12producer_idsNtB?_8Metad*
+.text._RNCNvMNtNtCs*_19chronik_coordinator7runtime5freshINtNtB?_5sh* .text.unlikely._RNCNvMNtNtCs*_19chronik_coordinator7runtime5freshINtNtB?_5sh*
+.text._RNCNvMNtNtCs*_3std4hash6randomNtB?_11RandomState3new0Cs*_10simple_dns* .text.unlikely._RNCNvMNtNtCs*_3std4hash6randomNtB?_11RandomState3new0Cs*_10simple_dns*
+.text._RNCNvMNtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvMNtNtNtCs*_10kafka_wire9generated*
+.text._RNCNvMNtNtNtCs*_11chronik_log9partition6shared6removeNtB?_6Share* .text.unlikely._RNCNvMNtNtNtCs*_11chronik_log9partition6shared6removeNtB?_6Share*
+.text._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream5ready0Cs*_13chronik_kafk* .text.unlikely._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream5ready0Cs*_13chronik_kafk*
+.text._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8readable0Cs*_13chronik_ka* .text.unlikely._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8readable0Cs*_13chronik_ka*
+.text._RNCNvMs0_NtNtCs*_15chronik_runtime7reactor1* .text.unlikely._RNCNvMs0_NtNtCs*_15chronik_runtime7reactor1*
+.text._RNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt* .text.unlikely._RNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt*
+.text._RNCNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12R* .text.unlikely._RNCNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12R*
+.text._RNCNvMs1_NtCs*_14chronik_config7problemNtB?_7Problem6gut* .text.unlikely._RNCNvMs1_NtCs*_14chronik_config7problemNtB?_7Problem6gut*
+.text._RNCNvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE7changed0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE7changed0Cs*_13chronik_kafka*
+.text._RNCNvMs5_NtNtCs*_5tokio6signal4unixNtB?_6Signal4* .text.unlikely._RNCNvMs5_NtNtCs*_5tokio6signal4unixNtB?_6Signal4*
+.text._RNCNvMs5_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvMs5_NtNtNtCs*_10kafka_wire9generated*
+.text._RNCNvMs6_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvMs6_NtNtNtCs*_10kafka_wire9generated*
+.text._RNCNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5MutexNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftE4lock0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5MutexNtNtCs*_21chronik_metadata_raft4raft12MetadataRaftE4lock0Cs*_13chronik_kafka*
+.text._RNCNvMs9_NtNtNtCs*_3std4sync6poison5mu* .text.unlikely._RNCNvMs9_NtNtNtCs*_3std4sync6poison5mu*
+.text._RNCNvMs_NtCs*_13chronik_kafka7contextNtB* .text.unlikely._RNCNvMs_NtCs*_13chronik_kafka7contextNtB*
+.text._RNCNvMs_NtCs*_15chronik_runtime7reactorNtB?_7Reactor5until0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtCs*_15chronik_runtime7reactorNtB?_7Reactor5until0Cs*_13chronik_kafka*
+.text._RNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit0Cs*_13chronik_kafka*
+.text._RNCNvMs_NtCs*_19chronik_coordinator14internal_topicNtB?_20Int* .text.unlikely._RNCNvMs_NtCs*_19chronik_coordinator14internal_topicNtB?_20Int*
+.text._RNCNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node22spawn_background_tasks* .text.unlikely._RNCNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node22spawn_background_tasks*
+.text._RNCNvMs_NtNtCs*_13chronik_kafka3net10conne* .text.unlikely._RNCNvMs_NtNtCs*_13chronik_kafka3net10conne*
+.text._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka*
+.text._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group* .text.unlikely._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group*
+.text._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7c*
+.text._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
+.text._RNCNvMsd_NtNtNtCs*_10kafka_wire9* .text.unlikely._RNCNvMsd_NtNtNtCs*_10kafka_wire9*
+.text._RNCNvMsk_NtNtNtCs*_* .text.unlikely._RNCNvMsk_NtNtNtCs*_*
+.text._RNCNvMsp_NtNtCs*_4core3str4iterINtB?_20MatchIndicesInternalcE4next0Cs*_11fancy_regex* .text.unlikely._RNCNvMsp_NtNtCs*_4core3str4iterINtB?_20MatchIndicesInternalcE4next0Cs*_11fancy_regex*
+.text._RNCNvMsr_NtNtNtCs*_10kafka_wire9* .text.unlikely._RNCNvMsr_NtNtNtCs*_10kafka_wire9*
+.text._RNCNvNtCs*_11chronik_cli5print6sources_0B?_* .text.unlikely._RNCNvNtCs*_11chronik_cli5print6sources_0B?_*
+.text._RNCNvNtCs*_11toml_parser5lexer* .text.unlikely._RNCNvNtCs*_11toml_parser5lexer*
+.text._RNCNvNtCs*_12chronik_node3run8run_node* .text.unlikely._RNCNvNtCs*_12chronik_node3run8run_node*
+.text._RNCNvNtCs*_13chronik_admin6server* .text.unlikely._RNCNvNtCs*_13chronik_admin6server*
+.text._RNCNvNtCs*_13chronik_kafka8dispatch* .text.unlikely._RNCNvNtCs*_13chronik_kafka8dispatch*
+.text._RNCNvNtCs*_14chronik_config* .text.unlikely._RNCNvNtCs*_14chronik_config*
+.text._RNCNvNtCs*_15chronik_replica6repair3run0B?_* .text.unlikely._RNCNvNtCs*_15chronik_replica6repair3run0B?_*
+.text._RNCNvNtCs*_18chronik_controller10disk_watch5watch0B?_* .text.unlikely._RNCNvNtCs*_18chronik_controller10disk_watch5watch0B?_*
+.text._RNCNvNtCs*_5* .text.unlikely._RNCNvNtCs*_5*
+.text._RNCNvNtCs*_6winnow6stream7memchr30Cs*_11toml_parser* .text.unlikely._RNCNvNtCs*_6winnow6stream7memchr30Cs*_11toml_parser*
+.text._RNCNvNtNtCs*_11toml_parser* .text.unlikely._RNCNvNtNtCs*_11toml_parser*
+.text._RNCNvNtNtCs*_13chronik_kafka3net* .text.unlikely._RNCNvNtNtCs*_13chronik_kafka3net*
+.text._RNCNvNtNtCs*_13chronik_state8metadata7configs17valida* .text.unlikely._RNCNvNtNtCs*_13chronik_state8metadata7configs17valida*
+.text._RNCNvNtNtCs*_4core3str7pattern13simd_contai* .text.unlikely._RNCNvNtNtCs*_4core3str7pattern13simd_contai*
+.text._RNCNvNtNtCs*_5tokio4task4coop* .text.unlikely._RNCNvNtNtCs*_5tokio4task4coop*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api12transactions16init_producer_id6handle0*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6common6topics14create_mis* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6common6topics14create_mis*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6groups10* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6groups10*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6groups11leave_group6handle0B?_* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6groups11leave_group6handle0B?_*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6groups12offset_fetch* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6groups12offset_fetch*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6groups13offset_commit6handle0B?_* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6groups13offset_commit6handle0B?_*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6groups16find_coordinator6* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6groups16find_coordinator6*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6groups9heartbeat6handle0B?_* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6groups9heartbeat6handle0B?_*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6topics13* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6topics13*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api6topics8metadata* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api6topics8metadata*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions6handle0B?_* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions6handle0B?_*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api7consume12list_offsets6handle0B?_* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api7consume12list_offsets6handle0B?_*
+.text._RNCNvNtNtNtCs*_13chronik_kafka3api7consume5fetch6handle0B?_* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka3api7consume5fetch6handle0B?_*
+.text._RNCNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6creates1_0B?_* .text.unlikely._RNCNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6creates1_0B?_*
+.text._RNCNvNtNtNtCs*_3std3sys3env4unix6getenv0B?_* .text.unlikely._RNCNvNtNtNtCs*_3std3sys3env4unix6getenv0B?_*
+.text._RNCNvNtNtNtCs*_4toml2de6parser* .text.unlikely._RNCNvNtNtNtCs*_4toml2de6parser*
+.text._RNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quot* .text.unlikely._RNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quot*
+.text._RNCNvNvNtNtCs*_4core5slice5ascii8is_ascii* .text.unlikely._RNCNvNvNtNtCs*_4core5slice5ascii8is_ascii*
+.text._RNCNvXs1n_NtCs*_6winnow6streamRShINtB* .text.unlikely._RNCNvXs1n_NtCs*_6winnow6streamRShINtB*
+.text._RNCNvXs2_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNCNvXs2_NtNtNtCs*_10kafka_wire9generated1*
+.text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybrid* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybrid*
+.text._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4* .text.unlikely._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4*
+.text._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?* .text.unlikely._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?*
+.text._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7* .text.unlikely._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7*
+.text._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt* .text.unlikely._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt*
+.text._RNCNvXsa_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvXsa_NtNtNtCs*_10kafka_wire9generated*
+.text._RNCNvXsb_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNCNvXsb_NtNtNtCs*_10kafka_wire9generated1*
+.text._RNCNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r* .text.unlikely._RNCNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r*
+.text._RNCNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNCNvXsd_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
+.text._RNCNvXsf_NtNtCs*_4core5slice3cmpReNtB?_13SliceContains14sl* .text.unlikely._RNCNvXsf_NtNtCs*_4core5slice3cmpReNtB?_13SliceContains14sl*
+.text._RNCNvXsj_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offse* .text.unlikely._RNCNvXsj_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offse*
+.text._RNCNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_co* .text.unlikely._RNCNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_co*
+.text._RNCNvXsr_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNCNvXsr_NtNtNtCs*_10kafka_wire9generated1*
+.text._RNCNvXsz_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_12FetchRequestNtNtNtCs*_15kafka_wire_core6decode5value11KafkaDecode6decode0B?_* .text.unlikely._RNCNvXsz_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_12FetchRequestNtNtNtCs*_15kafka_wire_core6decode5value11KafkaDecode6decode0B?_*
+.text._RNCNvYNtNtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNCNvYNtNtNtNtCs*_10kafka_wire9generated*
+.text._RNSNvYNCINvNt* .text.unlikely._RNSNvYNCINvNt*
+.text._RNSNvYNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit00INtNtNtCs*_4core3ops8function6FnOnceTbEE9call_once6vtableCs*_13chronik_kafka* .text.unlikely._RNSNvYNCNCNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata6commit00INtNtNtCs*_4core3ops8function6FnOnceTbEE9call_once6vtableCs*_13chronik_kafka*
+.text._RNSNvYNCNv* .text.unlikely._RNSNvYNCNv*
+.text._RNvCs*_11chronik_cli4main* .text.unlikely._RNvCs*_11chronik_cli4main*
+.text._RNvCs*_13chronik_admin5spawn* .text.unlikely._RNvCs*_13chronik_admin5spawn*
+.text._RNvCs*_14chronik_server4main* .text.unlikely._RNvCs*_14chronik_server4main*
+.text._RNvCs*_18tracing_subscriber8regis* .text.unlikely._RNvCs*_18tracing_subscriber8regis*
+.text._RNvCs*_20signal_hook_registry* .text.unlikely._RNvCs*_20signal_hook_registry*
+.text._RNvCs*_5errno* .text.unlikely._RNvCs*_5errno*
+.text._RNvCs*_7___rustc* .text.unlikely._RNvCs*_7___rustc*
+.text._RNvMNCNvXsb_NtNtNtCs*_5tokio4s* .text.unlikely._RNvMNCNvXsb_NtNtNtCs*_5tokio4s*
+.text._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn* .text.unlikely._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn*
+.text._RNvMNtCs*_11chronik_* .text.unlikely._RNvMNtCs*_11chronik_*
+.text._RNvMNtCs*_11toml_parser* .text.unlikely._RNvMNtCs*_11toml_parser*
+.text._RNvMNtCs*_12chronik_node* .text.unlikely._RNvMNtCs*_12chronik_node*
+.text._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5* .text.unlikely._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5*
+.text._RNvMNtCs*_12chronik_wire6* .text.unlikely._RNvMNtCs*_12chronik_wire6*
+.text._RNvMNtCs*_12chronik_wire7produceNtB?_14ProduceRequ* .text.unlikely._RNvMNtCs*_12chronik_wire7produceNtB?_14ProduceRequ*
+.text._RNvMNtCs*_12tracing_core* .text.unlikely._RNvMNtCs*_12tracing_core*
+.text._RNvMNtCs*_13* .text.unlikely._RNvMNtCs*_13*
+.text._RNvMNtCs*_14chronik_config* .text.unlikely._RNvMNtCs*_14chronik_config*
+.text._RNvMNtCs*_15* .text.unlikely._RNvMNtCs*_15*
+.text._RNvMNtCs*_16chronik_security8protocolNtB?_8Protocol9f* .text.unlikely._RNvMNtCs*_16chronik_security8protocolNtB?_8Protocol9f*
+.text._RNvMNtCs*_16parking_lot_core11parking* .text.unlikely._RNvMNtCs*_16parking_lot_core11parking*
+.text._RNvMNtCs*_17chronik_consensus10membershipNtB?_10Membership8is_joint* .text.unlikely._RNvMNtCs*_17chronik_consensus10membershipNtB?_10Membership8is_joint*
+.text._RNvMNtCs*_18chronik_controller10disk_watchNtB?_11DiskMo* .text.unlikely._RNvMNtCs*_18chronik_controller10disk_watchNtB?_11DiskMo*
+.text._RNvMNtCs*_18chronik_controller6clientNtB?_13ClusterClient13is_in_cluster* .text.unlikely._RNvMNtCs*_18chronik_controller6clientNtB?_13ClusterClient13is_in_cluster*
+.text._RNvMNtCs*_19chronik_coordinator* .text.unlikely._RNvMNtCs*_19chronik_coordinator*
+.text._RNvMNtCs*_20signal_hook_registry7vec* .text.unlikely._RNvMNtCs*_20signal_hook_registry7vec*
+.text._RNvMNtCs*_21chronik_metadata_raft* .text.unlikely._RNvMNtCs*_21chronik_metadata_raft*
+.text._RNvMNtCs*_3* .text.unlikely._RNvMNtCs*_3*
+.text._RNvMNtCs*_4core* .text.unlikely._RNvMNtCs*_4core*
+.text._RNvMNtCs*_4raft* .text.unlikely._RNvMNtCs*_4raft*
+.text._RNvMNtCs*_4toml3mapINtB?_3MapINtNtCs*_13serde_spanned7* .text.unlikely._RNvMNtCs*_4toml3mapINtB?_3MapINtNtCs*_13serde_spanned7*
+.text._RNvMNtCs*_5alloc* .text.unlikely._RNvMNtCs*_5alloc*
+.text._RNvMNtCs*_5bytes5bytesNtB?_5Bytes* .text.unlikely._RNvMNtCs*_5bytes5bytesNtB?_5Bytes*
+.text._RNvMNtCs*_5tokio6signalNtB?_8RxFuture9* .text.unlikely._RNvMNtCs*_5tokio6signalNtB?_8RxFuture9*
+.text._RNvMNtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvMNtCs*_7socket26socketNtB?_6Socke*
+.text._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc3vec3VecyE* .text.unlikely._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc3vec3VecyE*
+.text._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapybINtNtCs*_4core4hash18Bu* .text.unlikely._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapybINtNtCs*_4core4hash18Bu*
+.text._RNvMNtNtCs*_11chronik_cli5start4httpNtB?_5Ports5serve* .text.unlikely._RNvMNtNtCs*_11chronik_cli5start4httpNtB?_5Ports5serve*
+.text._RNvMNtNtCs*_11chronik_log3wal* .text.unlikely._RNvMNtNtCs*_11chronik_log3wal*
+.text._RNvMNtNtCs*_11chronik_log4disk5callsNtB?_9DiskCall* .text.unlikely._RNvMNtNtCs*_11chronik_log4disk5callsNtB?_9DiskCall*
+.text._RNvMNtNtCs*_11chronik_log7storage* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage*
+.text._RNvMNtNtCs*_11chronik_log9partition1* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition1*
+.text._RNvMNtNtCs*_11chronik_log9partition3cutNtB?_12PartitionLog12log_decision* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition3cutNtB?_12PartitionLog12log_decision*
+.text._RNvMNtNtCs*_11chronik_log9partition4lostNtB?_12PartitionLog11lacks_bytes* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition4lostNtB?_12PartitionLog11lacks_bytes*
+.text._RNvMNtNtCs*_11chronik_log9partition4lostNtB?_12PartitionLog12check_active* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition4lostNtB?_12PartitionLog12check_active*
+.text._RNvMNtNtCs*_11chronik_log9partition5emptyNtNtB?_4read11ReadOutcome22may_have_empty_batches* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition5emptyNtNtB?_4read11ReadOutcome22may_have_empty_batches*
+.text._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition6appendNtB?_12PartitionLog*
+.text._RNvMNtNtCs*_11chronik_log9partition6sharedNtB?_6Shared1* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition6sharedNtB?_6Shared1*
+.text._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLo* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLo*
+.text._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLo* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLo*
+.text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment3new* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment3new*
+.text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment5write* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment5write*
+.text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment6length* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment6length*
+.text._RNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio*
+.text._RNvMNtNtCs*_11toml_parser5lexer5tokenNtB?_5Token3n* .text.unlikely._RNvMNtNtCs*_11toml_parser5lexer5tokenNtB?_5Token3n*
+.text._RNvMNtNtCs*_12chronik_node* .text.unlikely._RNvMNtNtCs*_12chronik_node*
+.text._RNvMNtNtCs*_12clap_builder* .text.unlikely._RNvMNtNtCs*_12clap_builder*
+.text._RNvMNtNtCs*_12tracing_core8callsite11di* .text.unlikely._RNvMNtNtCs*_12tracing_core8callsite11di*
+.text._RNvMNtNtCs*_13chronik_kafka* .text.unlikely._RNvMNtNtCs*_13chronik_kafka*
+.text._RNvMNtNtCs*_13chronik_state* .text.unlikely._RNvMNtNtCs*_13chronik_state*
+.text._RNvMNtNtCs*_15chronik_replica6repair5scrubNtB?_5Scrub4* .text.unlikely._RNvMNtNtCs*_15chronik_replica6repair5scrubNtB?_5Scrub4*
+.text._RNvMNtNtCs*_15chronik_replica9partition* .text.unlikely._RNvMNtNtCs*_15chronik_replica9partition*
+.text._RNvMNtNtCs*_15chronik_runtime* .text.unlikely._RNvMNtNtCs*_15chronik_runtime*
+.text._RNvMNtNtCs*_15kafka_wire_core6encode5bytesINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE11write_bytesCs*_13chronik_kafka* .text.unlikely._RNvMNtNtCs*_15kafka_wire_core6encode5bytesINtNtB?_7encoder7EncoderNtNtB?_6target12BufferTargetE11write_bytesCs*_13chronik_kafka*
+.text._RNvMNtNtCs*_15kafka_wire_core6encode9array_lenINtNtB?_7encoder* .text.unlikely._RNvMNtNtCs*_15kafka_wire_core6encode9array_lenINtNtB?_7encoder*
+.text._RNvMNtNtCs*_18* .text.unlikely._RNvMNtNtCs*_18*
+.text._RNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB?_16Share* .text.unlikely._RNvMNtNtCs*_19chronik_coordinator5share11coordinatorNtB?_16Share*
+.text._RNvMNtNtCs*_19chronik_coordinator6groups8consumerNtNtB?_11coordinator16GroupCoordinator13mixed_context* .text.unlikely._RNvMNtNtCs*_19chronik_coordinator6groups8consumerNtNtB?_11coordinator16GroupCoordinator13mixed_context*
+.text._RNvMNtNtCs*_19chronik_coordinator7runtime5* .text.unlikely._RNvMNtNtCs*_19chronik_coordinator7runtime5*
+.text._RNvMNtNtCs*_3* .text.unlikely._RNvMNtNtCs*_3*
+.text._RNvMNtNtCs*_4core3* .text.unlikely._RNvMNtNtCs*_4core3*
+.text._RNvMNtNtCs*_4core4char7methodsc13is_whitespace* .text.unlikely._RNvMNtNtCs*_4core4char7methodsc13is_whitespace*
+.text._RNvMNtNtCs*_4core4char7methodsc8to_digit* .text.unlikely._RNvMNtNtCs*_4core4char7methodsc8to_digit*
+.text._RNvMNtNtCs*_4raft* .text.unlikely._RNvMNtNtCs*_4raft*
+.text._RNvMNtNtCs*_5tokio* .text.unlikely._RNvMNtNtCs*_5tokio*
+.text._RNvMNtNtCs*_6winnow6stream* .text.unlikely._RNvMNtNtCs*_6winnow6stream*
+.text._RNvMNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvMNtNtNtCs*_10kafka_wire9generated1*
+.text._RNvMNtNtNtCs*_10kafka_wire9generated8metadata1* .text.unlikely._RNvMNtNtNtCs*_10kafka_wire9generated8metadata1*
+.text._RNvMNtNtNtCs*_11chronik_log9partition6shared* .text.unlikely._RNvMNtNtNtCs*_11chronik_log9partition6shared*
+.text._RNvMNtNtNtCs*_12clap_builder6parser7matches11* .text.unlikely._RNvMNtNtNtCs*_12clap_builder6parser7matches11*
+.text._RNvMNtNtNtCs*_12futures_core4task10___internal12atomic_wakerNtB?_11AtomicWaker8register* .text.unlikely._RNvMNtNtNtCs*_12futures_core4task10___internal12atomic_wakerNtB?_11AtomicWaker8register*
+.text._RNvMNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RNvMNtNtNtCs*_13chronik_kafka3api*
+.text._RNvMNtNtNtCs*_13chronik_state5group5share9heartbeatNtB?_6Groups19resume_share_groups* .text.unlikely._RNvMNtNtNtCs*_13chronik_state5group5share9heartbeatNtB?_6Groups19resume_share_groups*
+.text._RNvMNtNtNtCs*_13chronik_state5group8consumer15classic_membersNtB?_6Groups22is_live_consumer_group* .text.unlikely._RNvMNtNtNtCs*_13chronik_state5group8consumer15classic_membersNtB?_6Groups22is_live_consumer_group*
+.text._RNvMNtNtNtCs*_13chronik_state6access3acl5indexNtB?_4Acls8is_empty* .text.unlikely._RNvMNtNtNtCs*_13chronik_state6access3acl5indexNtB?_4Acls8is_empty*
+.text._RNvMNtNtNtCs*_13chronik_state6access5quota* .text.unlikely._RNvMNtNtNtCs*_13chronik_state6access5quota*
+.text._RNvMNtNtNtCs*_13chronik_state8metadata7configs7dynamicNtB?_15DynamicSet* .text.unlikely._RNvMNtNtNtCs*_13chronik_state8metadata7configs7dynamicNtB?_15DynamicSet*
+.text._RNvMNtNtNtCs*_13chronik_state9partition* .text.unlikely._RNvMNtNtNtCs*_13chronik_state9partition*
+.text._RNvMNtNtNtCs*_15kafka_wire_core6decode7de* .text.unlikely._RNvMNtNtNtCs*_15kafka_wire_core6decode7de*
+.text._RNvMNtNtNtCs*_3mio3* .text.unlikely._RNvMNtNtNtCs*_3mio3*
+.text._RNvMNtNtNtCs*_3std4sync* .text.unlikely._RNvMNtNtNtCs*_3std4sync*
+.text._RNvMNtNtNtCs*_4toml2de6parser* .text.unlikely._RNvMNtNtNtCs*_4toml2de6parser*
+.text._RNvMNtNtNtCs*_5tokio* .text.unlikely._RNvMNtNtNtCs*_5tokio*
+.text._RNvMNtNtNtCs*_6rustix7backend2io5errnoNtB?_5* .text.unlikely._RNvMNtNtNtCs*_6rustix7backend2io5errnoNtB?_5*
+.text._RNvMNtNtNtNtCs*_3std2os4unix3net4addrNtB?_10SocketAddr11as_pathname* .text.unlikely._RNvMNtNtNtNtCs*_3std2os4unix3net4addrNtB?_10SocketAddr11as_pathname*
+.text._RNvMNtNtNtNtCs*_3std3sys12thread_local6native5eagerINtB?_7StorageINtNtCs*_4core4cell7RefCe* .text.unlikely._RNvMNtNtNtNtCs*_3std3sys12thread_local6native5eagerINtB?_7StorageINtNtCs*_4core4cell7RefCe*
+.text._RNvMNtNtNtNtCs*_3std3sys3pal4unix4timeNtB?_8Times* .text.unlikely._RNvMNtNtNtNtCs*_3std3sys3pal4unix4timeNtB?_8Times*
+.text._RNvMs0_NtCs*_11* .text.unlikely._RNvMs0_NtCs*_11*
+.text._RNvMs0_NtCs*_13chronik_* .text.unlikely._RNvMs0_NtCs*_13chronik_*
+.text._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1* .text.unlikely._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1*
+.text._RNvMs0_NtCs*_18tracing_subscriber6reloa* .text.unlikely._RNvMs0_NtCs*_18tracing_subscriber6reloa*
+.text._RNvMs0_NtCs*_20signal_hook_registry9hal* .text.unlikely._RNvMs0_NtCs*_20signal_hook_registry9hal*
+.text._RNvMs0_NtCs*_4raft* .text.unlikely._RNvMs0_NtCs*_4raft*
+.text._RNvMs0_NtCs*_9hashbrown3mapINtB?_7HashMapyuINtNtCs*_4core4hash18Bu* .text.unlikely._RNvMs0_NtCs*_9hashbrown3mapINtB?_7HashMapyuINtNtCs*_4core4hash18Bu*
+.text._RNvMs0_NtNtCs*_11chronik_log7records7builderNtB?_10OwnedBatch8* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log7records7builderNtB?_10OwnedBatch8*
+.text._RNvMs0_NtNtCs*_11chronik_log9partition3cutNtNtB?_6shared6Shared* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log9partition3cutNtNtB?_6shared6Shared*
+.text._RNvMs0_NtNtCs*_12clap_builder* .text.unlikely._RNvMs0_NtNtCs*_12clap_builder*
+.text._RNvMs0_NtNtCs*_13chronik_* .text.unlikely._RNvMs0_NtNtCs*_13chronik_*
+.text._RNvMs0_NtNtCs*_15* .text.unlikely._RNvMs0_NtNtCs*_15*
+.text._RNvMs0_NtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvMs0_NtNtCs*_18tracing_subscriber6filter*
+.text._RNvMs0_NtNtCs*_3std3ffi6os_strNtB?_8OsString* .text.unlikely._RNvMs0_NtNtCs*_3std3ffi6os_strNtB?_8OsString*
+.text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNt* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNt*
+.text._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterT* .text.unlikely._RNvMs0_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterT*
+.text._RNvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4N* .text.unlikely._RNvMs0_NtNtCs*_8arc_swap4debt4listNtB?_4N*
+.text._RNvMs0_NtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvMs0_NtNtNtCs*_12clap_builder6parser7matc*
+.text._RNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt* .text.unlikely._RNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt*
+.text._RNvMs0_NtNtNtCs*_13chronik_state9partition9producers6storedNtB?_13ProducerState5write* .text.unlikely._RNvMs0_NtNtNtCs*_13chronik_state9partition9producers6storedNtB?_13ProducerState5write*
+.text._RNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB?_6Thr* .text.unlikely._RNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB?_6Thr*
+.text._RNvMs0_NtNtNtCs*_5alloc11collections5btree3* .text.unlikely._RNvMs0_NtNtNtCs*_5alloc11collections5btree3*
+.text._RNvMs0_NtNtNtCs*_5tokio4sync* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio4sync*
+.text._RNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12Regi* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12Regi*
+.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_threa*
+.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CellNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE8completeCs*_13chronik_kafka* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputINtNtB??_6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEEL_EEINtNtB??_4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE8completeCs*_13chronik_kafka*
+.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
+.text._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime4task7harnessINtB?_7HarnessNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4s*
+.text._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa*
+.text._RNvMs0_NtNtNtNtCs*_3std* .text.unlikely._RNvMs0_NtNtNtNtCs*_3std*
+.text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextTReB??_ENtNtCs*_14chronik_co*
+.text._RNvMs16_NtCs*_3std4pathNtB?_4Path* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path*
+.text._RNvMs1Q_NtCs*_10raft_proto7eraf* .text.unlikely._RNvMs1Q_NtCs*_10raft_proto7eraf*
+.text._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg* .text.unlikely._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg*
+.text._RNvMs1_NtCs*_1* .text.unlikely._RNvMs1_NtCs*_1*
+.text._RNvMs1_NtCs*_3mio4pollNtB?_8Registry9tr* .text.unlikely._RNvMs1_NtCs*_3mio4pollNtB?_8Registry9tr*
+.text._RNvMs1_NtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value7AddressE6clonedB?_* .text.unlikely._RNvMs1_NtCs*_4core6optionINtB?_6OptionRNtNtCs*_14chronik_config5value7AddressE6clonedB?_*
+.text._RNvMs1_NtCs*_5alloc3vecINtB?_3VechE17extend_from_sliceCs*_17chronik_consensus* .text.unlikely._RNvMs1_NtCs*_5alloc3vecINtB?_3VechE17extend_from_sliceCs*_17chronik_consensus*
+.text._RNvMs1_NtCs*_5alloc6borrowINtB?_3CoweE10into_ownedCs*_3nom* .text.unlikely._RNvMs1_NtCs*_5alloc6borrowINtB?_3CoweE10into_ownedCs*_3nom*
+.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogId* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogId*
+.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13*
+.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapluNtCs*_10rustc_hash13FxBuild* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapluNtCs*_10rustc_hash13FxBuild*
+.text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*
+.text._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca* .text.unlikely._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca*
+.text._RNvMs1_NtNtCs*_11* .text.unlikely._RNvMs1_NtNtCs*_11*
+.text._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com* .text.unlikely._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com*
+.text._RNvMs1_NtNtCs*_13chronik_kafka* .text.unlikely._RNvMs1_NtNtCs*_13chronik_kafka*
+.text._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies* .text.unlikely._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies*
+.text._RNvMs1_NtNtCs*_13chronik_state8metadata6recordNtB?_18ConfigResour* .text.unlikely._RNvMs1_NtNtCs*_13chronik_state8metadata6recordNtB?_18ConfigResour*
+.text._RNvMs1_NtNtCs*_18tracing_subscriber3fmt9f* .text.unlikely._RNvMs1_NtNtCs*_18tracing_subscriber3fmt9f*
+.text._RNvMs1_NtNtCs*_19chronik_coordinator7runt* .text.unlikely._RNvMs1_NtNtCs*_19chronik_coordinator7runt*
+.text._RNvMs1_NtNtCs*_3std6thread9lifecycleINtB?_9JoinInneruE4joinCs*_12chronik_node* .text.unlikely._RNvMs1_NtNtCs*_3std6thread9lifecycleINtB?_9JoinInneruE4joinCs*_12chronik_node*
+.text._RNvMs1_NtNtCs*_5tokio7runtime9schedulerNtB?* .text.unlikely._RNvMs1_NtNtCs*_5tokio7runtime9schedulerNtB?*
+.text._RNvMs1_NtNtNtCs*_3std11collections4hash3mapINtB?_7HashMapy* .text.unlikely._RNvMs1_NtNtNtCs*_3std11collections4hash3mapINtB?_7HashMapy*
+.text._RNvMs1_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvMs1_NtNtNtCs*_5tokio7runtime*
+.text._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu* .text.unlikely._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu*
+.text._RNvMs1c_NtNtCs*_12clap_builder7buil* .text.unlikely._RNvMs1c_NtNtCs*_12clap_builder7buil*
+.text._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_* .text.unlikely._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_*
+.text._RNvMs2_NtCs*_11chronik_log5batchNtB?_12HeaderFields* .text.unlikely._RNvMs2_NtCs*_11chronik_log5batchNtB?_12HeaderFields*
+.text._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5* .text.unlikely._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5*
+.text._RNvMs2_NtCs*_15* .text.unlikely._RNvMs2_NtCs*_15*
+.text._RNvMs2_NtCs*_3std2fsNtB?_4File* .text.unlikely._RNvMs2_NtCs*_3std2fsNtB?_4File*
+.text._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli* .text.unlikely._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli*
+.text._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9OpenFiles10cl* .text.unlikely._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9OpenFiles10cl*
+.text._RNvMs2_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs2_NtNtCs*_12clap_builder7builder*
+.text._RNvMs2_NtNtCs*_13chronik_* .text.unlikely._RNvMs2_NtNtCs*_13chronik_*
+.text._RNvMs2_NtNtCs*_4toml2de5errorINtB?_8TomlS* .text.unlikely._RNvMs2_NtNtCs*_4toml2de5errorINtB?_8TomlS*
+.text._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_5tonic* .text.unlikely._RNvMs2_NtNtCs*_5tokio4util11linked_listINtB?_10LinkedListINtNtNtB?_7runtime4task4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB??_9scheduler14current_thread6HandleEEE10push_frontCs*_5tonic*
+.text._RNvMs2_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNvMs2_NtNtNtCs*_10kafka_wire9generated*
+.text._RNvMs2_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvMs2_NtNtNtCs*_5tokio7runtime*
+.text._RNvMs3_Cs*_12thread_localINtB?_11ThreadLocalINtNtCs*_4core4cell7RefCellNtNtNtCs*_18tracing_subscriber8registry5stack9SpanStackEE3getB??_* .text.unlikely._RNvMs3_Cs*_12thread_localINtB?_11ThreadLocalINtNtCs*_4core4cell7RefCellNtNtNtCs*_18tracing_subscriber8registry5stack9SpanStackEE3getB??_*
+.text._RNvMs3_NtCs*_11chronik_log5chunkNtB?_9ChunkPool* .text.unlikely._RNvMs3_NtCs*_11chronik_log5chunkNtB?_9ChunkPool*
+.text._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics* .text.unlikely._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_request24OffsetFetchRequestTopics*
+.text._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNvMs3_NtCs*_4core6optionINtB?_6OptionINtNtB?_6result6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
+.text._RNvMs3_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3newB?_* .text.unlikely._RNvMs3_NtCs*_4raft4raftINtB?_4RaftNtNtCs*_17chronik_consensus5store5StoreE3newB?_*
+.text._RNvMs3_NtCs*_5alloc3stre1* .text.unlikely._RNvMs3_NtCs*_5alloc3stre1*
+.text._RNvMs3_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_state4disk9DiskW* .text.unlikely._RNvMs3_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_13chronik_state4disk9DiskW*
+.text._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVec* .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB?_6RawVec*
+.text._RNvMs3_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuard3new* .text.unlikely._RNvMs3_NtNtCs*_11toml_parser6parser5eventNtB?_14RecursionGuard3new*
+.text._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command* .text.unlikely._RNvMs3_NtNtCs*_12clap_builder7builder7commandNtB?_7Command*
+.text._RNvMs3_NtNtCs*_13chronik_state9partition9* .text.unlikely._RNvMs3_NtNtCs*_13chronik_state9partition9*
+.text._RNvMs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvMs3_NtNtCs*_18tracing_subscriber*
+.text._RNvMs3_NtNtCs*_4core3ffi5c_strNtB?_4CStr19from_bytes_with_nul* .text.unlikely._RNvMs3_NtNtCs*_4core3ffi5c_strNtB?_4CStr19from_bytes_with_nul*
+.text._RNvMs3_NtNtCs*_5alloc11collections9vec_de* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_de*
+.text._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr* .text.unlikely._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr*
+.text._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream11socket_addr* .text.unlikely._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream11socket_addr*
+.text._RNvMs4_NtCs*_11chronik_log5chunkNtB?_11C* .text.unlikely._RNvMs4_NtCs*_11chronik_log5chunkNtB?_11C*
+.text._RNvMs4_NtCs*_12* .text.unlikely._RNvMs4_NtCs*_12*
+.text._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_str* .text.unlikely._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_str*
+.text._RNvMs4_NtCs*_5* .text.unlikely._RNvMs4_NtCs*_5*
+.text._RNvMs4_NtNtCs*_12futures_util6stream15futures_orderedINtB?_14F* .text.unlikely._RNvMs4_NtNtCs*_12futures_util6stream15futures_orderedINtB?_14F*
+.text._RNvMs4_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RNvMs4_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
+.text._RNvMs4_NtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMs4_NtNtCs*_18tracing_subscriber6filte*
+.text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4Iter* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4Iter*
+.text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerINtNtCs*_4core6option6OptionNtNt* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerINtNtCs*_4core6option6OptionNtNt*
+.text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNt* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerNtNt*
+.text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerbE* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InnerbE*
+.text._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE8completeCs*_18chronik_co* .text.unlikely._RNvMs4_NtNtCs*_5tokio4sync7oneshotINtB?_5InneruE8completeCs*_18chronik_co*
+.text._RNvMs4_NtNtNtCs*_4toml2de6parser7devalueNtB?_7DeValue12as_table_mut* .text.unlikely._RNvMs4_NtNtNtCs*_4toml2de6parser7devalueNtB?_7DeValue12as_table_mut*
+.text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreINtNtCs*_4core3pin3PinINtNtCs*_5alloc5boxed3BoxDNtNtNtB??_6future6future6Futurep6OutputuEL_EEINtNtB??_4sync3ArcNt*
+.text._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4pollB??_* .text.unlikely._RNvMs4_NtNtNtCs*_5tokio7runtime4task4coreINtB?_4CoreNCNvNtCs*_13chronik_admin6server6accept0INtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEE4pollB??_*
+.text._RNvMs5_NtCs*_3std4timeNtB?_10SystemTim* .text.unlikely._RNvMs5_NtCs*_3std4timeNtB?_10SystemTim*
+.text._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtC* .text.unlikely._RNvMs5_NtCs*_4raft4raftINtB?_4RaftNtNtC*
+.text._RNvMs5_NtCs*_5alloc4wtf8NtNtCs*_4core4w* .text.unlikely._RNvMs5_NtCs*_5alloc4wtf8NtNtCs*_4core4w*
+.text._RNvMs5_NtNtCs*_12clap_builder7builder7comm* .text.unlikely._RNvMs5_NtNtCs*_12clap_builder7builder7comm*
+.text._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind* .text.unlikely._RNvMs5_NtNtCs*_3std2io5errorNtB?_5Error4kind*
+.text._RNvMs5_NtNtCs*_5tokio4sync* .text.unlikely._RNvMs5_NtNtCs*_5tokio4sync*
+.text._RNvMs5_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNvMs5_NtNtNtCs*_10kafka_wire9generated*
+.text._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINt* .text.unlikely._RNvMs5_NtNtNtCs*_3std4sync6poison5mutexINt*
+.text._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryINtNtCs*_4core6result6ResultRelEjE10or_d* .text.unlikely._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryINtNtCs*_4core6result6ResultRelEjE10or_d*
+.text._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryNtNtB?_6string6StringINtB?_8BTreeMap* .text.unlikely._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryNtNtB?_6string6StringINtB?_8BTreeMap*
+.text._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryRejE10or_defaultCs*_13chron* .text.unlikely._RNvMs5_NtNtNtNtCs*_5alloc11collections5btree3map5entryINtB?_5EntryRejE10or_defaultCs*_13chron*
+.text._RNvMs6_NtCs*_5alloc2rcINtB?_2Rc* .text.unlikely._RNvMs6_NtCs*_5alloc2rcINtB?_2Rc*
+.text._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTy* .text.unlikely._RNvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTy*
+.text._RNvMs6_NtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMs6_NtNtCs*_18tracing_subscriber6filte*
+.text._RNvMs6_NtNtNt* .text.unlikely._RNvMs6_NtNtNt*
+.text._RNvMs7_NtCs*_5alloc2rcINtB?_2RcNtNt* .text.unlikely._RNvMs7_NtCs*_5alloc2rcINtB?_2RcNtNt*
+.text._RNvMs7_NtNtCs*_3std3net3tcpNtB?_11TcpListener10local_addr* .text.unlikely._RNvMs7_NtNtCs*_3std3net3tcpNtB?_11TcpListener10local_addr*
+.text._RNvMs7_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top* .text.unlikely._RNvMs7_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top*
+.text._RNvMs7_NtNtNtNtCs*_5alloc11collections* .text.unlikely._RNvMs7_NtNtNtNtCs*_5alloc11collections*
+.text._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6Api* .text.unlikely._RNvMs8_NtCs*_12chronik_wire3apiNtB?_6Api*
+.text._RNvMs8_NtCs*_3std4pathNtB?_10Components* .text.unlikely._RNvMs8_NtCs*_3std4pathNtB?_10Components*
+.text._RNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5Mu* .text.unlikely._RNvMs8_NtNtCs*_5tokio4sync5mutexINtB?_5Mu*
+.text._RNvMs9_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt* .text.unlikely._RNvMs9_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt*
+.text._RNvMs9_NtCs*_4* .text.unlikely._RNvMs9_NtCs*_4*
+.text._RNvMs9_NtNtCs*_4core9core_arch4simdINtB?_4SimdaKj10_E5splatCs*_10simple_dns* .text.unlikely._RNvMs9_NtNtCs*_4core9core_arch4simdINtB?_4SimdaKj10_E5splatCs*_10simple_dns*
+.text._RNvMs9_NtNtCs*_5tokio4sync7oneshotNtB?_5State* .text.unlikely._RNvMs9_NtNtCs*_5tokio4sync7oneshotNtB?_5State*
+.text._RNvMs9_NtNtNtCs*_3std4sync6poison6rwlockINtB?_6RwLockNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvMs9_NtNtNtCs*_3std4sync6poison6rwlockINtB?_6RwLockNtNtNtCs*_18tracing_subsc*
+.text._RNvMsB_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RNvMsB_NtCs*_5alloc4syncINtB?_3Arc*
+.text._RNvMsC_NtCs*_3std2fsNtB?_8DirEntry9file_name* .text.unlikely._RNvMsC_NtCs*_3std2fsNtB?_8DirEntry9file_name*
+.text._RNvMsD_Nt* .text.unlikely._RNvMsD_Nt*
+.text._RNvMsF_NtCs*_3std2fsNtB?_10DirBuilder7* .text.unlikely._RNvMsF_NtCs*_3std2fsNtB?_10DirBuilder7*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecINtNtCs*_13serde_spanned7spanned7SpannedINtNtB?_6borrow3CoweEEE*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtB?_6string6StringE*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_1* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtCs*_1*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated10*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicE8push_mu* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_topics_request14CreatableTopicE8push_mu*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request2* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_request2*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata16metadata_request20Metada*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecNtNtNtNtCs*_12clap_builder6parser7matc*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecRNtNtNtCs*_12clap_builder4util2id2IdE* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecRNtNtNtCs*_12clap_builder4util2id2IdE*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_12clap_builder7builder3str3* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTNtNtNtCs*_12clap_builder7builder3str3*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10S* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecTReNtNtNtCs*_4core3net11socket_addr10S*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VecjE4pushCs*_12clap_builder* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VecjE4pushCs*_12clap_builder*
+.text._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wi* .text.unlikely._RNvMsF_NtCs*_5alloc3vecINtB?_3VeclE8push_mutCs*_10kafka_wi*
+.text._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNt* .text.unlikely._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutINtNt*
+.text._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed* .text.unlikely._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringB??_NtB??_4LeafENtB??_4Ed*
+.text._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3* .text.unlikely._RNvMsJ_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtB?_6string6StringINtNtB?_3*
+.text._RNvMsK_NtCs*_5alloc4syncINtB?_4WeakDNtNtNtCs*_18chronik_cont* .text.unlikely._RNvMsK_NtCs*_5alloc4syncINtB?_4WeakDNtNtNtCs*_18chronik_cont*
+.text._RNvMsP_NtNtNtCs*_5alloc11collections* .text.unlikely._RNvMsP_NtNtNtCs*_5alloc11collections*
+.text._RNvMsQ_NtNtNtCs*_5alloc11collections* .text.unlikely._RNvMsQ_NtNtNtCs*_5alloc11collections*
+.text._RNvMsR_NtCs*_12tracing_core5fiel* .text.unlikely._RNvMsR_NtCs*_12tracing_core5fiel*
+.text._RNvMsS_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrm* .text.unlikely._RNvMsS_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_6HandleINtB?_7NodeRefNtNtB?_6marker3MutNtNtNtCs*_4core3net7ip_addr6IpAddrm*
+.text._RNvMsT_Nt* .text.unlikely._RNvMsT_Nt*
+.text._RNvMsU_NtCs*_10raft_proto7eraftpbN* .text.unlikely._RNvMsU_NtCs*_10raft_proto7eraftpbN*
+.text._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt* .text.unlikely._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutNtNt*
+.text._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutT* .text.unlikely._RNvMsY_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutT*
+.text._RNvMs_NtCs*_11chronik_cli9argumentsNtB?_13NodeArgu* .text.unlikely._RNvMs_NtCs*_11chronik_cli9argumentsNtB?_13NodeArgu*
+.text._RNvMs_NtCs*_11parking_lot7condvarNtB?_7* .text.unlikely._RNvMs_NtCs*_11parking_lot7condvarNtB?_7*
+.text._RNvMs_NtCs*_11toml_parser6sourceNtB?_3R* .text.unlikely._RNvMs_NtCs*_11toml_parser6sourceNtB?_3R*
+.text._RNvMs_NtCs*_12chronik_wire3apiNtB?_6ApiKey1* .text.unlikely._RNvMs_NtCs*_12chronik_wire3apiNtB?_6ApiKey1*
+.text._RNvMs_NtCs*_12chronik_wire5frameNtB?_13RequestHeade* .text.unlikely._RNvMs_NtCs*_12chronik_wire5frameNtB?_13RequestHeade*
+.text._RNvMs_NtCs*_12chronik_wire7produceNtB?_5Topic* .text.unlikely._RNvMs_NtCs*_12chronik_wire7produceNtB?_5Topic*
+.text._RNvMs_NtCs*_13chronik_kafka* .text.unlikely._RNvMs_NtCs*_13chronik_kafka*
+.text._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc* .text.unlikely._RNvMs_NtCs*_13chronik_state13fetch_sessionNtB?_13Fetc*
+.text._RNvMs_NtCs*_14chronik_config* .text.unlikely._RNvMs_NtCs*_14chronik_config*
+.text._RNvMs_NtCs*_15* .text.unlikely._RNvMs_NtCs*_15*
+.text._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse* .text.unlikely._RNvMs_NtCs*_16chronik_security15principal_rulesNtB?_14PrincipalRules5parse*
+.text._RNvMs_NtCs*_17chronik_consensus* .text.unlikely._RNvMs_NtCs*_17chronik_consensus*
+.text._RNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata* .text.unlikely._RNvMs_NtCs*_18chronik_controller8metadataNtB?_8Metadata*
+.text._RNvMs_NtCs*_19chronik_coordinator11transactionNtB?_22Trans* .text.unlikely._RNvMs_NtCs*_19chronik_coordinator11transactionNtB?_22Trans*
+.text._RNvMs_NtCs*_21chronik_metadata_raft7journalNtB?_7Journal14note_committed* .text.unlikely._RNvMs_NtCs*_21chronik_metadata_raft7journalNtB?_7Journal14note_committed*
+.text._RNvMs_NtCs*_4raft* .text.unlikely._RNvMs_NtCs*_4raft*
+.text._RNvMs_NtCs*_4toml3mapINtB?_3MapINtNtCs** .text.unlikely._RNvMs_NtCs*_4toml3mapINtB?_3MapINtNtCs**
+.text._RNvMs_NtCs*_5* .text.unlikely._RNvMs_NtCs*_5*
+.text._RNvMs_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvMs_NtCs*_7socket26socketNtB?_6Socke*
+.text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal*
+.text._RNvMs_NtNtCs*_11chronik_log4disk4realNtB?_5Steps4wor* .text.unlikely._RNvMs_NtNtCs*_11chronik_log4disk4realNtB?_5Steps4wor*
+.text._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde*
+.text._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Prod* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Prod*
+.text._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort*
+.text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references*
+.text._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node* .text.unlikely._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node*
+.text._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from*
+.text._RNvMs_NtNtCs*_12clap_builder6parser* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser*
+.text._RNvMs_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs_NtNtCs*_12clap_builder7builder*
+.text._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec* .text.unlikely._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec*
+.text._RNvMs_NtNtCs*_13chronik_state* .text.unlikely._RNvMs_NtNtCs*_13chronik_state*
+.text._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit*
+.text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition1* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition1*
+.text._RNvMs_NtNtCs*_15chronik_replica9partition4roleNtB?_9Partition6* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4roleNtB?_9Partition6*
+.text._RNvMs_NtNtCs*_15chronik_replica9partition7waitersNtB?_7Waiters* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition7waitersNtB?_7Waiters*
+.text._RNvMs_NtNtCs*_15chronik_runtime7reactor7waitingINtB?_7Wai* .text.unlikely._RNvMs_NtNtCs*_15chronik_runtime7reactor7waitingINtB?_7Wai*
+.text._RNvMs_NtNtCs*_15kafka_wire_core6encode5kn* .text.unlikely._RNvMs_NtNtCs*_15kafka_wire_core6encode5kn*
+.text._RNvMs_NtNtCs*_18* .text.unlikely._RNvMs_NtNtCs*_18*
+.text._RNvMs_NtNtCs*_19chronik_coordinator* .text.unlikely._RNvMs_NtNtCs*_19chronik_coordinator*
+.text._RNvMs_NtNtCs*_3std6thread* .text.unlikely._RNvMs_NtNtCs*_3std6thread*
+.text._RNvMs_NtNtCs*_4raft10confchange7changerNtB* .text.unlikely._RNvMs_NtNtCs*_4raft10confchange7changerNtB*
+.text._RNvMs_NtNtCs*_5alloc3ffi5c_strNtB?_7CString19__from_vec_unchecked* .text.unlikely._RNvMs_NtNtCs*_5alloc3ffi5c_strNtB?_7CString19__from_vec_unchecked*
+.text._RNvMs_NtNtCs*_5tokio4sync7oneshotINtB?_6SenderbE4sendCs*_1* .text.unlikely._RNvMs_NtNtCs*_5tokio4sync7oneshotINtB?_6SenderbE4sendCs*_1*
+.text._RNvMs_NtNtCs*_5tokio4util* .text.unlikely._RNvMs_NtNtCs*_5tokio4util*
+.text._RNvMs_NtNtCs*_5tokio7runtime4timeNtNtB?_6handle6Handle* .text.unlikely._RNvMs_NtNtCs*_5tokio7runtime4timeNtNtB?_6handle6Handle*
+.text._RNvMs_NtNtNtCs*_10kafka_wire9generated10join_group19join_group_responseNtB?_* .text.unlikely._RNvMs_NtNtNtCs*_10kafka_wire9generated10join_group19join_group_responseNtB?_*
+.text._RNvMs_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvMs_NtNtNtCs*_10kafka_wire9generated12*
+.text._RNvMs_NtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvMs_NtNtNtCs*_10kafka_wire9generated13*
+.text._RNvMs_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_responseNtB?_22* .text.unlikely._RNvMs_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_responseNtB?_22*
+.text._RNvMs_NtNtNtCs*_11chronik_log9partition6shared* .text.unlikely._RNvMs_NtNtNtCs*_11chronik_log9partition6shared*
+.text._RNvMs_NtNtNtCs*_12clap_builder6parser7match* .text.unlikely._RNvMs_NtNtNtCs*_12clap_builder6parser7match*
+.text._RNvMs_NtNtNtCs*_13chronik_state5group7streams5shardNtB?_6Groups21resume_streams_groups* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state5group7streams5shardNtB?_6Groups21resume_streams_groups*
+.text._RNvMs_NtNtNtCs*_13chronik_state5group8consumer8timeoutsNtB?_6Groups22re* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state5group8consumer8timeoutsNtB?_6Groups22re*
+.text._RNvMs_NtNtNtCs*_13chronik_state6access5quota11connectionsINtB?_9Addre* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state6access5quota11connectionsINtB?_9Addre*
+.text._RNvMs_NtNtNtCs*_13chronik_state8metadata7configs* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state8metadata7configs*
+.text._RNvMs_NtNtNtCs*_13chronik_state9partition6leader7in_syncNtB?_8Standing2of* .text.unlikely._RNvMs_NtNtNtCs*_13chronik_state9partition6leader7in_syncNtB?_8Standing2of*
+.text._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7d* .text.unlikely._RNvMs_NtNtNtCs*_15kafka_wire_core6decode7d*
+.text._RNvMs_NtNtNtCs*_3std2* .text.unlikely._RNvMs_NtNtNtCs*_3std2*
+.text._RNvMs_NtNtNtCs*_5tokio7runtime* .text.unlikely._RNvMs_NtNtNtCs*_5tokio7runtime*
+.text._RNvMs_NtNtNtNtCs*_3std2os4unix3net8listenerNtB?_12UnixListener9try_clone* .text.unlikely._RNvMs_NtNtNtNtCs*_3std2os4unix3net8listenerNtB?_12UnixListener9try_clone*
+.text._RNvMsa_Cs*_8arc_swapINtB?_10ArcSwapA* .text.unlikely._RNvMsa_Cs*_8arc_swapINtB?_10ArcSwapA*
+.text._RNvMsa_NtCs*_11chronik_log5chunkNtB?_10C* .text.unlikely._RNvMsa_NtCs*_11chronik_log5chunkNtB?_10C*
+.text._RNvMsa_NtCs*_4* .text.unlikely._RNvMsa_NtCs*_4*
+.text._RNvMsa_NtNtCs*_3std2io5stdioNtB?_6Stdout* .text.unlikely._RNvMsa_NtNtCs*_3std2io5stdioNtB?_6Stdout*
+.text._RNvMsa_NtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvMsa_NtNtNtCs*_10kafka_wire9generated1*
+.text._RNvMsa_NtNtNtCs*_4core3fmt3num3impm4__fmt* .text.unlikely._RNvMsa_NtNtNtCs*_4core3fmt3num3impm4__fmt*
+.text._RNvMsb_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co* .text.unlikely._RNvMsb_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_co*
+.text._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeaf* .text.unlikely._RNvMsb_NtNtNtCs*_5alloc11collections5btree8navigateINtB?_13LazyLeaf*
+.text._RNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
+.text._RNvMsc_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvMsc_NtNtNtCs*_5alloc11collections5btree*
+.text._RNvMsd_NtNt* .text.unlikely._RNvMsd_NtNt*
+.text._RNvMse_NtNtCs*_18tracing_subscriber3fmt9f* .text.unlikely._RNvMse_NtNtCs*_18tracing_subscriber3fmt9f*
+.text._RNvMse_NtNtNtCs*_10kafka_wire9generated* .text.unlikely._RNvMse_NtNtNtCs*_10kafka_wire9generated*
+.text._RNvMse_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingINtNtCs*_13serde_spanned7spann* .text.unlikely._RNvMse_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker5DyingINtNtCs*_13serde_spanned7spann*
+.text._RNvMsf_NtNtCs*_4core3str4iterINtB?_13SplitInternalcE* .text.unlikely._RNvMsf_NtNtCs*_4core3str4iterINtB?_13SplitInternalcE*
+.text._RNvMsf_NtNtCs*_5tokio4sync6notifyNtB?_15N* .text.unlikely._RNvMsf_NtNtCs*_5tokio4sync6notifyNtB?_15N*
+.text._RNvMsf_NtNtNtCs*_4core3fmt3num3impy4__fmt* .text.unlikely._RNvMsf_NtNtNtCs*_4core3fmt3num3impy4__fmt*
+.text._RNvMsg_NtNtNtCs*_10kafka_wire9generated13offset_commit22offset_commit_res* .text.unlikely._RNvMsg_NtNtNtCs*_10kafka_wire9generated13offset_commit22offset_commit_res*
+.text._RNvMsg_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtCs*_13serde_spanned7* .text.unlikely._RNvMsg_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtCs*_13serde_spanned7*
+.text._RNvMsh_NtNtCs*_5tokio4sync6notifyNtB?_11* .text.unlikely._RNvMsh_NtNtCs*_5tokio4sync6notifyNtB?_11*
+.text._RNvMsh_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offse* .text.unlikely._RNvMsh_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offse*
+.text._RNvMsh_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5Immut* .text.unlikely._RNvMsh_NtNtNtCs*_5alloc11collections5btree8navigateINtNtB?_4node6HandleINtB??_7NodeRefNtNtB??_6marker5Immut*
+.text._RNvMsi_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top* .text.unlikely._RNvMsi_NtNtNtCs*_10kafka_wire9generated13create_topics22create_top*
+.text._RNvMsi_NtNtNtCs*_3std3sys2fs4unixNtB?_4File6open_c* .text.unlikely._RNvMsi_NtNtNtCs*_3std3sys2fs4unixNtB?_4File6open_c*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtCs*_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapINtNtCs*_*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E5entryCs*_13chronik_state* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E5entryCs*_13chronik_state*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_13chronik_state* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringB??_E6insertCs*_13chronik_state*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringI*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtB?_7set_val9SetValZSTE*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE5entryB??_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtCs*_13chronik_state5group5GroupE5entryB??_*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringNtNtNtCs*_13chronik_state5group6member6MemberE*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsE* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtB?_6string6StringsE*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state13fetch_session14FetchPar* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state13fetch_session14FetchPar*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partiti* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids5LogIdNtNtNtCs*_11chronik_log9partiti*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_13chronik_state3ids7TopicIdNtNtB?_7set_val9SetValZSTE*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtCs*_15kafka_wire_core6string8S*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_13chronik_state5group* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_13chronik_state5group*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmE6insertCs*_13chronik_ka* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapNtNtNtCs*_4core3net7ip_addr6IpAddrmE6insertCs*_13chronik_ka*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapR* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapR*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtCs*_4core6option6OptionNt* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTINtNtCs*_4core6option6OptionNt*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTRelENtNtB?_7set_val9SetValZST* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTRelENtNtB?_7set_val9SetValZST*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTxNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapTxNtNtNtCs*_13chronik_state5gro*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplINtNtB?_4sync3ArcNtNtNtCs*_13chro* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplINtNtB?_4sync3ArcNtNtNtCs*_13chro*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtB?_7set_val9SetValZSTE6insertCs*_13chronik_kafka* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtB?_7set_val9SetValZSTE6insertCs*_13chronik_kafka*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtNtCs*_13chronik_state* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMaplNtNtNtCs*_13chronik_state*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapljE5entryCs*_13chronik_sta* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapljE5entryCs*_13chronik_sta*
+.text._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNtNtCs*_13chronik_state9partition9producers13ProducerStateE5entryB??_* .text.unlikely._RNvMsi_NtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMapxNtNtNtCs*_13chronik_state9partition9producers13ProducerStateE5entryB??_*
+.text._RNvMsk_Nt* .text.unlikely._RNvMsk_Nt*
+.text._RNvMsl_Nt* .text.unlikely._RNvMsl_Nt*
+.text._RNvMsn_Nt* .text.unlikely._RNvMsn_Nt*
+.text._RNvMso_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNvMso_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
+.text._RNvMsp_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvMsp_NtNtNtCs*_5alloc11collections5btree*
+.text._RNvMsq_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RNvMsq_NtCs*_5alloc4syncINtB?_3Arc*
+.text._RNvMsq_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvMsq_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
+.text._RNvMsr_NtCs*_3std4pathNtB?_7PathB* .text.unlikely._RNvMsr_NtCs*_3std4pathNtB?_7PathB*
+.text._RNvMsr_NtCs*_4core3numx16from_ascii_ra* .text.unlikely._RNvMsr_NtCs*_4core3numx16from_ascii_ra*
+.text._RNvMsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet* .text.unlikely._RNvMsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet*
+.text._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet* .text.unlikely._RNvMss_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fet*
+.text._RNvMst_Nt* .text.unlikely._RNvMst_Nt*
+.text._RNvMsu_NtNt* .text.unlikely._RNvMsu_NtNt*
+.text._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMsv_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_7NodeRefNtNtB?_6marker3MutTReB??_ENtNtCs*_14chronik_co*
+.text._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_* .text.unlikely._RNvMsx_NtNtCs*_12clap_builder7builder12value_parserNtB?_20RangedU64ValueParser3newB?_*
+.text._RNvMsz_Nt* .text.unlikely._RNvMsz_Nt*
+.text._RNvNtCs*_10raft_proto11conf_change13c* .text.unlikely._RNvNtCs*_10raft_proto11conf_change13c*
+.text._RNvNtCs*_11chronik_cli12command_line* .text.unlikely._RNvNtCs*_11chronik_cli12command_line*
+.text._RNvNtCs*_11chronik_cli13configuration4* .text.unlikely._RNvNtCs*_11chronik_cli13configuration4*
+.text._RNvNtCs*_11chronik_cli4text* .text.unlikely._RNvNtCs*_11chronik_cli4text*
+.text._RNvNtCs*_11chronik_cli5print* .text.unlikely._RNvNtCs*_11chronik_cli5print*
+.text._RNvNtCs*_11chronik_cli5start3run* .text.unlikely._RNvNtCs*_11chronik_cli5start3run*
+.text._RNvNtCs*_11chronik_cli6hangup10is_ignored* .text.unlikely._RNvNtCs*_11chronik_cli6hangup10is_ignored*
+.text._RNvNtCs*_11chronik_cli7private* .text.unlikely._RNvNtCs*_11chronik_cli7private*
+.text._RNvNtCs*_11chronik_cli7version7program* .text.unlikely._RNvNtCs*_11chronik_cli7version7program*
+.text._RNvNtCs*_11chronik_log* .text.unlikely._RNvNtCs*_11chronik_log*
+.text._RNvNtCs*_11rand_chacha4guts11* .text.unlikely._RNvNtCs*_11rand_chacha4guts11*
+.text._RNvNtCs*_11toml_parser5lexer* .text.unlikely._RNvNtCs*_11toml_parser5lexer*
+.text._RNvNtCs*_12chronik_node3run8run_node* .text.unlikely._RNvNtCs*_12chronik_node3run8run_node*
+.text._RNvNtCs*_12chronik_node9directory1* .text.unlikely._RNvNtCs*_12chronik_node9directory1*
+.text._RNvNtCs*_12chronik_wire12api_versions21api_versions_response* .text.unlikely._RNvNtCs*_12chronik_wire12api_versions21api_versions_response*
+.text._RNvNtCs*_12chronik_wire5frame1* .text.unlikely._RNvNtCs*_12chronik_wire5frame1*
+.text._RNvNtCs*_12tracing_core* .text.unlikely._RNvNtCs*_12tracing_core*
+.text._RNvNtCs*_13anstyle_parse5state12stat* .text.unlikely._RNvNtCs*_13anstyle_parse5state12stat*
+.text._RNvNtCs*_13chronik_kafka11protections11protection* .text.unlikely._RNvNtCs*_13chronik_kafka11protections11protection*
+.text._RNvNtCs*_13chronik_lines7suggest8distance* .text.unlikely._RNvNtCs*_13chronik_lines7suggest8distance*
+.text._RNvNtCs*_13chronik_state* .text.unlikely._RNvNtCs*_13chronik_state*
+.text._RNvNtCs*_14chronik_config* .text.unlikely._RNvNtCs*_14chronik_config*
+.text._RNvNtCs*_15chronik_r* .text.unlikely._RNvNtCs*_15chronik_r*
+.text._RNvNtCs*_16chronik_security15principal_rules1* .text.unlikely._RNvNtCs*_16chronik_security15principal_rules1*
+.text._RNvNtCs*_16parking_lot_core11parking* .text.unlikely._RNvNtCs*_16parking_lot_core11parking*
+.text._RNvNtCs*_18chronik_controller10disk_watch10open_calls* .text.unlikely._RNvNtCs*_18chronik_controller10disk_watch10open_calls*
+.text._RNvNtCs*_21chronik_metadata_raft* .text.unlikely._RNvNtCs*_21chronik_metadata_raft*
+.text._RNvNtCs*_3std* .text.unlikely._RNvNtCs*_3std*
+.text._RNvNtCs*_4core3fmt5write* .text.unlikely._RNvNtCs*_4core3fmt5write*
+.text._RNvNtCs*_5alloc* .text.unlikely._RNvNtCs*_5alloc*
+.text._RNvNtCs*_5bytes* .text.unlikely._RNvNtCs*_5bytes*
+.text._RNvNtCs*_6crc32c9hw_x86_64* .text.unlikely._RNvNtCs*_6crc32c9hw_x86_64*
+.text._RNvNtCs*_7tracing15___macro_support12___is_enabled* .text.unlikely._RNvNtCs*_7tracing15___macro_support12___is_enabled*
+.text._RNvNtCs*_9getrandom3imp15getrandom_* .text.unlikely._RNvNtCs*_9getrandom3imp15getrandom_*
+.text._RNvNtCs*_9once_cell3imp18initialize* .text.unlikely._RNvNtCs*_9once_cell3imp18initialize*
+.text._RNvNtNtCs*_10std_detect6detect5cache21d* .text.unlikely._RNvNtNtCs*_10std_detect6detect5cache21d*
+.text._RNvNtNtCs*_11chronik_cli5group9arguments7to_help* .text.unlikely._RNvNtNtCs*_11chronik_cli5group9arguments7to_help*
+.text._RNvNtNtCs*_11chronik_cli5start* .text.unlikely._RNvNtNtCs*_11chronik_cli5start*
+.text._RNvNtNtCs*_11chronik_log3wal5* .text.unlikely._RNvNtNtCs*_11chronik_log3wal5*
+.text._RNvNtNtCs*_11chronik_log4disk4real9write_all* .text.unlikely._RNvNtNtCs*_11chronik_log4disk4real9write_all*
+.text._RNvNtNtCs*_11chronik_log7records5check5check* .text.unlikely._RNvNtNtCs*_11chronik_log7records5check5check*
+.text._RNvNtNtCs*_11chronik_log7records7builder9put_bytes* .text.unlikely._RNvNtNtCs*_11chronik_log7records7builder9put_bytes*
+.text._RNvNtNtCs*_11chronik_log7storage* .text.unlikely._RNvNtNtCs*_11chronik_log7storage*
+.text._RNvNtNtCs*_11chronik_log9partition* .text.unlikely._RNvNtNtCs*_11chronik_log9partition*
+.text._RNvNtNtCs*_11toml_parser6parser8document* .text.unlikely._RNvNtNtCs*_11toml_parser6parser8document*
+.text._RNvNtNtCs*_11toml_parser7decoder2ws14decode_newline* .text.unlikely._RNvNtNtCs*_11toml_parser7decoder2ws14decode_newline*
+.text._RNvNtNtCs*_11toml_parser7decoder6string15basic_unescaped* .text.unlikely._RNvNtNtCs*_11toml_parser7decoder6string15basic_unescaped*
+.text._RNvNtNtCs*_11toml_parser7decoder6string19decode_* .text.unlikely._RNvNtNtCs*_11toml_parser7decoder6string19decode_*
+.text._RNvNtNtCs*_12clap_builder6parser9validator23gather_* .text.unlikely._RNvNtNtCs*_12clap_builder6parser9validator23gather_*
+.text._RNvNtNtCs*_13chronik_kafka3api* .text.unlikely._RNvNtNtCs*_13chronik_kafka3api*
+.text._RNvNtNtCs*_13chronik_state4tier8settings7is_true* .text.unlikely._RNvNtNtCs*_13chronik_state4tier8settings7is_true*
+.text._RNvNtNtCs*_13chronik_state5group* .text.unlikely._RNvNtNtCs*_13chronik_state5group*
+.text._RNvNtNtCs*_13chronik_state8metadata* .text.unlikely._RNvNtNtCs*_13chronik_state8metadata*
+.text._RNvNtNtCs*_14chronik_config4file8encoding11decode_text* .text.unlikely._RNvNtNtCs*_14chronik_config4file8encoding11decode_text*
+.text._RNvNtNtCs*_15chronik_replica9partition8* .text.unlikely._RNvNtNtCs*_15chronik_replica9partition8*
+.text._RNvNtNtCs*_15chronik_runtime6commit6writer* .text.unlikely._RNvNtNtCs*_15chronik_runtime6commit6writer*
+.text._RNvNtNtCs*_15kafka_wire_core6encode9tag_merge15ensure_disjoi* .text.unlikely._RNvNtNtCs*_15kafka_wire_core6encode9tag_merge15ensure_disjoi*
+.text._RNvNtNtCs*_18chronik_controller8metadata* .text.unlikely._RNvNtNtCs*_18chronik_controller8metadata*
+.text._RNvNtNtCs*_18tracing_subscriber6filter* .text.unlikely._RNvNtNtCs*_18tracing_subscriber6filter*
+.text._RNvNtNtCs*_19chronik_coordinator6groups5codec6encode* .text.unlikely._RNvNtNtCs*_19chronik_coordinator6groups5codec6encode*
+.text._RNvNtNtCs*_19chronik_coordinator6groups5group5build* .text.unlikely._RNvNtNtCs*_19chronik_coordinator6groups5group5build*
+.text._RNvNtNtCs*_3std* .text.unlikely._RNvNtNtCs*_3std*
+.text._RNvNtNtCs*_4* .text.unlikely._RNvNtNtCs*_4*
+.text._RNvNtNtCs*_5tokio* .text.unlikely._RNvNtNtCs*_5tokio*
+.text._RNvNtNtCs*_6rustix7process6rlimit9getrlim* .text.unlikely._RNvNtNtCs*_6rustix7process6rlimit9getrlim*
+.text._RNvNtNtNtCs*_13chronik_kafka3api6common* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api6common*
+.text._RNvNtNtNtCs*_13chronik_kafka3api6groups1* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api6groups1*
+.text._RNvNtNtNtCs*_13chronik_kafka3api6topics13* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api6topics13*
+.text._RNvNtNtNtCs*_13chronik_kafka3api6topics8metadata* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api6topics8metadata*
+.text._RNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions13tell_featu* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7cluster12api_versions13tell_featu*
+.text._RNvNtNtNtCs*_13chronik_kafka3api7cluster9telemetry9is_hidden* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7cluster9telemetry9is_hidden*
+.text._RNvNtNtNtCs*_13chronik_kafka3api7consume* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7consume*
+.text._RNvNtNtNtCs*_13chronik_kafka3api7produce10committing6encode* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka3api7produce10committing6encode*
+.text._RNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6* .text.unlikely._RNvNtNtNtCs*_13chronik_kafka5audit7changes6topics6*
+.text._RNvNtNtNtCs*_13chronik_state6access5quota* .text.unlikely._RNvNtNtNtCs*_13chronik_state6access5quota*
+.text._RNvNtNtNtCs*_13chronik_state8metadata7configs* .text.unlikely._RNvNtNtNtCs*_13chronik_state8metadata7configs*
+.text._RNvNtNtNtCs*_3std3sys* .text.unlikely._RNvNtNtNtCs*_3std3sys*
+.text._RNvNtNtNtCs*_4core3num7dec2flt5parse12parse_number* .text.unlikely._RNvNtNtNtCs*_4core3num7dec2flt5parse12parse_number*
+.text._RNvNtNtNtCs*_4core9core_arch3x865xsave7__xgetbv* .text.unlikely._RNvNtNtNtCs*_4core9core_arch3x865xsave7__xgetbv*
+.text._RNvNtNtNtCs*_4toml2de6parser* .text.unlikely._RNvNtNtNtCs*_4toml2de6parser*
+.text._RNvNtNtNtCs*_5tokio7runtime* .text.unlikely._RNvNtNtNtCs*_5tokio7runtime*
+.text._RNvNtNtNtNtCs*_3std2os4unix3net4addr11sockad* .text.unlikely._RNvNtNtNtNtCs*_3std2os4unix3net4addr11sockad*
+.text._RNvNtNtNtNtCs*_3std3sys12thread_local* .text.unlikely._RNvNtNtNtNtCs*_3std3sys12thread_local*
+.text._RNvNtNtNtNtCs*_3std3sys2io5error4unix17decode_err* .text.unlikely._RNvNtNtNtNtCs*_3std3sys2io5error4unix17decode_err*
+.text._RNvNtNtNtNtCs*_4rand4rngs7adapter9reseeding4fork16get_fork_counter* .text.unlikely._RNvNtNtNtNtCs*_4rand4rngs7adapter9reseeding4fork16get_fork_counter*
+.text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14* .text.unlikely._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14*
+.text._RNvNvM* .text.unlikely._RNvNvM*
+.text._RNvNvNtCs*_11rand_chacha4guts11init_chacha8impl_avx* .text.unlikely._RNvNvNtCs*_11rand_chacha4guts11init_chacha8impl_avx*
+.text._RNvNvNtCs*_11rand_chacha4guts11refill_wide9impl_avx2* .text.unlikely._RNvNvNtCs*_11rand_chacha4guts11refill_wide9impl_avx2*
+.text._RNvNvNtCs*_3std2fs* .text.unlikely._RNvNvNtCs*_3std2fs*
+.text._RNvNvNtCs*_5alloc3fmt6format12format* .text.unlikely._RNvNvNtCs*_5alloc3fmt6format12format*
+.text._RNvNvNtNtNtNtCs*_3std3sys* .text.unlikely._RNvNvNtNtNtNtCs*_3std3sys*
+.text._RNvXCs*_9hashbrown* .text.unlikely._RNvXCs*_9hashbrown*
+.text._RNvXNtCs*_15chronik_runtime8blocking* .text.unlikely._RNvXNtCs*_15chronik_runtime8blocking*
+.text._RNvXNtCs*_16chronik_security15princip* .text.unlikely._RNvXNtCs*_16chronik_security15princip*
+.text._RNvXNtCs*_17chronik_consensus6logger* .text.unlikely._RNvXNtCs*_17chronik_consensus6logger*
+.text._RNvXNtCs*_4core* .text.unlikely._RNvXNtCs*_4core*
+.text._RNvXNtCs*_8* .text.unlikely._RNvXNtCs*_8*
+.text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskN* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskN*
+.text._RNvXNtNtCs*_19chronik_coordinator6grou* .text.unlikely._RNvXNtNtCs*_19chronik_coordinator6grou*
+.text._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook* .text.unlikely._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook*
+.text._RNvXNtNtCs*_4core3* .text.unlikely._RNvXNtNtCs*_4core3*
+.text._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapNtNtCs*_3std2fs7ReadDirNCNvXN* .text.unlikely._RNvXNtNtCs*_4core4iter8adaptersINtB?_12GenericShuntINtNtB?_3map3MapNtNtCs*_3std2fs7ReadDirNCNvXN*
+.text._RNvXNtNtCs*_4core6future* .text.unlikely._RNvXNtNtCs*_4core6future*
+.text._RNvXNtNtCs*_4rand4rngs6threadNtB?_9Thr* .text.unlikely._RNvXNtNtCs*_4rand4rngs6threadNtB?_9Thr*
+.text._RNvXNtNtCs*_5alloc3vec10partial_eqINtB?_3Vec* .text.unlikely._RNvXNtNtCs*_5alloc3vec10partial_eqINtB?_3Vec*
+.text._RNvXNtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T* .text.unlikely._RNvXNtNtCs*_5alloc3vec11spec_extendINtB?_3VecNtNtNtCs*_11toml_parser5lexer5token5T*
+.text._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtCs*_1* .text.unlikely._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtCs*_1*
+.text._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtNtCs*_13chronik_* .text.unlikely._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtNtCs*_13chronik_*
+.text._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12list_offsets21list_offset* .text.unlikely._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12list_offsets21list_offset*
+.text._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_top* .text.unlikely._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_top*
+.text._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecTNtNtB?_6string6StringIB?_NtNtNtCs*_13chronik_state* .text.unlikely._RNvXNtNtCs*_5alloc3vec14spec_from_iterINtB?_3VecTNtNtB?_6string6StringIB?_NtNtNtCs*_13chronik_state*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coor* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNtB?_4sync3ArcINtNtNtCs*_19chronik_coor*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNt*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters5chain5ChainINtNtB??_3map3MapINtNtNtB??_*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_5chain5ChainINtNtB??_6opt*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitEINtB?_18Spe* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_11chronik_cli4exit4ExitEINtB?_18Spe*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_13chronik_state3ids5LogIdEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtB??_7flatten7FlatMapI*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_14chronik_config* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_14chronik_config*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder14possible_value13Possibl* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_12clap_builder7builder14possible_value13Possibl*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group7message13FetchedOffsetEI* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state5group7message13FetchedOffsetEI*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7Fla* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state8metadata6record6RecordEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapIB??_INtNtB??_7flatten7Fla*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state9partition6leader7ReplicaEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map8IntoIterlNtB??_8Standing* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_13chronik_state9partition6leader7ReplicaEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map8IntoIterlNtB??_8Standing*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3M* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_3std3ffi6os_str8OsStringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3M*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters10filter_map9FilterMapINt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_4core3net11socket_addr10SocketAddrEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters10filter_map9FilterMapINt*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6common7brokers9ReachableEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB??_6filter6FilterINtNtNt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6common7brokers9ReachableEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters10filter_map9FilterMapINtNtB??_6filter6FilterINtNtNt*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_state8metadata7configs8* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_state8metadata7configs8*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5slice4iter4IterTNtNtB?_6string6StringINt* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtB??_5slice4iter4IterTNtNtB?_6string6StringINt*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6String* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6String*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtNtCs*_4core3net7ip_addr6IpAddrm* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtNtCs*_4core3net7ip_addr6IpAddrm*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReNtNtB?_6string6StringEEINtB?_* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTReNtNtB?_6string6StringEEINtB?_*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTjINtNtCs*_4core6result6Res* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTjINtNtCs*_4core6result6Res*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtCs*_15chronik_runtime6config8H* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtCs*_15chronik_runtime6config8H*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTllEEINtB?_18SpecFromIterNe* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTllEEINtB?_18SpecFromIterNe*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeccEINtB?_18SpecFromIterNestedcNtNtNtCs*_4core3str4iter5CharsE9from_iterCs*_13chronik_lines* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeccEINtB?_18SpecFromIterNestedcNtNtNtCs*_4core3str4iter5CharsE9from_iterCs*_13chronik_lines*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtB??_9placement5place0ENCB* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6filter6FilterINtNtNtNtB?_11collections5btree3map6ValueslINtNtB?_4sync3ArcNtNtNtCs*_13chronik_state8metadata6record12BrokerRecordEENCNvNtB??_9placement5place0ENCB*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_6copied6CopiedINtNtNtB??_5slice4iter4IterlEENCNvNtNtNtCs*_13chronik_kafka3api* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters6filter6FilterINtNtB??_6copied6CopiedINtNtNtB??_5slice4iter4IterlEENCNvNtNtNtCs*_13chronik_kafka3api*
+.text._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RNvXNtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtNtCs*_4core4iter8adapters*
+.text._RNvXNtNtNtCs*_10kafka_wire9generated16init_producer_id25init_producer_id_respons* .text.unlikely._RNvXNtNtNtCs*_10kafka_wire9generated16init_producer_id25init_producer_id_respons*
+.text._RNvXNtNtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXNtNtNtCs*_12clap_builder7builder12val*
+.text._RNvXNtNtNtCs*_18tracing_subscriber3fmt4t* .text.unlikely._RNvXNtNtNtCs*_18tracing_subscriber3fmt4t*
+.text._RNvXNtNtNtCs*_3std6thread6thread18thread_na* .text.unlikely._RNvXNtNtNtCs*_3std6thread6thread18thread_na*
+.text._RNvXNtNtNtCs*_4core* .text.unlikely._RNvXNtNtNtCs*_4core*
+.text._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMap* .text.unlikely._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMap*
+.text._RNvXNtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt* .text.unlikely._RNvXNtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt*
+.text._RNvXNtNtNtNtCs*_5tokio3net3tcp* .text.unlikely._RNvXNtNtNtNtCs*_5tokio3net3tcp*
+.text._RNvXNvMsT_NtNtNtCs*_5alloc11colle* .text.unlikely._RNvXNvMsT_NtNtNtCs*_5alloc11colle*
+.text._RNvXNvNtCs*_3std2io17default_write_fmtINtB?_7AdapterNtNtB?_5stdio10StderrLockENtNtCs*_4core3fmt5Write9write_strCs*_12clap_builder* .text.unlikely._RNvXNvNtCs*_3std2io17default_write_fmtINtB?_7AdapterNtNtB?_5stdio10StderrLockENtNtCs*_4core3fmt5Write9write_strCs*_12clap_builder*
+.text._RNvXNvNtNtCs*_5tokio4task4coop11with_bu* .text.unlikely._RNvXNvNtNtCs*_5tokio4task4coop11with_bu*
+.text._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j* .text.unlikely._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j*
+.text._RNvXNvXs1_NtCs*_10serde_json3serQI* .text.unlikely._RNvXNvXs1_NtCs*_10serde_json3serQI*
+.text._RNvXNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_9DropGuardNtNtNtCs*_12clap_builder7builder3arg3* .text.unlikely._RNvXNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_9DropGuardNtNtNtCs*_12clap_builder7builder3arg3*
+.text._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_* .text.unlikely._RNvXNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtCs*_4core3ops4drop4Drop4dropINtB?_7DropperINtNtB?_3vec3VechEEB??_4dropCs*_*
+.text._RNvXNvXse_NtNtCs*_5alloc3vec9into* .text.unlikely._RNvXNvXse_NtNtCs*_5alloc3vec9into*
+.text._RNvXs0_NtCs*_11* .text.unlikely._RNvXs0_NtCs*_11*
+.text._RNvXs0_NtCs*_14chronik_config7problemNtB?_7ProblemNtNt* .text.unlikely._RNvXs0_NtCs*_14chronik_config7problemNtB?_7ProblemNtNt*
+.text._RNvXs0_NtCs*_15* .text.unlikely._RNvXs0_NtCs*_15*
+.text._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNt* .text.unlikely._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNt*
+.text._RNvXs0_NtCs*_4* .text.unlikely._RNvXs0_NtCs*_4*
+.text._RNvXs0_NtCs*_5alloc* .text.unlikely._RNvXs0_NtCs*_5alloc*
+.text._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte* .text.unlikely._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte*
+.text._RNvXs0_NtCs*_8arc_swap7ref_cntINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtB??_6string6StringEENtB?_6RefCnt8* .text.unlikely._RNvXs0_NtCs*_8arc_swap7ref_cntINtNtCs*_4core6option6OptionINtNtCs*_5alloc4sync3ArcNtNtB??_6string6StringEENtB?_6RefCnt8*
+.text._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_*
+.text._RNvXs0_NtNtCs*_11chronik_cli7cluster* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli7cluster*
+.text._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12Buffered* .text.unlikely._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12Buffered*
+.text._RNvXs0_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs0_NtNtCs*_12clap_builder7builder*
+.text._RNvXs0_NtNtCs*_13chronik_* .text.unlikely._RNvXs0_NtNtCs*_13chronik_*
+.text._RNvXs0_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs0_NtNtCs*_18tracing_subscriber*
+.text._RNvXs0_NtNtCs*_3std2io5stdioNtB?_9StderrRawN* .text.unlikely._RNvXs0_NtNtCs*_3std2io5stdioNtB?_9StderrRawN*
+.text._RNvXs0_NtNtCs*_4core3* .text.unlikely._RNvXs0_NtNtCs*_4core3*
+.text._RNvXs0_NtNtCs*_4core5array5drainQINtB?_5DrainReKj2_INtNtNtB?_3ops9try_trait7WrappedRNtNtCs*_14chronik_config* .text.unlikely._RNvXs0_NtNtCs*_4core5array5drainQINtB?_5DrainReKj2_INtNtNtB?_3ops9try_trait7WrappedRNtNtCs*_14chronik_config*
+.text._RNvXs0_NtNtCs*_4core5slice5indexjINtB?_10SliceIndexSNtNtNtCs*_11toml_parser6parser5event5EventE3getC* .text.unlikely._RNvXs0_NtNtCs*_4core5slice5indexjINtB?_10SliceIndexSNtNtNtCs*_11toml_parser6parser5event5EventE3getC*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCINvMNtCs*_19chronik_coordinator7runtimeINtB??_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCINvMNtCs*_19chronik_coordinator7runtimeINtB??_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNCNvMNtCs*_19chronik_coordina* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNCNvMNtCs*_19chronik_coordina*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtCs*_*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_1* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMNtNtCs*_1*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMs_NtCs*_15chronik_runtime7reactorNtB??_7Reactor5until00ENtNtB?_6future6Future4pollCs*_13chronik_kafka* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvMs_NtCs*_15chronik_runtime7reactorNtB??_7Reactor5until00ENtNtB?_6future6Future4pollCs*_13chronik_kafka*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_12chronik_node3run8run_nod* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_12chronik_node3run8run_nod*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_18chronik_controller10disk* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtCs*_18chronik_controller10disk*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtNtCs*_5tokio4task9yield_now9yie* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNCNCNvNtNtCs*_5tokio4task9yield_now9yie*
+.text._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNvNt* .text.unlikely._RNvXs0_NtNtCs*_4core6future7poll_fnINtB?_6PollFnNvNt*
+.text._RNvXs0_NtNtCs*_5alloc3vec1* .text.unlikely._RNvXs0_NtNtCs*_5alloc3vec1*
+.text._RNvXs0_NtNtCs*_8anstream7adapter5stripNtB?* .text.unlikely._RNvXs0_NtNtCs*_8anstream7adapter5stripNtB?*
+.text._RNvXs0_NtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXs0_NtNtNtCs*_10kafka_wire9generated13*
+.text._RNvXs0_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?* .text.unlikely._RNvXs0_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?*
+.text._RNvXs0_NtNtNtCs*_11chronik_cli7cluster8reas* .text.unlikely._RNvXs0_NtNtNtCs*_11chronik_cli7cluster8reas*
+.text._RNvXs0_NtNtNtCs*_3mio3net3tcp6streamRNtB?_9TcpStrea* .text.unlikely._RNvXs0_NtNtNtCs*_3mio3net3tcp6streamRNtB?_9TcpStrea*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvNtC* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvNtC*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter14SplitInclusivecENtB??_8L* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtNtB?_3str4iter14SplitInclusivecENtB??_8L*
+.text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6ArgsOsNCNvXs_Cs** .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapNtNtCs*_3std3env6ArgsOsNCNvXs_Cs**
+.text._RNvXs0_NtNtNtCs*_5alloc11collections* .text.unlikely._RNvXs0_NtNtNtCs*_5alloc11collections*
+.text._RNvXs0_NtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStrea* .text.unlikely._RNvXs0_NtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStrea*
+.text._RNvXs0_NtNtNtCs*_5tokio7runtime7context7currentNtB?_15Se* .text.unlikely._RNvXs0_NtNtNtCs*_5tokio7runtime7context7currentNtB?_15Se*
+.text._RNvXs0_NtNtNtNtCs*_13chronik_kafka3api7consum* .text.unlikely._RNvXs0_NtNtNtNtCs*_13chronik_kafka3api7consum*
+.text._RNvXs0_NvNtNtNtCs*_5tokio7runtime4ti* .text.unlikely._RNvXs0_NvNtNtNtCs*_5tokio7runtime4ti*
+.text._RNvXs10_NtNtNtCs*_5alloc11collections5btree3mapINtB?_9ValuesMutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5gro* .text.unlikely._RNvXs10_NtNtNtCs*_5alloc11collections5btree3mapINtB?_9ValuesMutNtNtB?_6string6StringNtNtNtCs*_13chronik_state5gro*
+.text._RNvXs12_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs12_NtNtCs*_12clap_builder7builder12va*
+.text._RNvXs13_Nt* .text.unlikely._RNvXs13_Nt*
+.text._RNvXs14_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs14_NtNtCs*_12clap_builder7builder12va*
+.text._RNvXs15_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXs15_NtNtCs*_12clap_builder7builder12va*
+.text._RNvXs16_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RNvXs16_NtNtCs*_12clap_builder7builder12v*
+.text._RNvXs17_Nt* .text.unlikely._RNvXs17_Nt*
+.text._RNvXs1F_NtCs*_5alloc6stringlNtB?_12* .text.unlikely._RNvXs1F_NtCs*_5alloc6stringlNtB?_12*
+.text._RNvXs1G_NtCs*_* .text.unlikely._RNvXs1G_NtCs*_*
+.text._RNvXs1J_NtCs*_6winnow6streamT* .text.unlikely._RNvXs1J_NtCs*_6winnow6streamT*
+.text._RNvXs1K_NtCs*_5alloc6stringjNtB?_12* .text.unlikely._RNvXs1K_NtCs*_5alloc6stringjNtB?_12*
+.text._RNvXs1Y_NtCs*_3std4pathNtB?_9Comp* .text.unlikely._RNvXs1Y_NtCs*_3std4pathNtB?_9Comp*
+.text._RNvXs1_NtCs*_* .text.unlikely._RNvXs1_NtCs*_*
+.text._RNvXs1_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli*
+.text._RNvXs1_NtNtCs*_12clap_builder* .text.unlikely._RNvXs1_NtNtCs*_12clap_builder*
+.text._RNvXs1_NtNtCs*_13chronik_kafka3net6memoryNtB?_5ShareNtNt* .text.unlikely._RNvXs1_NtNtCs*_13chronik_kafka3net6memoryNtB?_5ShareNtNt*
+.text._RNvXs1_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8Re* .text.unlikely._RNvXs1_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8Re*
+.text._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStr* .text.unlikely._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStr*
+.text._RNvXs1_NtNtCs*_4core* .text.unlikely._RNvXs1_NtNtCs*_4core*
+.text._RNvXs1_NtNtCs*_5tokio4* .text.unlikely._RNvXs1_NtNtCs*_5tokio4*
+.text._RNvXs1_NtNtCs*_6winnow6stream5tokenINtB?_* .text.unlikely._RNvXs1_NtNtCs*_6winnow6stream5tokenINtB?_*
+.text._RNvXs1_NtNtNtCs*_12futures_util6stream6stream4nextINtB?_4NextINtNtB?_15futures_ordered14Future* .text.unlikely._RNvXs1_NtNtNtCs*_12futures_util6stream6stream4nextINtB?_4NextINtNtB?_15futures_ordered14Future*
+.text._RNvXs1_NtNtNtCs*_18tracing_subscriber3fmt6f* .text.unlikely._RNvXs1_NtNtNtCs*_18tracing_subscriber3fmt6f*
+.text._RNvXs1_NtNtNtCs*_3std* .text.unlikely._RNvXs1_NtNtNtCs*_3std*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters10filter_map19filter_map_try_foldTRNtNtCs*_5alloc6string6S*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters6filter1* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNtNtNtB?_4iter8adapters6filter1*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCINvNvXs_NtNtNtB?_4iter8adapters4*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNCNvNtNtNtCs*_13chronik_*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_11chronik_cli9argumentsNtB* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtCs*_11chronik_cli9argumentsNtB*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_12clap_builder6parser9validatorNtB?_9Validator1*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13delete_topics0INtB?_5FnM* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtCs*_13chronik_state8metadata6topicsNtB?_10Controller13delete_topics0INtB?_5FnM*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtNtCs*_13chronik_* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMNtNtNtCs*_13chronik_*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5_NtNtCs*_12clap_builder7builde* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs5_NtNtCs*_12clap_builder7builde*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs_NtNtCs*_13chronik_state5group7classicNtB?_12Clas* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvMs_NtNtCs*_13chronik_state5group7classicNtB?_12Clas*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_1* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtCs*_1*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtCs*_11toml_parser7decoder6strin* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtCs*_11toml_parser7decoder6strin*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtNtCs*_13chronik_* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNCNvNtNtNtCs*_13chronik_*
+.text._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNvMNtNtCs*_15kafka_wire_core6encode5knownNtB?_8KnownTag7emittedINtB?_5FnMutTRB??_EE8call_mutCs*_13chronik_kafka* .text.unlikely._RNvXs1_NtNtNtCs*_4core3ops8function5implsQNvMNtNtCs*_15kafka_wire_core6encode5knownNtB?_8KnownTag7emittedINtB?_5FnMutTRB??_EE8call_mutCs*_13chronik_kafka*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_10filter_map9FilterMapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_13chronik_state3i* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_10filter_map9FilterMapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtCs*_13chronik_state3i*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_NtNtCs*_3std3env6VarsOs* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_3map3MapIB??_NtNtCs*_3std3env6VarsOs*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_5chain5ChainINtNtB?_6option8IntoIterNtNtCs*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENCNvNtNtCs*_11toml_par* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters6filterINtB?_6FilterINtNtB?_9enumerate9EnumerateINtNtNtB?_5slice4iter4IterhEENCNvNtNtCs*_11toml_par*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterTReRSRSNtN* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterTReRSRSNtN*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6option4IterNtNtCs*_15chronik_runtime6config13* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtB?_6option4IterNtNtCs*_15chronik_runtime6config13*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_8lock_api6rwlock* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterINtNtCs*_8lock_api6rwlock*
+.text._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5alloc3vec3VecNtNtB??_8settings8ListenerENCNvNtB??_4load3lays_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_* .text.unlikely._RNvXs1_NtNtNtCs*_4core4iter8adapters7flattenINtB?_7FlatMapINtNtNtB?_5slice4iter4IterNtNtCs*_14chronik_config5layer5LayerEINtNtCs*_5alloc3vec3VecNtNtB??_8settings8ListenerENCNvNtB??_4load3lays_0ENtNtNtB?_6traits8iterator8Iterator4nextB??_*
+.text._RNvXs1_NtNtNtCs*_5tokio* .text.unlikely._RNvXs1_NtNtNtCs*_5tokio*
+.text._RNvXs1_NtNtNtNtCs*_5tokio3net4unix8datagram6soc* .text.unlikely._RNvXs1_NtNtNtNtCs*_5tokio3net4unix8datagram6soc*
+.text._RNvXs1b_NtCs*_3std4pathNtB?_7DisplayNtN* .text.unlikely._RNvXs1b_NtCs*_3std4pathNtB?_7DisplayNtN*
+.text._RNvXs1c_NtNtNtCs*_5alloc11collections5btree3mapINtB?_10IntoValuesyNtNtNtCs*_13chronik_kafk* .text.unlikely._RNvXs1c_NtNtNtCs*_5alloc11collections5btree3mapINtB?_10IntoValuesyNtNtNtCs*_13chronik_kafk*
+.text._RNvXs1d_NtCs*_5alloc2rcINtB?_4Weak* .text.unlikely._RNvXs1d_NtCs*_5alloc2rcINtB?_4Weak*
+.text._RNvXs1f_NtCs*_12tracing_core5fieldtNtB?_5* .text.unlikely._RNvXs1f_NtCs*_12tracing_core5fieldtNtB?_5*
+.text._RNvXs1g_NtCs*_21chronik_metadata_raft5c* .text.unlikely._RNvXs1g_NtCs*_21chronik_metadata_raft5c*
+.text._RNvXs1g_NtCs*_4core3fmtRDNtB?_5DebugEL_B?_3fmtCs*_18tracing_subscriber* .text.unlikely._RNvXs1g_NtCs*_4core3fmtRDNtB?_5DebugEL_B?_3fmtCs*_18tracing_subscriber*
+.text._RNvXs1g_NtCs*_4core3fmtReNtB?_5Debug3fmtCs*_14rustc_demangle* .text.unlikely._RNvXs1g_NtCs*_4core3fmtReNtB?_5Debug3fmtCs*_14rustc_demangle*
+.text._RNvXs1h_NtCs*_5alloc6stringNtB?_6StringNtNtCs* .text.unlikely._RNvXs1h_NtCs*_5alloc6stringNtB?_6StringNtNtCs*
+.text._RNvXs1i_NtCs*_4core3fmtR* .text.unlikely._RNvXs1i_NtCs*_4core3fmtR*
+.text._RNvXs1k_NtCs*_5alloc6stringNtB?_6StringNtNtCs* .text.unlikely._RNvXs1k_NtCs*_5alloc6stringNtB?_6StringNtNtCs*
+.text._RNvXs1l_NtCs*_3std4pathNtB?_4PathINtNtC* .text.unlikely._RNvXs1l_NtCs*_3std4pathNtB?_4PathINtNtC*
+.text._RNvXs1n_NtCs*_6winnow6streamRShINtB?_13C* .text.unlikely._RNvXs1n_NtCs*_6winnow6streamRShINtB?_13C*
+.text._RNvXs1o_NtCs*_4core3fmtRhNtB?_8LowerHex3fmtCs*_13chronik_state* .text.unlikely._RNvXs1o_NtCs*_4core3fmtRhNtB?_8LowerHex3fmtCs*_13chronik_state*
+.text._RNvXs1p_NtCs*_3std4patheINtNtCs*_4c* .text.unlikely._RNvXs1p_NtCs*_3std4patheINtNtCs*_4c*
+.text._RNvXs1r_NtCs*_* .text.unlikely._RNvXs1r_NtCs*_*
+.text._RNvXs1t_NtCs*_5alloc6stringNtB?_6StringINtNtCs*_4core3cmp9PartialEqReE2eq* .text.unlikely._RNvXs1t_NtCs*_5alloc6stringNtB?_6StringINtNtCs*_4core3cmp9PartialEqReE2eq*
+.text._RNvXs1v_NtCs*_* .text.unlikely._RNvXs1v_NtCs*_*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7S*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtB?_3net11socket_addr10Socket* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtB?_3net11socket_addr10Socket*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder3arg3ArgENtNtNtNtB?_4iter* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtCs*_12clap_builder7builder3arg3ArgENtNtNtNtB?_4iter*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated1*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterTReB?_EENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12object_store* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterTReB?_EENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_12object_store*
+.text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_*
+.text._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9next_backCs*_1* .text.unlikely._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9next_backCs*_1*
+.text._RNvXs2_NtCs*_11chronik_* .text.unlikely._RNvXs2_NtCs*_11chronik_*
+.text._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN* .text.unlikely._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN*
+.text._RNvXs2_NtCs*_15kafka_wire_core6stringNtB* .text.unlikely._RNvXs2_NtCs*_15kafka_wire_core6stringNtB*
+.text._RNvXs2_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik* .text.unlikely._RNvXs2_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik*
+.text._RNvXs2_NtCs*_5* .text.unlikely._RNvXs2_NtCs*_5*
+.text._RNvXs2_NtNtCs*_11* .text.unlikely._RNvXs2_NtNtCs*_11*
+.text._RNvXs2_NtNtCs*_12clap_builder* .text.unlikely._RNvXs2_NtNtCs*_12clap_builder*
+.text._RNvXs2_NtNtCs*_3std* .text.unlikely._RNvXs2_NtNtCs*_3std*
+.text._RNvXs2_NtNtCs*_4core3* .text.unlikely._RNvXs2_NtNtCs*_4core3*
+.text._RNvXs2_NtNtCs*_4core5array4iterINtB?_8IntoIterReKj* .text.unlikely._RNvXs2_NtNtCs*_4core5array4iterINtB?_8IntoIterReKj*
+.text._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6record11MemberValueINtB?* .text.unlikely._RNvXs2_NtNtCs*_4core5slice3cmpNtNtNtCs*_13chronik_state5group6record11MemberValueINtB?*
+.text._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINt* .text.unlikely._RNvXs2_NtNtCs*_5alloc3vec11spec_extendINt*
+.text._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8Receiver* .text.unlikely._RNvXs2_NtNtCs*_5tokio4sync7oneshotINtB?_8Receiver*
+.text._RNvXs2_NtNtCs*_8arc_swap4debt4listNtB?_9* .text.unlikely._RNvXs2_NtNtCs*_8arc_swap4debt4listNtB?_9*
+.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_requestNtB?_2* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_requestNtB?_2*
+.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_re* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_re*
+.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_requestNtB?* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_requestNtB?*
+.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated13create_topics21create_top* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated13create_topics21create_top*
+.text._RNvXs2_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_requestNtB* .text.unlikely._RNvXs2_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_commit_requestNtB*
+.text._RNvXs2_NtNtNtCs*_12clap_builder6parser7match* .text.unlikely._RNvXs2_NtNtNtCs*_12clap_builder6parser7match*
+.text._RNvXs2_NtNtNtCs*_3mio3net3* .text.unlikely._RNvXs2_NtNtNtCs*_3mio3net3*
+.text._RNvXs2_NtNtNtCs*_4* .text.unlikely._RNvXs2_NtNtNtCs*_4*
+.text._RNvXs2_NtNtNtCs*_5* .text.unlikely._RNvXs2_NtNtNtCs*_5*
+.text._RNvXs2_NtNtNtNt* .text.unlikely._RNvXs2_NtNtNtNt*
+.text._RNvXs3_NtCs*_11chronik_cli* .text.unlikely._RNvXs3_NtCs*_11chronik_cli*
+.text._RNvXs3_NtCs*_15* .text.unlikely._RNvXs3_NtCs*_15*
+.text._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt* .text.unlikely._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt*
+.text._RNvXs3_NtCs*_4core* .text.unlikely._RNvXs3_NtCs*_4core*
+.text._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN* .text.unlikely._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN*
+.text._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B* .text.unlikely._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B*
+.text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10Direc* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10Direc*
+.text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag*
+.text._RNvXs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs3_NtNtCs*_18tracing_subscriber*
+.text._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store* .text.unlikely._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store*
+.text._RNvXs3_NtNtCs*_4core3str* .text.unlikely._RNvXs3_NtNtCs*_4core3str*
+.text._RNvXs3_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5* .text.unlikely._RNvXs3_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5*
+.text._RNvXs3_NtNtCs*_4core5slice3cmp* .text.unlikely._RNvXs3_NtNtCs*_4core5slice3cmp*
+.text._RNvXs3_NtNtCs*_5tokio* .text.unlikely._RNvXs3_NtNtCs*_5tokio*
+.text._RNvXs3_NtNtCs*_8arc_swap8strategy6hybrid* .text.unlikely._RNvXs3_NtNtCs*_8arc_swap8strategy6hybrid*
+.text._RNvXs3_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque* .text.unlikely._RNvXs3_NtNtNtCs*_10kafka_wire9generated8metadata16metadata_reque*
+.text._RNvXs3_NtNtNtCs*_3mio3net3* .text.unlikely._RNvXs3_NtNtNtCs*_3mio3net3*
+.text._RNvXs3_NtNtNtCs*_3std3sys2fd4unixNtB?_8FileDescNtN* .text.unlikely._RNvXs3_NtNtNtCs*_3std3sys2fd4unixNtB?_8FileDescNtN*
+.text._RNvXs3_NtNtNtCs*_4core3fmt3num3imptNtB?_7Displa* .text.unlikely._RNvXs3_NtNtNtCs*_4core3fmt3num3imptNtB?_7Displa*
+.text._RNvXs3_NtNtNtCs*_4core4iter8adapters3zipINtB?_3ZipINtNtNtB?_5slice4iter4IterNtNtNtNtNtCs*_13chronik_kafka3a* .text.unlikely._RNvXs3_NtNtNtCs*_4core4iter8adapters3zipINtB?_3ZipINtNtNtB?_5slice4iter4IterNtNtNtNtNtCs*_13chronik_kafka3a*
+.text._RNvXs3_NtNtNtCs*_5tokio* .text.unlikely._RNvXs3_NtNtNtCs*_5tokio*
+.text._RNvXs3_NtNtNtNtCs*_3std3sys2fs4unix3dirNtNtB?_2fs3Di* .text.unlikely._RNvXs3_NtNtNtNtCs*_3std3sys2fs4unix3dirNtNtB?_2fs3Di*
+.text._RNvXs4_NtCs*_11chronik_cli* .text.unlikely._RNvXs4_NtCs*_11chronik_cli*
+.text._RNvXs4_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXs4_NtCs*_13serde_spanned7spannedINtB*
+.text._RNvXs4_NtCs*_15* .text.unlikely._RNvXs4_NtCs*_15*
+.text._RNvXs4_NtCs*_4core* .text.unlikely._RNvXs4_NtCs*_4core*
+.text._RNvXs4_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core5clone5Clone5clone* .text.unlikely._RNvXs4_NtCs*_5alloc6stringNtB?_6StringNtNtCs*_4core5clone5Clone5clone*
+.text._RNvXs4_NtNtCs*_11* .text.unlikely._RNvXs4_NtNtCs*_11*
+.text._RNvXs4_NtNtCs*_12clap_builder* .text.unlikely._RNvXs4_NtNtCs*_12clap_builder*
+.text._RNvXs4_NtNtCs*_13chronik_state5group6timersNtB?_5TimerN* .text.unlikely._RNvXs4_NtNtCs*_13chronik_state5group6timersNtB?_5TimerN*
+.text._RNvXs4_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs4_NtNtCs*_18tracing_subscriber*
+.text._RNvXs4_NtNtCs*_3std3net11socket_addrTRetENtB* .text.unlikely._RNvXs4_NtNtCs*_3std3net11socket_addrTRetENtB*
+.text._RNvXs4_NtNtCs*_4core* .text.unlikely._RNvXs4_NtNtCs*_4core*
+.text._RNvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_4core3net11socket_addr10SocketAddrENtNtNtNtB??_4iter6traits8iterator8Iterator9size_hintCs*_10hyper_uti* .text.unlikely._RNvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterNtNtNtCs*_4core3net11socket_addr10SocketAddrENtNtNtNtB??_4iter6traits8iterator8Iterator9size_hintCs*_10hyper_uti*
+.text._RNvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtNtCs*_3std3ffi6os_str8OsStringB* .text.unlikely._RNvXs4_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterTNtNtNtCs*_3std3ffi6os_str8OsStringB*
+.text._RNvXs4_NtNtCs*_5tokio4* .text.unlikely._RNvXs4_NtNtCs*_5tokio4*
+.text._RNvXs4_NtNtNtCs*_10kafka_wire9generated16find_coordinator24find_co* .text.unlikely._RNvXs4_NtNtNtCs*_10kafka_wire9generated16find_coordinator24find_co*
+.text._RNvXs4_NtNtNtCs*_10kafka_wire9generated9heartbeat17heartbeat_req* .text.unlikely._RNvXs4_NtNtNtCs*_10kafka_wire9generated9heartbeat17heartbeat_req*
+.text._RNvXs4_NtNtNtCs*_4core3fmt3num3impsNtB?_7D* .text.unlikely._RNvXs4_NtNtNtCs*_4core3fmt3num3impsNtB?_7D*
+.text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleINtNtCs*_4core6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEENtNtNtB??_6future6future6Future4pollCs*_13chronik_kafka* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleINtNtCs*_4core6result6ResultuNtNtCs*_12chronik_wire10error_code9ErrorCodeEENtNtNtB??_6future6future6Future4pollCs*_13chronik_kafka*
+.text._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6* .text.unlikely._RNvXs4_NtNtNtCs*_5tokio7runtime4task4joinINtB?_10JoinHandleuENtNtNtCs*_4core6future6*
+.text._RNvXs4_NtNtNtNtCs*_3std2os4unix3net6streamRN* .text.unlikely._RNvXs4_NtNtNtNtCs*_3std2os4unix3net6streamRN*
+.text._RNvXs5_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt* .text.unlikely._RNvXs5_Cs*_8arc_swapINtB?_10ArcSwapAnyINtNtCs*_5alloc4sync3ArcNtNt*
+.text._RNvXs5_NtCs*_11* .text.unlikely._RNvXs5_NtCs*_11*
+.text._RNvXs5_NtCs*_12tracing_core5fieldeNtB?_5V* .text.unlikely._RNvXs5_NtCs*_12tracing_core5fieldeNtB?_5V*
+.text._RNvXs5_NtCs*_18tracing_subscriber5fieldRNtNtCs*_12tracing_core5event5EventNtB?_12Record* .text.unlikely._RNvXs5_NtCs*_18tracing_subscriber5fieldRNtNtCs*_12tracing_core5event5EventNtB?_12Record*
+.text._RNvXs5_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs5_NtNtCs*_11chronik_cli*
+.text._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6f* .text.unlikely._RNvXs5_NtNtCs*_18tracing_subscriber3fmt6f*
+.text._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5* .text.unlikely._RNvXs5_NtNtCs*_4core3str6traitsINtNtNtB?_3ops5*
+.text._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_6chrono* .text.unlikely._RNvXs5_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range5RangejENtNtNtB?_6traits12double_ended19DoubleEndedIterator9next_backCs*_6chrono*
+.text._RNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainNtNtNtCs*_12clap_builder7builder3arg3* .text.unlikely._RNvXs5_NtNtCs*_5alloc3vec5drainINtB?_5DrainNtNtNtCs*_12clap_builder7builder3arg3*
+.text._RNvXs5_NtNtNtCs*_* .text.unlikely._RNvXs5_NtNtNtCs*_*
+.text._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs6_NtCs*_10serde_json3serINtB?_8CompoundNtNtNtCs*_18tracing_subsc*
+.text._RNvXs6_NtCs*_11* .text.unlikely._RNvXs6_NtCs*_11*
+.text._RNvXs6_NtNtCs*_11chronik_cli6backup9argumentsNtB?_15C* .text.unlikely._RNvXs6_NtNtCs*_11chronik_cli6backup9argumentsNtB?_15C*
+.text._RNvXs6_NtNtCs*_12clap_builder7builder10* .text.unlikely._RNvXs6_NtNtCs*_12clap_builder7builder10*
+.text._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S* .text.unlikely._RNvXs6_NtNtCs*_18tracing_subscriber6filter9directiveNtB?_15S*
+.text._RNvXs6_NtNtCs*_4core3net* .text.unlikely._RNvXs6_NtNtCs*_4core3net*
+.text._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_12object_store* .text.unlikely._RNvXs6_NtNtCs*_4core5slice3cmphNtB?_15SlicePartialOrd15partial_compareCs*_12object_store*
+.text._RNvXs6_NtNtCs*_5tokio4task4coopINtB?_4CoopNCINvMs2_NtNtB?_4sync5watchINtB?_8ReceiverbE14wait_for_innerNCNCN* .text.unlikely._RNvXs6_NtNtCs*_5tokio4task4coopINtB?_4CoopNCINvMs2_NtNtB?_4sync5watchINtB?_8ReceiverbE14wait_for_innerNCNCN*
+.text._RNvXs6_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_c* .text.unlikely._RNvXs6_NtNtNtCs*_10kafka_wire9generated16find_coordinator25find_c*
+.text._RNvXs6_NtNtNtCs*_4core4iter8adapters* .text.unlikely._RNvXs6_NtNtNtCs*_4core4iter8adapters*
+.text._RNvXs6_NtNtNtCs*_5tokio* .text.unlikely._RNvXs6_NtNtNtCs*_5tokio*
+.text._RNvXs7_Cs*_13tracing_serdeINtB?_15Ser* .text.unlikely._RNvXs7_Cs*_13tracing_serdeINtB?_15Ser*
+.text._RNvXs7_NtCs*_11chronik_cli9argumentsNtB?* .text.unlikely._RNvXs7_NtCs*_11chronik_cli9argumentsNtB?*
+.text._RNvXs7_NtCs*_15* .text.unlikely._RNvXs7_NtCs*_15*
+.text._RNvXs7_NtCs*_3std2fsRNtB?_4FileNtNtB?_2* .text.unlikely._RNvXs7_NtCs*_3std2fsRNtB?_4FileNtNtB?_2*
+.text._RNvXs7_NtCs*_4core* .text.unlikely._RNvXs7_NtCs*_4core*
+.text._RNvXs7_NtCs*_5alloc* .text.unlikely._RNvXs7_NtCs*_5alloc*
+.text._RNvXs7_NtNtCs*_1* .text.unlikely._RNvXs7_NtNtCs*_1*
+.text._RNvXs7_NtNtCs*_4core3cmp5implsR* .text.unlikely._RNvXs7_NtNtCs*_4core3cmp5implsR*
+.text._RNvXs7_NtNtCs*_4core3str7patternINtB?_18MultiCharEqPatternNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXs7_NtNtCs*_4core3str7patternINtB?_18MultiCharEqPatternNvMNtNtB?_4char7methodsc13i*
+.text._RNvXs7_NtNtCs*_5tokio4sync7oneshotINtB?_5* .text.unlikely._RNvXs7_NtNtCs*_5tokio4sync7oneshotINtB?_5*
+.text._RNvXs7_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_responseNtB* .text.unlikely._RNvXs7_NtNtNtCs*_10kafka_wire9generated12list_offsets21list_offsets_responseNtB*
+.text._RNvXs7_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvXs7_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
+.text._RNvXs7_NtNtNtCs*_5tokio3net4unix4pipeNtB?_8* .text.unlikely._RNvXs7_NtNtNtCs*_5tokio3net4unix4pipeNtB?_8*
+.text._RNvXs8_NtCs*_11chronik_cli9argumentsNtB?_12DevArgum* .text.unlikely._RNvXs8_NtCs*_11chronik_cli9argumentsNtB?_12DevArgum*
+.text._RNvXs8_NtCs*_3std2fsRNtB?_4FileNtNtB?_2io5* .text.unlikely._RNvXs8_NtCs*_3std2fsRNtB?_4FileNtNtB?_2io5*
+.text._RNvXs8_NtCs*_4core3fmtNtB?_9ArgumentsNtB?_7* .text.unlikely._RNvXs8_NtCs*_4core3fmtNtB?_9ArgumentsNtB?_7*
+.text._RNvXs8_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EENtNtNtCs*_4core3ops5der* .text.unlikely._RNvXs8_NtCs*_5alloc3vecINtB?_3VecTNtNtB?_6string6StringB?_EENtNtNtCs*_4core3ops5der*
+.text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_18tracing_subscriber3fmt6* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDG_INtNtNtCs*_18tracing_subscriber3fmt6*
+.text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtCs*_4core5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_12clap_builder* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxDNtNtCs*_4core5error5ErrorNtNtB?_6marker4SyncNtB??_4SendEL_ENtNtNtB?_3ops4drop4Drop4dropCs*_12clap_builder*
+.text._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matc* .text.unlikely._RNvXs8_NtCs*_5alloc5boxedINtB?_3BoxNtNtNtNtCs*_12clap_builder6parser7matc*
+.text._RNvXs8_NtCs*_5alloc5sliceINtNtB?_3vec3VecTTReB?_ENtNtCs*_14chronik_con* .text.unlikely._RNvXs8_NtCs*_5alloc5sliceINtNtB?_3vec3VecTTReB?_ENtNtCs*_14chronik_con*
+.text._RNvXs8_NtNtCs*_1* .text.unlikely._RNvXs8_NtNtCs*_1*
+.text._RNvXs8_NtNtCs*_4core* .text.unlikely._RNvXs8_NtNtCs*_4core*
+.text._RNvXs8_NtNtNtCs*_1* .text.unlikely._RNvXs8_NtNtNtCs*_1*
+.text._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB?_7Displa* .text.unlikely._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB?_7Displa*
+.text._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre* .text.unlikely._RNvXs8_NtNtNtCs*_5tokio7runtime9scheduler14curre*
+.text._RNvXs9_NtCs*_11* .text.unlikely._RNvXs9_NtCs*_11*
+.text._RNvXs9_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXs9_NtCs*_13serde_spanned7spannedINtB*
+.text._RNvXs9_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs9_NtNtCs*_11chronik_cli*
+.text._RNvXs9_NtNtCs*_4core3* .text.unlikely._RNvXs9_NtNtCs*_4core3*
+.text._RNvXs9_NtNtNtCs*_4core* .text.unlikely._RNvXs9_NtNtNtCs*_4core*
+.text._RNvXs9_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2TxNtNt* .text.unlikely._RNvXs9_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2TxNtNt*
+.text._RNvXsA_NtNtNtCs*_3std2os2fd5ownedNtNtNtB?_2io4* .text.unlikely._RNvXsA_NtNtNtCs*_3std2os2fd5ownedNtNtNtB?_2io4*
+.text._RNvXsB_NtCs*_* .text.unlikely._RNvXsB_NtCs*_*
+.text._RNvXsB_NtNtCs*_4core4iter5rangemNtB?_4Step17forward_uncheckedCs*_12regex_syntax* .text.unlikely._RNvXsB_NtNtCs*_4core4iter5rangemNtB?_4Step17forward_uncheckedCs*_12regex_syntax*
+.text._RNvXsC_NtCs*_12tracing_core5fieldINtNtCs* .text.unlikely._RNvXsC_NtCs*_12tracing_core5fieldINtNtCs*
+.text._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_12object_store* .text.unlikely._RNvXsC_NtCs*_4core3numyNtNtNtB?_3str6traits7FromStr8from_strCs*_12object_store*
+.text._RNvXsC_NtCs*_5alloc6stringNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrNtB* .text.unlikely._RNvXsC_NtCs*_5alloc6stringNtNtNtCs*_12clap_builder7builder10styled_str9StyledStrNtB*
+.text._RNvXsC_NtNtCs*_* .text.unlikely._RNvXsC_NtNtCs*_*
+.text._RNvXsD_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsD_NtNtCs*_12clap_builder7builder12va*
+.text._RNvXsE_NtCs*_12tracing_core5fieldNtB?_* .text.unlikely._RNvXsE_NtCs*_12tracing_core5fieldNtB?_*
+.text._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_5tokio7runtime* .text.unlikely._RNvXsE_NtCs*_5alloc4syncINtB?_3ArcNtNtNtNtCs*_5tokio7runtime*
+.text._RNvXsE_NtCs*_5alloc4syncINtB?_3ArceENtNtNtCs*_4core3ops4drop4Drop4dropCs*_14regex_automata* .text.unlikely._RNvXsE_NtCs*_5alloc4syncINtB?_3ArceENtNtNtCs*_4core3ops4drop4Drop4dropCs*_14regex_automata*
+.text._RNvXsE_NtCs*_5bytes5bytesNtB?_5BytesINt* .text.unlikely._RNvXsE_NtCs*_5bytes5bytesNtB?_5BytesINt*
+.text._RNvXsF_NtNtCs*_4core4iter5rangejNtB?_4Step1* .text.unlikely._RNvXsF_NtNtCs*_4core4iter5rangejNtB?_4Step1*
+.text._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_5hyper* .text.unlikely._RNvXsG_NtCs*_4core4cellNtB?_9BorrowRefNtNtNtB?_3ops4drop4Drop4dropCs*_5hyper*
+.text._RNvXsG_NtNtCs*_* .text.unlikely._RNvXsG_NtNtCs*_*
+.text._RNvXsH_Nt* .text.unlikely._RNvXsH_Nt*
+.text._RNvXsI_NtCs*_5bytes5bytesINtNtCs*_5all* .text.unlikely._RNvXsI_NtCs*_5bytes5bytesINtNtCs*_5all*
+.text._RNvXsJ_NtCs*_4core* .text.unlikely._RNvXsJ_NtCs*_4core*
+.text._RNvXsJ_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXsJ_NtNtCs*_12clap_builder7builder12val*
+.text._RNvXsK_Nt* .text.unlikely._RNvXsK_Nt*
+.text._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser* .text.unlikely._RNvXsL_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_5clone5Clone5cloneCs*_11toml_parser*
+.text._RNvXsM_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsM_NtNtCs*_12clap_builder7builder12va*
+.text._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml* .text.unlikely._RNvXsM_NtNtCs*_4core3ops5rangeINtB?_5RangejENtNtB?_7default7Default7defaultCs*_4toml*
+.text._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs* .text.unlikely._RNvXsM_NtNtNtCs*_5alloc11collections5btree3mapINtB?_6ValueslINtNtB?_4sync3ArcNtNtNtCs*
+.text._RNvXsO_NtCs*_* .text.unlikely._RNvXsO_NtCs*_*
+.text._RNvXsR_NtCs*_4core4cellINtB?_6RefMutNtNtCs*_5alloc6string6StringE* .text.unlikely._RNvXsR_NtCs*_4core4cellINtB?_6RefMutNtNtCs*_5alloc6string6StringE*
+.text._RNvXsR_NtNtCs*_4core3fmt3numxNtB?_5Debug3fmt* .text.unlikely._RNvXsR_NtNtCs*_4core3fmt3numxNtB?_5Debug3fmt*
+.text._RNvXsS_NtNtNtCs*_5alloc11collections5btree3setINtB?_12IntersectionNtNtB?_6string6StringENtN* .text.unlikely._RNvXsS_NtNtNtCs*_5alloc11collections5btree3setINtB?_12IntersectionNtNtB?_6string6StringENtN*
+.text._RNvXsT_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsT_NtNtCs*_12clap_builder7builder12va*
+.text._RNvXsU_NtCs*_4core5arrayA* .text.unlikely._RNvXsU_NtCs*_4core5arrayA*
+.text._RNvXsV_Nt* .text.unlikely._RNvXsV_Nt*
+.text._RNvXsW_NtCs*_3std4pathNtB?_7PathBufNtN* .text.unlikely._RNvXsW_NtCs*_3std4pathNtB?_7PathBufNtN*
+.text._RNvXsX_Nt* .text.unlikely._RNvXsX_Nt*
+.text._RNvXsY_NtCs*_* .text.unlikely._RNvXsY_NtCs*_*
+.text._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_6chrono* .text.unlikely._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_6chrono*
+.text._RNvXsZ_NtCs*_5alloc6stringNtB?_6String* .text.unlikely._RNvXsZ_NtCs*_5alloc6stringNtB?_6String*
+.text._RNvXsZ_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsZ_NtNtCs*_12clap_builder7builder12va*
+.text._RNvXs_NtCs*_11chronik_log7storageNtB?_7StorageN* .text.unlikely._RNvXs_NtCs*_11chronik_log7storageNtB?_7StorageN*
+.text._RNvXs_NtCs*_11toml_parser5lexerNtB?_5Lexe* .text.unlikely._RNvXs_NtCs*_11toml_parser5lexerNtB?_5Lexe*
+.text._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal* .text.unlikely._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal*
+.text._RNvXs_NtCs*_13chronik_* .text.unlikely._RNvXs_NtCs*_13chronik_*
+.text._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs** .text.unlikely._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs**
+.text._RNvXs_NtCs*_21chronik_metadata_raft5codecNtB?_4KindINtNtCs*_4* .text.unlikely._RNvXs_NtCs*_21chronik_metadata_raft5codecNtB?_4KindINtNtCs*_4*
+.text._RNvXs_NtCs*_3std4timeNtB?_7InstantINtN* .text.unlikely._RNvXs_NtCs*_3std4timeNtB?_7InstantINtN*
+.text._RNvXs_NtCs*_4* .text.unlikely._RNvXs_NtCs*_4*
+.text._RNvXs_NtCs*_5alloc* .text.unlikely._RNvXs_NtCs*_5alloc*
+.text._RNvXs_NtCs*_7socket27sockrefNtB?_7SockRefINtNtCs*_4core7convert4FromRNtNtNtNtCs*_5tokio3net3tcp6stream9TcpStreamE4fromCs* .text.unlikely._RNvXs_NtCs*_7socket27sockrefNtB?_7SockRefINtNtCs*_4core7convert4FromRNtNtNtNtCs*_5tokio3net3tcp6stream9TcpStreamE4fromCs*
+.text._RNvXs_NtCs*_9rand_core2osNtB?_5OsRngNt* .text.unlikely._RNvXs_NtCs*_9rand_core2osNtB?_5OsRngNt*
+.text._RNvXs_NtNtCs*_11* .text.unlikely._RNvXs_NtNtCs*_11*
+.text._RNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher* .text.unlikely._RNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?_9Publisher*
+.text._RNvXs_NtNtCs*_13chronik_* .text.unlikely._RNvXs_NtNtCs*_13chronik_*
+.text._RNvXs_NtNtCs*_15chronik_replica9partition* .text.unlikely._RNvXs_NtNtCs*_15chronik_replica9partition*
+.text._RNvXs_NtNtCs*_18tracing_subscriber5layer7* .text.unlikely._RNvXs_NtNtCs*_18tracing_subscriber5layer7*
+.text._RNvXs_NtNtCs*_3mio3net3udpNtB?_9UdpSocke* .text.unlikely._RNvXs_NtNtCs*_3mio3net3udpNtB?_9UdpSocke*
+.text._RNvXs_NtNtCs*_4core3* .text.unlikely._RNvXs_NtNtCs*_4core3*
+.text._RNvXs_NtNtCs*_4core5array4iterARej* .text.unlikely._RNvXs_NtNtCs*_4core5array4iterARej*
+.text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6Output* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinINtNtCs*_5alloc5boxed3BoxDNtB?_6Futurep6Output*
+.text._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl* .text.unlikely._RNvXs_NtNtCs*_4core6future6futureINtNtB?_3pin3PinQNCNCNvMs_NtNtCs*_11chronik_cl*
+.text._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDeque* .text.unlikely._RNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDeque*
+.text._RNvXs_NtNtCs*_5alloc3vec1* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec1*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecIB?_lEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecIB?_lEEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvNtN*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecINtNt*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB??_6option4IterNtNtCs*_3std4p*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_3ops5range5RangejENCNvMNt*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNt*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB??_NtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtB?_6string6StringEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtB?_11collections5btree3map4KeysB??_NtNt*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryEINtB?_18SpecFromIt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_10raft_proto7eraftpb5EntryEINtB?_18SpecFromIt*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5entry5* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_17chronik_consensus5entry5*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointEINtB?_18SpecFro* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtCs*_21chronik_metadata_raft5codec8EndpointEINtB?_18SpecFro*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtCs*_*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_re* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated10join_group19join_group_re*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response29OffsetFetchResponsePartitionsEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtN* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_response29OffsetFetchResponsePartitionsEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtB?_9into_iter8IntoIterNtN*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response21* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated13create_topics22create_topics_response21*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6topics13delete_topics5AskedEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtCs*_15kafka_wire_core6str* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecNtNtNtNtCs*_13chronik_kafka3api6topics13delete_topics5AskedEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtCs*_15kafka_wire_core6str*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecRNtNtCs*_14chronik_config8settings6OriginEINtB?_18SpecFromI* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecRNtNtCs*_14chronik_config8settings6OriginEINtB?_18SpecFromI*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecReEINtB?_18SpecFromIterNestedB??_INtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNt*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6StringINtNtCs*_4core6option6OptionB??_EEEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_top* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTNtNtB?_6string6StringINtNtCs*_4core6option6OptionB??_EEEINtB?_18SpecFromIterNestedB??_INtNtNtNtB??_4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterNtNtNtNtCs*_10kafka_wire9generated13create_topics21create_top*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTRe* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTRe*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTTReB??_ENtNtCs*_14chronik_co*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtNtCs*_13chronik_state9par* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTlNtNtNtCs*_13chronik_state9par*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTxxEEINtB?_18SpecFromIterNe* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecTxxEEINtB?_18SpecFromIterNe*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VechEINtB?_18SpecFromIterNestedhINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EE9from_iterCs*_13chronik_state* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VechEINtB?_18SpecFromIterNestedhINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtB??_5slice4iter4IterhENCNvNtB?_3str13replace_ascii0EE9from_iterCs*_13chronik_state*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VeclEINtB?_18SpecFromIterNestedlINtNtNtNtCs*_4core4iter8adapters*
+.text._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into* .text.unlikely._RNvXs_NtNtCs*_5alloc3vec21spec_from_iter_nestedINtB?_3VecyEINtB?_18SpecFromIterNestedyINtNtNtCs*_4core5array4iter8Into*
+.text._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQ* .text.unlikely._RNvXs_NtNtCs*_5bytes3buf4takeINtB?_4TakeQ*
+.text._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs* .text.unlikely._RNvXs_NtNtCs*_5tokio4time5sleepNtB?_5SleepNtNtNtCs*
+.text._RNvXs_NtNtCs*_5tokio4time7timeoutINtB?_7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEENtNtNtCs*_4core6future6future6Future4pollCs*_13chronik_kafka* .text.unlikely._RNvXs_NtNtCs*_5tokio4time7timeoutINtB?_7TimeoutINtNtNtB?_4sync7oneshot8ReceiverbEENtNtNtCs*_4core6future6future6Future4pollCs*_13chronik_kafka*
+.text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNCNvMNtNtCs*_19chronik_coordinator*
+.text._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM* .text.unlikely._RNvXs_NtNtCs*_5tokio6future10maybe_doneINtB?_9MaybeDoneNCNvM*
+.text._RNvXs_NtNtCs*_5tokio6signal4unixNtB?_9OsStorag* .text.unlikely._RNvXs_NtNtCs*_5tokio6signal4unixNtB?_9OsStorag*
+.text._RNvXs_NtNtCs*_5tokio7runtime7runtimeNtB?_7RuntimeNtNt* .text.unlikely._RNvXs_NtNtCs*_5tokio7runtime7runtimeNtB?_7RuntimeNtNt*
+.text._RNvXs_NtNtNtCs*_18tracing_subscriber3fmt4t* .text.unlikely._RNvXs_NtNtNtCs*_18tracing_subscriber3fmt4t*
+.text._RNvXs_NtNtNtCs*_3mio3* .text.unlikely._RNvXs_NtNtNtCs*_3mio3*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_add* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainIB?_INtNtB?_3map3MapINtNtNtB?_5slice4iter4IterNtNtNtB?_3net11socket_add*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNt* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters5chainINtB?_5ChainINtNt*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtB?_7flatten7FlattenINtNtNtB?_5slice4iter4IterINtNtB*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6clonedINtB?_6ClonedINtNtNt*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4Iter* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters6copiedINtB?_6CopiedINtNtNtB?_5slice4iter4Iter*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterINtNtCs*_13serde_spanned7spanned7S* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterINtNtCs*_13serde_spanned7spanned7S*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtNtNtB?_6traits8iterator8Iterator4nextCs*_4toml* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterNtNtCs*_5alloc6string6StringEENtNtNtB?_6traits8iterator8Iterator4nextCs*_4toml*
+.text._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterTReB??_EEENtNtNtB?_6traits* .text.unlikely._RNvXs_NtNtNtCs*_4core4iter8adapters9enumerateINtB?_9EnumerateINtNtNtB?_5slice4iter4IterTReB??_EEENtNtNtB?_6traits*
+.text._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par* .text.unlikely._RNvXs_NtNtNtCs*_4core5array4iter10iter_innerAINtNtNtB?_3mem12maybe_uninit11MaybeUninitNtNtCs*_5alloc6string6StringEj1_NtB?_11PartialDrop12par*
+.text._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC* .text.unlikely._RNvXs_NtNtNtCs*_4toml2de6parser8documentNtB?_5StateNtNtC*
+.text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va*
+.text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6String* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterNtNtB?_6string6String*
+.text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterR* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterR*
+.text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterTReB??_ENtNtCs*_14chronik_co*
+.text._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6* .text.unlikely._RNvXs_NtNtNtCs*_5alloc11collections5btree17dedup_sorted_iterINtB?_15DedupSortedIterlNtNtNtCs*_13chronik_state9partition6*
+.text._RNvXs_NtNtNtCs*_5tokio* .text.unlikely._RNvXs_NtNtNtCs*_5tokio*
+.text._RNvXs_NtNtNtNtCs*_5tokio3net3tcp* .text.unlikely._RNvXs_NtNtNtNtCs*_5tokio3net3tcp*
+.text._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6StringN* .text.unlikely._RNvXs_NvNtNtCs*_4core3fmt5Write9write_fmtQNtNtCs*_5alloc6string6StringN*
+.text._RNvXsa_NtCs*_11toml_parser6sourceRNtNtNt* .text.unlikely._RNvXsa_NtCs*_11toml_parser6sourceRNtNtNt*
+.text._RNvXsa_NtCs*_5alloc3vecINtB?_3Vec* .text.unlikely._RNvXsa_NtCs*_5alloc3vecINtB?_3Vec*
+.text._RNvXsa_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsa_NtNtCs*_11chronik_cli*
+.text._RNvXsa_NtNtCs*_5tokio4sync6notifyNtB?_8No* .text.unlikely._RNvXsa_NtNtCs*_5tokio4sync6notifyNtB?_8No*
+.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_requestNtB?* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated12list_offsets20list_offsets_requestNtB?*
+.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?*
+.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com*
+.text._RNvXsa_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_10Fetc* .text.unlikely._RNvXsa_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_10Fetc*
+.text._RNvXsa_NtNtNtCs*_3mio3sys4unix4pipeNtB?_8Re* .text.unlikely._RNvXsa_NtNtNtCs*_3mio3sys4unix4pipeNtB?_8Re*
+.text._RNvXsb_NtCs*_18tracing_subscriber5layerI* .text.unlikely._RNvXsb_NtCs*_18tracing_subscriber5layerI*
+.text._RNvXsb_NtCs*_4core3fmtNtB?_9FormatterNtB?_5Write9write_str* .text.unlikely._RNvXsb_NtCs*_4core3fmtNtB?_9FormatterNtB?_5Write9write_str*
+.text._RNvXsb_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEENtNtCs*_4core5clone5C* .text.unlikely._RNvXsb_NtCs*_9hashbrown3rawINtB?_8RawTableTyuEENtNtCs*_4core5clone5C*
+.text._RNvXsb_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXsb_NtNtCs*_11chronik_cli5*
+.text._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtB?_6format4json10JsonFieldsINtB??_6FormatNtB??_4JsonENtNtB?_6writer13BoxMakeWriterEINtNtB?_5layer5LayerB??_E8on_eventCs*_11chronik_cli* .text.unlikely._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtB?_6format4json10JsonFieldsINtB??_6FormatNtB??_4JsonENtNtB?_6writer13BoxMakeWriterEINtNtB?_5layer5LayerB??_E8on_eventCs*_11chronik_cli*
+.text._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtCs*_11chronik_cli5start6escape13EscapedFieldsNtNtB?_6format6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8on_eventB??_* .text.unlikely._RNvXsb_NtNtCs*_18tracing_subscriber3fmt9fmt_layerINtB?_5LayerNtNtNtB?_8registry7sharded8RegistryNtNtNtCs*_11chronik_cli5start6escape13EscapedFieldsNtNtB?_6format6FormatNvNtNtCs*_3std2io5stdio6stderrEINtNtB?_5layer5LayerB??_E8on_eventB??_*
+.text._RNvXsb_NtNtCs*_5tokio4sync6notifyNtB?_8Notified* .text.unlikely._RNvXsb_NtNtCs*_5tokio4sync6notifyNtB?_8Notified*
+.text._RNvXsb_NtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_re* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated10sync_group18sync_group_re*
+.text._RNvXsb_NtNtNtCs*_10kafka_wire9generated11leave_group19leave_group_requestNtB?* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated11leave_group19leave_group_requestNtB?*
+.text._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_requestNtB* .text.unlikely._RNvXsb_NtNtNtCs*_10kafka_wire9generated13delete_topics21delete_topics_requestNtB*
+.text._RNvXsb_NtNtNtCs*_3std* .text.unlikely._RNvXsb_NtNtNtCs*_3std*
+.text._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt* .text.unlikely._RNvXsb_NtNtNtCs*_5tokio4sync4mpsc4chanINtB?_2RxNtNtCs*_10raft_proto7eraftpb7MessageNtNtB?_9unbounded9SemaphoreENtNt*
+.text._RNvXsc_NtCs*_11chronik_cli* .text.unlikely._RNvXsc_NtCs*_11chronik_cli*
+.text._RNvXsc_NtCs*_13serde_spanned7spannedINtB* .text.unlikely._RNvXsc_NtCs*_13serde_spanned7spannedINtB*
+.text._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt* .text.unlikely._RNvXsc_NtCs*_5alloc3vecINtB?_3VecNtNtNt*
+.text._RNvXsc_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvXsc_NtCs*_7socket26socketNtB?_6Socke*
+.text._RNvXsc_NtNtCs*_11chronik_cli6backup9argumentsNtB?_17T* .text.unlikely._RNvXsc_NtNtCs*_11chronik_cli6backup9argumentsNtB?_17T*
+.text._RNvXsc_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXsc_NtNtCs*_12clap_builder7builder*
+.text._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_12object_store* .text.unlikely._RNvXsc_NtNtCs*_4core4iter5rangeINtNtNtB?_3ops5range14RangeInclusivejENtB?_26RangeInclusiveIteratorImpl9spec_nextCs*_12object_store*
+.text._RNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r* .text.unlikely._RNvXsc_NtNtNtCs*_10kafka_wire9generated10join_group18join_group_r*
+.text._RNvXsc_NtNtNtCs*_3std* .text.unlikely._RNvXsc_NtNtNtCs*_3std*
+.text._RNvXsd_NtCs*_* .text.unlikely._RNvXsd_NtCs*_*
+.text._RNvXsd_NtNtCs*_11chronik_cli* .text.unlikely._RNvXsd_NtNtCs*_11chronik_cli*
+.text._RNvXsd_NtNtCs*_4core* .text.unlikely._RNvXsd_NtNtCs*_4core*
+.text._RNvXsd_NtNtNtCs*_* .text.unlikely._RNvXsd_NtNtNtCs*_*
+.text._RNvXse_NtCs*_1* .text.unlikely._RNvXse_NtCs*_1*
+.text._RNvXse_NtCs*_7socket26socketNtB?_6SocketINtNtC* .text.unlikely._RNvXse_NtCs*_7socket26socketNtB?_6SocketINtNtC*
+.text._RNvXse_NtNtCs*_11* .text.unlikely._RNvXse_NtNtCs*_11*
+.text._RNvXse_NtNtCs*_4core3* .text.unlikely._RNvXse_NtNtCs*_4core3*
+.text._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter* .text.unlikely._RNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIter*
+.text._RNvXse_NtNtNtCs*_* .text.unlikely._RNvXse_NtNtNtCs*_*
+.text._RNvXsf_NtCs*_4core6optionINtB?_6Option* .text.unlikely._RNvXsf_NtCs*_4core6optionINtB?_6Option*
+.text._RNvXsf_NtCs*_7socket2* .text.unlikely._RNvXsf_NtCs*_7socket2*
+.text._RNvXsf_NtNtCs*_12clap_builder7builder12val* .text.unlikely._RNvXsf_NtNtCs*_12clap_builder7builder12val*
+.text._RNvXsf_NtNtCs*_4core5slice3cmp* .text.unlikely._RNvXsf_NtNtCs*_4core5slice3cmp*
+.text._RNvXsf_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvXsf_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
+.text._RNvXsf_NtNtNtCs*_5tokio4sync4mpsc4chanNtNtB?_9unbounded9SemaphoreNtB?_9Semaphore10add_permit* .text.unlikely._RNvXsf_NtNtNtCs*_5tokio4sync4mpsc4chanNtNtB?_9unbounded9SemaphoreNtB?_9Semaphore10add_permit*
+.text._RNvXsg_NtCs*_11chronik_cli9argumentsNtB* .text.unlikely._RNvXsg_NtCs*_11chronik_cli9argumentsNtB*
+.text._RNvXsg_NtCs*_4core3fmtbNtB?_7Display3fmt* .text.unlikely._RNvXsg_NtCs*_4core3fmtbNtB?_7Display3fmt*
+.text._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated1*
+.text._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2* .text.unlikely._RNvXsg_NtCs*_5alloc3vecRINtB?_3VecNtNtNtNtCs*_10kafka_wire9generated8metadata17metadata_response2*
+.text._RNvXsg_NtCs*_7socket2* .text.unlikely._RNvXsg_NtCs*_7socket2*
+.text._RNvXsg_NtCs*_9hashbrown3rawINtB?_8RawTa* .text.unlikely._RNvXsg_NtCs*_9hashbrown3rawINtB?_8RawTa*
+.text._RNvXsg_NtNtCs*_11chronik_cli5topic9argumentsNtB?_12Set* .text.unlikely._RNvXsg_NtNtCs*_11chronik_cli5topic9argumentsNtB?_12Set*
+.text._RNvXsg_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXsg_NtNtCs*_12clap_builder7builder*
+.text._RNvXsg_NtNtCs*_4core5slice3cmphNtB?_13SliceContains14slice_containsCs*_5yasna* .text.unlikely._RNvXsg_NtNtCs*_4core5slice3cmphNtB?_13SliceContains14slice_containsCs*_5yasna*
+.text._RNvXsg_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsg_NtNtNtCs*_11chronik_cli7cluster7memb*
+.text._RNvXsh_NtCs*_* .text.unlikely._RNvXsh_NtCs*_*
+.text._RNvXsh_NtNtCs*_* .text.unlikely._RNvXsh_NtNtCs*_*
+.text._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?* .text.unlikely._RNvXsh_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fetch_requestNtB?*
+.text._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN* .text.unlikely._RNvXsh_NtNtNtCs*_3std4sync6poison6rwlockIN*
+.text._RNvXsi_NtCs*_3std4pathNtB?_10Component* .text.unlikely._RNvXsi_NtCs*_3std4pathNtB?_10Component*
+.text._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt* .text.unlikely._RNvXsi_NtCs*_4core3fmteNtB?_7Display3fmt*
+.text._RNvXsi_NtNtCs*_13chronik_state8metadata6r* .text.unlikely._RNvXsi_NtNtCs*_13chronik_state8metadata6r*
+.text._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_5tonic* .text.unlikely._RNvXsi_NtNtCs*_5tokio7runtime4taskINtB?_4TaskINtNtCs*_5alloc4sync3ArcNtNtNtB?_9scheduler14current_thread6HandleEENtNtNtB?_4util12sharded_list15ShardedListItem12get_shard_idCs*_5tonic*
+.text._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc* .text.unlikely._RNvXsi_NtNtNtCs*_10kafka_wire9generated5fetch13fetch_requestNtB?_14Fetc*
+.text._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa* .text.unlikely._RNvXsi_NtNtNtCs*_4core3fmt3num3impjNtB?_7Displa*
+.text._RNvXsj_NtCs*_3std4pathNtB?_10ComponentsNtN* .text.unlikely._RNvXsj_NtCs*_3std4pathNtB?_10ComponentsNtN*
+.text._RNvXsj_NtNtCs*_12clap_builder7builder1* .text.unlikely._RNvXsj_NtNtCs*_12clap_builder7builder1*
+.text._RNvXsj_NtNtCs*_4core3cmp5implsjNtB?_9PartialEq2eqCs*_2h2* .text.unlikely._RNvXsj_NtNtCs*_4core3cmp5implsjNtB?_9PartialEq2eqCs*_2h2*
+.text._RNvXsj_NtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXsj_NtNtNtCs*_10kafka_wire9generated12*
+.text._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsj_NtNtNtCs*_11chronik_cli7cluster7memb*
+.text._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa* .text.unlikely._RNvXsj_NtNtNtCs*_4core3fmt3num3impiNtB?_7Displa*
+.text._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com* .text.unlikely._RNvXsk_NtNtNtCs*_10kafka_wire9generated13offset_commit21offset_com*
+.text._RNvXsk_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RNvXsk_NtNtNtCs*_5alloc11collections5btree*
+.text._RNvXsl_Nt* .text.unlikely._RNvXsl_Nt*
+.text._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke* .text.unlikely._RNvXsm_NtCs*_7socket23sysNtNtB?_6socke*
+.text._RNvXsm_NtNt* .text.unlikely._RNvXsm_NtNt*
+.text._RNvXsn_NtCs*_7socket23sysNtNtB?_6socket* .text.unlikely._RNvXsn_NtCs*_7socket23sysNtNtB?_6socket*
+.text._RNvXsn_NtNtCs*_1* .text.unlikely._RNvXsn_NtNtCs*_1*
+.text._RNvXso_NtCs*_* .text.unlikely._RNvXso_NtCs*_*
+.text._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt* .text.unlikely._RNvXso_NtNtCs*_12clap_builder7builder3strNtNtB?_5inner5InnerNt*
+.text._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all* .text.unlikely._RNvXso_NtNtCs*_3std2io5stdioNtB?_6StderrNtB?_5Write9write_all*
+.text._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXso_NtNtCs*_4core3str7patternINtB?_21CharPredicateSearcherNvMNtNtB?_4char7methodsc13i*
+.text._RNvXsp_NtCs*_1* .text.unlikely._RNvXsp_NtCs*_1*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9gene*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionNtNtCs*_15kafka_wire_core6string8S*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionNtNtNtNtCs*_15kafka_wire_core6decode7* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtB?_6option6OptionNtNtNtNtCs*_15kafka_wire_core6decode7*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtCs*_15kafka_wire_core6string8S*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated10* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated10*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated12*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated13*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VecNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request1*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VeclENtNtNtCs*_15kafka_wire_* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtCs*_5alloc3vec3VeclENtNtNtCs*_15kafka_wire_*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtNtCs*_5alloc3vec13in_place_drop11InPlaceDropNtNtB?_6string6StringEzENtNtNtB?_3ops9try_trait3Try11from_outputCs*_13clap_c* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultINtNtNtCs*_5alloc3vec13in_place_drop11InPlaceDropNtNtB?_6string6StringEzENtNtNtB?_3ops9try_trait3Try11from_outputCs*_13clap_c*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtCs*_15kafka_wire_core* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtCs*_15kafka_wire_core*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtCs*_5bytes5bytes5BytesNtNtNtCs*_15kafka_wire_core6decode5e* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtCs*_5bytes5bytes5BytesNtNtNtCs*_15kafka_wire_core6decode5e*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtCs*_3std3net3tcp11TcpListener* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtCs*_3std3net3tcp11TcpListener*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtNtCs*_15kafka_wire_core6decode7d* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtNtCs*_15kafka_wire_core6decode7d*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtNtCs*_5tokio* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultNtNtNtNtCs*_5tokio*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultaNtNtNtCs*_15kafka_wire_c* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultaNtNtNtCs*_15kafka_wire_c*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultbNtNtNtCs*_15kafka_wire_core6decode5e* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultbNtNtNtCs*_15kafka_wire_core6decode5e*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultlNtNtNtCs*_15kafka_wire_core6dec* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultlNtNtNtCs*_15kafka_wire_core6dec*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultsNtNtNtCs*_15kafka_wire_c* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultsNtNtNtCs*_15kafka_wire_c*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNt* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultuNtNt*
+.text._RNvXsp_NtCs*_4core6resultINtB?_6ResultxNtNtNtCs*_15kafka_wire_core6dec* .text.unlikely._RNvXsp_NtCs*_4core6resultINtB?_6ResultxNtNtNtCs*_15kafka_wire_core6dec*
+.text._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4toml2de5error5ErrorENtNtC* .text.unlikely._RNvXsp_NtCs*_5alloc3vecINtB?_3VecNtNtNtCs*_4toml2de5error5ErrorENtNtC*
+.text._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs** .text.unlikely._RNvXsp_NtCs*_7socket23sysNtNtNtNtNtCs**
+.text._RNvXsp_NtNtCs*_* .text.unlikely._RNvXsp_NtNtCs*_*
+.text._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb* .text.unlikely._RNvXsp_NtNtNtCs*_11chronik_cli7cluster7memb*
+.text._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs* .text.unlikely._RNvXsq_NtCs*_5alloc6stringNtB?_6StringNtNtCs*
+.text._RNvXsq_NtCs*_7socket23sysNtNtNtNtNtCs** .text.unlikely._RNvXsq_NtCs*_7socket23sysNtNtNtNtNtCs**
+.text._RNvXsq_NtNtCs*_1* .text.unlikely._RNvXsq_NtNtCs*_1*
+.text._RNvXsr_Cs*_4slogINtB?_4FuseNtNtCs*_17chronik_consensus6logger7ForwardENtB?_5Drain3logB?_* .text.unlikely._RNvXsr_Cs*_4slogINtB?_4FuseNtNtCs*_17chronik_consensus6logger7ForwardENtB?_5Drain3logB?_*
+.text._RNvXsr_NtNtCs*_4core3str7patternNvMNtNtB?_4char7methodsc13i* .text.unlikely._RNvXsr_NtNtCs*_4core3str7patternNvMNtNtB?_4char7methodsc13i*
+.text._RNvXsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated12offset_fetch20offset_fet*
+.text._RNvXsr_NtNtNtCs*_10kafka_wire9generated13create_topics21create_to* .text.unlikely._RNvXsr_NtNtNtCs*_10kafka_wire9generated13create_topics21create_to*
+.text._RNvXss_Nt* .text.unlikely._RNvXss_Nt*
+.text._RNvXst_Nt* .text.unlikely._RNvXst_Nt*
+.text._RNvXsu_Cs*_4itoayNtB?_8Unsigned3fmt* .text.unlikely._RNvXsu_Cs*_4itoayNtB?_8Unsigned3fmt*
+.text._RNvXsu_NtCs*_12tracing_core5fieldINtB?_* .text.unlikely._RNvXsu_NtCs*_12tracing_core5fieldINtB?_*
+.text._RNvXsu_NtCs*_5alloc4syncINtB?_3ArceENtNtCs*_4core5clone5Clone5cloneCs*_14regex_automata* .text.unlikely._RNvXsu_NtCs*_5alloc4syncINtB?_3ArceENtNtCs*_4core5clone5Clone5cloneCs*_14regex_automata*
+.text._RNvXsu_NtNtNtCs*_5alloc11collections5btree3setINtB?_4IterNtNtCs*_15kafka_wire_core6string8S* .text.unlikely._RNvXsu_NtNtNtCs*_5alloc11collections5btree3setINtB?_4IterNtNtCs*_15kafka_wire_core6string8S*
+.text._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser* .text.unlikely._RNvXsv_NtNtCs*_12clap_builder7builder12value_parser*
+.text._RNvXsw_NtNtCs*_* .text.unlikely._RNvXsw_NtNtCs*_*
+.text._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6chrono* .text.unlikely._RNvXsx_NtCs*_5alloc6stringNtB?_6StringNtNtNtCs*_4core3ops5deref5Deref5derefCs*_6chrono*
+.text._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt* .text.unlikely._RNvXsx_NtNtCs*_5alloc3ffi5c_strNtB?_7CSt*
+.text._RNvXsy_Nt* .text.unlikely._RNvXsy_Nt*
+.text._RNvXsz_Nt* .text.unlikely._RNvXsz_Nt*
+.text._RNvYINtNtCs*_4core6option6Option* .text.unlikely._RNvYINtNtCs*_4core6option6Option*
+.text._RNvYINtNtCs*_5alloc3vec3VecINtNtB?_5boxed3BoxDINtNtC* .text.unlikely._RNvYINtNtCs*_5alloc3vec3VecINtNtB?_5boxed3BoxDINtNtC*
+.text._RNvYINtNtNtCs*_11chronik_cli5start6escape11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write9write_allB?_* .text.unlikely._RNvYINtNtNtCs*_11chronik_cli5start6escape11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write9write_allB?_*
+.text._RNvYINtNtNtCs*_18tracing_subscriber* .text.unlikely._RNvYINtNtNtCs*_18tracing_subscriber*
+.text._RNvYINtNtNtCs*_4core* .text.unlikely._RNvYINtNtNtCs*_4core*
+.text._RNvYINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterTl* .text.unlikely._RNvYINtNtNtNtCs*_4core4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterTl*
+.text._RNvYNCN* .text.unlikely._RNvYNCN*
+.text._RNvYNtNtCs*_11toml_parser5lexer5LexerNt* .text.unlikely._RNvYNtNtCs*_11toml_parser5lexer5LexerNt*
+.text._RNvYNtNtCs*_14chronik_config8settings6OriginNtNtCs*_4* .text.unlikely._RNvYNtNtCs*_14chronik_config8settings6OriginNtNtCs*_4*
+.text._RNvYNtNtCs*_4core7convert10InfallibleNtNtB?_5error5Error5causeCs*_12clap_builder* .text.unlikely._RNvYNtNtCs*_4core7convert10InfallibleNtNtB?_5error5Error5causeCs*_12clap_builder*
+.text._RNvYNtNtCs*_5* .text.unlikely._RNvYNtNtCs*_5*
+.text._RNvYNtNtNtCs*_11* .text.unlikely._RNvYNtNtNtCs*_11*
+.text._RNvYNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptor* .text.unlikely._RNvYNtNtNtCs*_18tracing_subscriber3fmt6writer12WriteAdaptor*
+.text._RNvYNtNtNtCs*_3std2io5stdio10StderrLockNtB?_5Write9write_* .text.unlikely._RNvYNtNtNtCs*_3std2io5stdio10StderrLockNtB?_5Write9write_*
+.text._RNvYNtNtNtCs*_4core3* .text.unlikely._RNvYNtNtNtCs*_4core3*
+.text._RNvYNtNtNtNtCs*_10kafka_wire9generated1* .text.unlikely._RNvYNtNtNtNtCs*_10kafka_wire9generated1*
+.text._RNvYNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestNtNtB?_7messa* .text.unlikely._RNvYNtNtNtNtCs*_10kafka_wire9generated5fetch13fetch_request12FetchRequestNtNtB?_7messa*
+.text._RNvYNtNtNtNtCs*_10kafka_wire9generated8metadata1* .text.unlikely._RNvYNtNtNtNtCs*_10kafka_wire9generated8metadata1*
+.text._RNvYNtNtNtNtCs*_10kafka_wire9generated9heartbeat1* .text.unlikely._RNvYNtNtNtNtCs*_10kafka_wire9generated9heartbeat1*
+.text._RNvYNvM* .text.unlikely._RNvYNvM*
+.text._RNvYNvNtCs*_* .text.unlikely._RNvYNvNtCs*_*
+.text._RNvYNvNvMsK_NtCs*_5alloc4syncINtB* .text.unlikely._RNvYNvNvMsK_NtCs*_5alloc4syncINtB*
+.text._RNvYNvYRNtNtCs*_14chronik_config8* .text.unlikely._RNvYNvYRNtNtCs*_14chronik_config8*
+.text._RNvYRShNtNtNtCs*_5bytes3buf8buf_impl3Buf13* .text.unlikely._RNvYRShNtNtNtCs*_5bytes3buf8buf_impl3Buf13*
+.text._RNvYeNtNtCs*_4core3cmp9PartialEq2neCs*_11toml_parser* .text.unlikely._RNvYeNtNtCs*_4core3cmp9PartialEq2neCs*_11toml_parser*
+.text._RNvYjNtNtCs*_4core3cmp3Ord3m* .text.unlikely._RNvYjNtNtCs*_4core3cmp3Ord3m*
+.text._RNvYmNtNtCs*_4core3cmp3Ord3maxCs*_12regex_syntax* .text.unlikely._RNvYmNtNtCs*_4core3cmp3Ord3maxCs*_12regex_syntax*
+.text._RNvYyNtNtCs*_4core3cmp3Ord3m* .text.unlikely._RNvYyNtNtCs*_4core3cmp3Ord3m*
+)
+}
 }
 INSERT BEFORE .text;
