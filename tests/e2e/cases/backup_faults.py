@@ -158,7 +158,8 @@ def the_recovery_page_brings_a_destroyed_cluster_back(cx):
     store.attach(*cluster.nodes)
     cluster.start()
     topic = cx.topic(3)
-    flow = Flow(cx, topic, 3, per_second=2000, **IDEMPOTENT).start()
+    # The producer outlives the cluster, and must not create its topic in the new one.
+    flow = Flow(cx, topic, 3, per_second=2000, allow_auto_create_topics=False, **IDEMPOTENT).start()
     flow.progress(50)
     follow(cluster, "Prepare")
     commit(cx, "billing", topic, 40)
