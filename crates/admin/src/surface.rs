@@ -1,6 +1,6 @@
 //! The sets of routes that a port can serve.
 
-/// What a port serves.
+/// The service on a port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Surface {
     /// Everything.

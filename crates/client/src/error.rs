@@ -199,7 +199,7 @@ impl ClientError {
     }
 }
 
-/// What went wrong; the connection is of no further use.
+/// A failure that ends the connection.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
     #[error("{}", without_number(.0))]

@@ -9,7 +9,7 @@ use crate::schema::{self, ADVERTISE_KAFKA, Key, LISTEN_KAFKA};
 use crate::settings::{Settings, place_of};
 use crate::value::{Address, Value};
 
-/// What listens at `replication.receiver`, among the services of a node.
+/// The service that listens at `replication.receiver`.
 pub(crate) const RECEIVER_SERVICE: &str = "receiver";
 
 /// What knows the addresses of a host.
@@ -142,7 +142,7 @@ pub(crate) fn is_same_port(a: SocketAddr, b: SocketAddr) -> bool {
     a.port() != 0 && a.port() == b.port() && (a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified())
 }
 
-/// What is wrong with two services if they would listen at one place.
+/// Describes the conflict of two services that would listen at one address.
 pub(crate) fn port_conflict(
     (first, a): (&'static str, SocketAddr),
     (second, b): (&'static str, SocketAddr),

@@ -7,7 +7,7 @@ use crate::settings::{Assignment, Listener, Peer, place_of};
 use crate::value::Value;
 use crate::{raft_peers, schema};
 
-/// What one layer says.
+/// The settings of one layer.
 #[derive(Debug, Default)]
 pub(crate) struct Layer {
     pub(crate) assignments: Vec<Assignment>,

@@ -107,7 +107,7 @@ pub fn invalid_flag(flag: &str, value: &str, error: ValueError) -> Problem {
         .fix(error.fix)
 }
 
-/// What each layer says, lowest first, and the file among them.
+/// The settings of each layer, lowest first, and the file among them.
 fn layers(flags: &Flags, variables: &[(String, String)]) -> (Vec<Layer>, Option<PathBuf>) {
     let from_flags = flags::read(flags);
     let environment = environment::read(variables, flags.strict);

@@ -87,7 +87,7 @@ impl ClusterClient {
         let patience = Duration::from_millis(self.config.cluster.as_ref()?.rpc_timeout_ms);
         let deadline = Instant::now() + patience;
         while !cluster.leads() && Instant::now() < deadline {
-            // What was asked may have been done when an answer is lost; clients know that of any broker.
+            // The request may have taken effect when its response is lost; clients know that of any broker.
             let Ok(ForwardResponse { refusal, frame, applied_index }) = cluster.forward(request.clone()).await else {
                 sleep(PAUSE).await;
                 continue;

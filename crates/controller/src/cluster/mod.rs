@@ -79,7 +79,7 @@ pub struct Cluster {
     pub disk: Arc<disk::DiskState>,
 }
 
-/// What the control thread begins with.
+/// The initial inputs of the control thread.
 pub(crate) struct Inbox {
     pub(crate) events: mpsc::UnboundedReceiver<Event>,
     pub(crate) outbox: mpsc::UnboundedReceiver<Message>,
@@ -145,7 +145,7 @@ impl Cluster {
         let members = image.brokers().filter_map(|broker| {
             let endpoint = broker.endpoints.iter().find(|endpoint| endpoint.name == RAFT_ENDPOINT)?;
             let recorded = HostPort { host: endpoint.host.clone(), port: endpoint.port };
-            // What a node says when it registers holds; but of one that has not registered since this process began, what the
+            // A node's registered address holds; but of one that has not registered since this process began, what the
             // operator says now: nodes that have all moved would look for each other where nobody is.
             // What was in the log at the start is of an earlier run, also where it is applied only now: an epoch is an offset there.
             let is_old = broker.epoch < self.first_offset;
