@@ -10,6 +10,8 @@ use crate::mutation::Mutation;
 pub struct StorageOptions {
     /// Where everything lies.
     pub data_directory: PathBuf,
+    /// The directory of the write-ahead log, usually on a second disk. `None` is `wal` in the data directory.
+    pub wal_directory: Option<PathBuf>,
     /// Size of a file of the write-ahead log.
     pub wal_file_bytes: u64,
     /// What each such file keeps for metadata when the disk is full.
@@ -62,6 +64,7 @@ impl StorageOptions {
     pub fn new(data_directory: impl Into<PathBuf>) -> Self {
         StorageOptions {
             data_directory: data_directory.into(),
+            wal_directory: None,
             wal_file_bytes: 64 << 20,
             wal_reserve_bytes: 256 << 10,
             checkpoint_distance_bytes: 64 << 20,
