@@ -14,10 +14,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 mod calls;
+mod page_cache;
 mod real;
+mod scheduled;
+mod scheduler;
+mod scope;
+mod workers;
 
 pub use calls::DiskCalls;
+pub use chronik_state::disk::schedule::IoClass;
 pub use real::RealDisk;
+pub use scheduled::ScheduledDisk;
+pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
+pub use scope::{as_class, from_cache_only, is_cache_only};
 
 /// A shared handle on an open file.
 pub type FileHandle = Arc<dyn DiskFile>;
@@ -76,8 +85,10 @@ pub trait Disk: Send + Sync {
     fn for_each(&self, count: usize, step: &(dyn Fn(usize) -> io::Result<()> + Sync)) -> Result<(), (usize, io::Error)> {
         (0..count).try_for_each(|index| step(index).map_err(|error| (index, error)))
     }
-    /// Leaves the disk to others for a moment, between two syncs that nobody waits for.
-    fn pause(&self) {}
+    /// Returns the scheduler, if the disk has one.
+    fn scheduler(&self) -> Option<&Arc<Scheduler>> {
+        None
+    }
     /// Size and free space of the file system of `path`.
     fn space(&self, path: &Path) -> io::Result<DiskSpace>;
     /// Takes the lock file `path` for as long as the returned value lives.
@@ -91,9 +102,44 @@ pub trait Disk: Send + Sync {
 pub trait DiskFile: Send + Sync {
     /// Reads up to `buffer.len()` bytes at `position`; fewer only at the end of the file.
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
+    /// The same without waiting for the disk. Returns none if some of the bytes are not in the page cache.
+    fn read_cached(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+        self.read_at(buffer, position).map(Some)
+    }
+    /// Returns whether a read of this range would not wait for the disk. It starts no I/O.
+    fn is_cached(&self, _position: u64, _bytes: u64) -> bool {
+        true
+    }
+    /// Reads a range into the page cache. The system reads no other bytes ahead.
+    fn load(&self, position: u64, bytes: u64) -> io::Result<()> {
+        self.start_load(position, bytes);
+        self.await_load(position, bytes)
+    }
+    /// The first half of [`DiskFile::load`].
+    fn start_load(&self, _position: u64, _bytes: u64) {}
+    /// The second half of [`DiskFile::load`].
+    fn await_load(&self, _position: u64, _bytes: u64) -> io::Result<()> {
+        Ok(())
+    }
     /// Writes all of `buffers` one after another at `position`. Many whole blocks, in memory as in the file, may go past the
     /// page cache.
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()>;
+    /// The same to the page cache, so that it does not wait for the disk.
+    fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.write_at(buffers, position)
+    }
+    /// Returns whether several calls of [`DiskFile::write_durable`] may run at once: each then gets its own error.
+    fn takes_overlapping_writes(&self) -> bool {
+        false
+    }
+    /// Returns the bytes in the page cache whose writeback has not been started.
+    fn dirty_bytes(&self) -> u64 {
+        0
+    }
+    /// Gives the disk the first `bytes_max` of these bytes. That makes nothing durable; the next sync reports a failure.
+    fn start_writeback(&self, _bytes_max: u64) {}
+    /// Waits for the writeback that has been started.
+    fn await_writeback(&self) {}
     /// Writes, and returns when what was written here is durable. Says nothing about earlier writes.
     fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes everything written so far durable, and the length with it (`fdatasync`).
@@ -121,6 +167,21 @@ pub trait DiskFile: Send + Sync {
     fn has_name(&self) -> io::Result<bool>;
     /// The descriptor, where there is one, for `sendfile`.
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;
+}
+
+/// Writes of whole blocks from this size on go past the page cache.
+const DIRECT_BYTES: usize = 64 << 10;
+
+/// True if this is a large write of whole blocks, in memory as in the file.
+fn are_large_blocks(buffers: &[IoSlice<'_>], position: u64) -> bool {
+    let is_aligned = |number: usize| number.is_multiple_of(BLOCK_BYTES);
+    position.is_multiple_of(BLOCK_BYTES as u64)
+        && buffers.iter().all(|buffer| is_aligned(buffer.len()) && is_aligned(buffer.as_ptr().addr()))
+        && total_bytes(buffers) >= DIRECT_BYTES as u64
+}
+
+pub(crate) fn total_bytes(buffers: &[IoSlice<'_>]) -> u64 {
+    buffers.iter().map(|buffer| buffer.len() as u64).sum()
 }
 
 /// Creates a directory and its parents so that a power cut does not take them back; fine if it exists.

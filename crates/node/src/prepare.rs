@@ -8,7 +8,7 @@ use chronik_controller::bootstrap::{self, Bootstrapped};
 use chronik_controller::metadata;
 use chronik_kafka::authentication::CredentialFiles;
 use chronik_kafka::listeners::ClientListeners;
-use chronik_log::disk::Disk;
+use chronik_log::disk::{Disk, ScheduledDisk};
 use chronik_log::{Identity, Recovered, Storage};
 use chronik_replica::replication::{ListenError, Replication};
 use chronik_runtime::config::Config;
@@ -69,7 +69,7 @@ impl Prepared {
             let drawn = config.follows().then(drawn_node_id);
             config.node_id = found.or(drawn).unwrap_or(config.node_id);
         }
-        let (identity, storage, recovered) = open_directory(disk, &config)?;
+        let (identity, storage, recovered) = open_directory(Arc::new(ScheduledDisk::new(disk)), &config)?;
         Ok(Prepared {
             storage,
             recovered,

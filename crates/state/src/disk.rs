@@ -3,6 +3,10 @@
 //! A disk that fails says so. One that hangs says nothing: the write is open for as long as it takes, and the node lives on beside it. A
 //! node lives for the others only while its disk does.
 
+pub mod commits;
+pub mod schedule;
+mod window;
+
 use crate::rule::{Rule, upheld};
 
 /// A write that is open for this part of the limit keeps others waiting.

@@ -6,33 +6,19 @@ use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::thread;
-use std::time::Duration;
 
-use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, OFlags};
 use rustix::io::{ReadWriteFlags, pwritev2};
 
-use super::{BLOCK_BYTES, Disk, DiskFile, DiskSpace, FileHandle, OpenMode};
+use super::page_cache::{self, DirtyPages};
+use super::{Disk, DiskFile, DiskSpace, FileHandle, OpenMode, are_large_blocks, total_bytes, workers};
 
 /// The most buffers one vectored write takes (`IOV_MAX` on Linux).
 const BUFFERS_MAX: usize = 1024;
 
-/// Writes of whole blocks from this size on go past the page cache.
-const DIRECT_BYTES: usize = 64 << 10;
-
 /// A file without reserved space may take so much more than its length: its last block, and the list of its extents.
 const OVERHEAD_BYTES: u64 = 64 << 10;
-
-/// How many steps are taken at a time, at most, and how many each thread should find for itself to be worth its start.
-/// File systems put what waits for them at once into one commit of their journal.
-const THREADS_MAX: usize = 8;
-const STEPS_PER_THREAD: usize = 4;
-
-/// Long enough for a few syncs of the write-ahead log.
-const PAUSE: Duration = Duration::from_millis(5);
 
 /// Files by way of the operating system.
 #[derive(Debug, Default, Clone, Copy)]
@@ -41,7 +27,7 @@ pub struct RealDisk;
 impl Disk for RealDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<FileHandle> {
         Ok(match mode {
-            OpenMode::Read => Arc::new(BufferedFile { file: File::open(path)? }),
+            OpenMode::Read => Arc::new(BufferedFile::new(File::open(path)?)),
             OpenMode::Existing => Arc::new(CachedFile::new(OpenOptions::new().read(true).write(true).open(path)?)),
             OpenMode::Write => Arc::new(CachedFile::new(writable().open(path)?)),
             OpenMode::Wal => open_wal(path)?,
@@ -77,19 +63,7 @@ impl Disk for RealDisk {
     }
 
     fn for_each(&self, count: usize, step: &(dyn Fn(usize) -> io::Result<()> + Sync)) -> Result<(), (usize, io::Error)> {
-        let steps = Steps { count, step, next: AtomicUsize::new(0), failed: Mutex::new(None) };
-        thread::scope(|scope| {
-            for _helper in 1..(count / STEPS_PER_THREAD).min(THREADS_MAX) {
-                // A system that has no thread to give leaves more to this one.
-                let _ = thread::Builder::new().name("sync".to_owned()).spawn_scoped(scope, || steps.work());
-            }
-            steps.work();
-        });
-        steps.failed.into_inner().map_or(Ok(()), Err)
-    }
-
-    fn pause(&self) {
-        thread::sleep(PAUSE);
+        workers::for_each(count, step)
     }
 
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
@@ -107,29 +81,6 @@ impl Disk for RealDisk {
     }
 }
 
-/// Steps that several threads share.
-struct Steps<'a> {
-    count: usize,
-    step: &'a (dyn Fn(usize) -> io::Result<()> + Sync),
-    next: AtomicUsize,
-    failed: Mutex<Option<(usize, io::Error)>>,
-}
-
-impl Steps<'_> {
-    fn work(&self) {
-        loop {
-            let index = self.next.fetch_add(1, Ordering::Relaxed);
-            if index >= self.count {
-                return;
-            }
-            if let Err(error) = (self.step)(index) {
-                self.next.store(self.count, Ordering::Relaxed);
-                self.failed.lock().get_or_insert((index, error));
-            }
-        }
-    }
-}
-
 fn writable() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).truncate(false);
@@ -140,9 +91,9 @@ fn writable() -> OpenOptions {
 fn open_wal(path: &Path) -> io::Result<FileHandle> {
     let direct = OFlags::DIRECT.bits() as i32;
     match writable().custom_flags(direct).open(path) {
-        Ok(file) => Ok(Arc::new(DirectFile { direct: BufferedFile { file } })),
+        Ok(file) => Ok(Arc::new(DirectFile { direct: BufferedFile::new(file), cached: OnceLock::new() })),
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            Ok(Arc::new(BufferedFile { file: writable().open(path)? }))
+            Ok(Arc::new(BufferedFile::new(writable().open(path)?)))
         }
         Err(error) => Err(error),
     }
@@ -151,6 +102,13 @@ fn open_wal(path: &Path) -> io::Result<FileHandle> {
 /// One descriptor; also the half of a [`DirectFile`].
 struct BufferedFile {
     file: File,
+    dirty: DirtyPages,
+}
+
+impl BufferedFile {
+    fn new(file: File) -> Self {
+        BufferedFile { file, dirty: DirtyPages::default() }
+    }
 }
 
 impl DiskFile for BufferedFile {
@@ -167,8 +125,38 @@ impl DiskFile for BufferedFile {
         Ok(filled)
     }
 
+    fn read_cached(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+        page_cache::read_cached(&self.file, buffer, position)
+    }
+
+    fn is_cached(&self, position: u64, bytes: u64) -> bool {
+        page_cache::is_cached(&self.file, position, bytes)
+    }
+
+    fn start_load(&self, position: u64, bytes: u64) {
+        page_cache::start_load(&self.file, position, bytes);
+    }
+
+    fn await_load(&self, position: u64, bytes: u64) -> io::Result<()> {
+        page_cache::await_load(&self.file, position, bytes)
+    }
+
+    fn dirty_bytes(&self) -> u64 {
+        self.dirty.bytes()
+    }
+
+    fn start_writeback(&self, bytes_max: u64) {
+        self.dirty.start_writeback(&self.file, bytes_max);
+    }
+
+    fn await_writeback(&self) {
+        self.dirty.await_writeback(&self.file);
+    }
+
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        write_all(&self.file, buffers, position, ReadWriteFlags::empty())
+        let written = write_all(&self.file, buffers, position, ReadWriteFlags::empty());
+        self.dirty.note_written(position, total_bytes(buffers));
+        written
     }
 
     fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
@@ -177,10 +165,7 @@ impl DiskFile for BufferedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        // Linux marks pages that it could not write as clean. They must go, or the next process would take them for durable.
-        self.file.sync_data().inspect_err(|_| {
-            let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
-        })
+        self.dirty.sync(&self.file)
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {
@@ -221,27 +206,62 @@ impl DiskFile for BufferedFile {
 struct CachedFile {
     cached: BufferedFile,
     /// The same file with O_DIRECT, opened for the first large write; none where there is no such way (tmpfs).
-    direct: OnceLock<Option<BufferedFile>>,
+    direct: OnceLock<Option<File>>,
 }
 
 impl CachedFile {
     fn new(file: File) -> Self {
-        CachedFile { cached: BufferedFile { file }, direct: OnceLock::new() }
+        // The system's readahead would go to the disk outside of the scheduler's turns.
+        let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::Random);
+        CachedFile { cached: BufferedFile::new(file), direct: OnceLock::new() }
     }
 
-    fn direct(&self) -> Option<&BufferedFile> {
-        let open = || {
-            let same_file = format!("/proc/self/fd/{}", self.cached.file.as_raw_fd());
-            let flags = OFlags::DIRECT.bits() as i32;
-            OpenOptions::new().write(true).custom_flags(flags).open(same_file).ok().map(|file| BufferedFile { file })
-        };
-        self.direct.get_or_init(open).as_ref()
+    fn direct(&self) -> Option<&File> {
+        self.direct.get_or_init(|| reopen(&self.cached.file, OFlags::DIRECT)).as_ref()
     }
+}
+
+/// Opens the same file once more, for writing with these flags.
+fn reopen(file: &File, flags: OFlags) -> Option<File> {
+    let same_file = format!("/proc/self/fd/{}", file.as_raw_fd());
+    OpenOptions::new().write(true).custom_flags(flags.bits() as i32).open(same_file).ok()
 }
 
 impl DiskFile for CachedFile {
     fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.cached.read_at(buffer, position)
+    }
+
+    fn read_cached(&self, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+        self.cached.read_cached(buffer, position)
+    }
+
+    fn is_cached(&self, position: u64, bytes: u64) -> bool {
+        self.cached.is_cached(position, bytes)
+    }
+
+    fn start_load(&self, position: u64, bytes: u64) {
+        self.cached.start_load(position, bytes);
+    }
+
+    fn await_load(&self, position: u64, bytes: u64) -> io::Result<()> {
+        self.cached.await_load(position, bytes)
+    }
+
+    fn dirty_bytes(&self) -> u64 {
+        self.cached.dirty_bytes()
+    }
+
+    fn start_writeback(&self, bytes_max: u64) {
+        self.cached.start_writeback(bytes_max);
+    }
+
+    fn await_writeback(&self) {
+        self.cached.await_writeback();
+    }
+
+    fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.cached.write_at(buffers, position)
     }
 
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
@@ -250,7 +270,7 @@ impl DiskFile for CachedFile {
             && position >= self.length()?
             && let Some(direct) = self.direct()
         {
-            return direct.write_at(buffers, position);
+            return write_all(direct, buffers, position, ReadWriteFlags::empty());
         }
         self.cached.write_at(buffers, position)
     }
@@ -299,17 +319,11 @@ impl DiskFile for CachedFile {
     }
 }
 
-/// True if this is a large write of whole blocks, in memory as in the file.
-fn are_large_blocks(buffers: &[IoSlice<'_>], position: u64) -> bool {
-    let is_aligned = |number: usize| number.is_multiple_of(BLOCK_BYTES);
-    position.is_multiple_of(BLOCK_BYTES as u64)
-        && buffers.iter().all(|buffer| is_aligned(buffer.len()) && is_aligned(buffer.as_ptr().addr()))
-        && buffers.iter().map(|buffer| buffer.len()).sum::<usize>() >= DIRECT_BYTES
-}
-
 /// Past the page cache.
 struct DirectFile {
     direct: BufferedFile,
+    /// The same file without O_DIRECT. A sync of `direct` covers its writes and reports their failures.
+    cached: OnceLock<File>,
 }
 
 impl DiskFile for DirectFile {
@@ -318,7 +332,22 @@ impl DiskFile for DirectFile {
     }
 
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.direct.write_at(buffers, position)
+        write_all(&self.direct.file, buffers, position, ReadWriteFlags::empty())
+    }
+
+    fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        let open = || reopen(&self.direct.file, OFlags::empty()).map(|file| self.cached.get_or_init(|| file));
+        let file = self.cached.get().or_else(open).unwrap_or(&self.direct.file);
+        self.direct.dirty.note_written(position, total_bytes(buffers));
+        write_all(file, buffers, position, ReadWriteFlags::empty())
+    }
+
+    fn takes_overlapping_writes(&self) -> bool {
+        true
+    }
+
+    fn dirty_bytes(&self) -> u64 {
+        self.direct.dirty_bytes()
     }
 
     /// RWF_DSYNC with each write: what `fdatasync` would add to it, and no more. Not a descriptor with O_DSYNC: rustix 1.1
@@ -400,8 +429,11 @@ fn rest_of_first<'a>(buffers: &'a [IoSlice<'_>], written: usize) -> &'a [u8] {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use super::*;
     use crate::chunk::ChunkPool;
+    use crate::disk::DIRECT_BYTES;
     use crate::gather::{LARGE_WRITE_BYTES, write_gathered};
 
     /// Bytes that differ from place to place.

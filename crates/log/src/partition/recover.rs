@@ -373,25 +373,11 @@ pub(crate) struct Captured {
     aborted_files: Option<Vec<AbortedFile>>,
 }
 
-/// With more segments than this to be synced there is no time for pauses.
-const PAUSES_MAX: usize = 16;
-
 /// Syncs all that the rows of `captured` speak of: files first, then the directories that name them, innermost first.
-pub(crate) fn sync_captured<'a>(captured: impl Iterator<Item = &'a Captured> + Clone, shared: &Shared, has_time: bool) -> Result<(), UpkeepError> {
+pub(crate) fn sync_captured<'a>(captured: impl Iterator<Item = &'a Captured> + Clone, shared: &Shared) -> Result<(), UpkeepError> {
     let disk = shared.disk.as_ref();
     let segments: Vec<_> = captured.clone().flat_map(|captured| &captured.segments).collect();
-    let sync = |index: usize| segments[index].sync(disk);
-    let synced = if has_time && segments.len() <= PAUSES_MAX {
-        // Each is a commit of the file system's journal, which every sync of the write-ahead log waits for.
-        (0..segments.len()).try_for_each(|index| {
-            if index > 0 {
-                disk.pause();
-            }
-            sync(index).map_err(|error| (index, error))
-        })
-    } else {
-        disk.for_each(segments.len(), &sync)
-    };
+    let synced = disk.for_each(segments.len(), &|index| segments[index].sync(disk));
     synced.map_err(|(index, error)| shared.sync_error(segments[index].path(), &error))?;
     let mut directories: Vec<_> = captured.clone().filter_map(|captured| captured.directory.clone()).collect();
     for _partition_topic_all in 0..3 {

@@ -255,7 +255,7 @@ impl PartitionLog {
         drop(state);
         let Some(end) = self.allocate_ahead(&segment, moved.bytes) else { return Ok(false) };
         if segment.space_end() == 0 && !self.shared.options.lacks(Mutation::ReferenceToNewSegment) {
-            sync_captured(std::iter::once(&unsynced), &self.shared, false)?;
+            sync_captured(std::iter::once(&unsynced), &self.shared)?;
             self.settle(&unsynced);
         }
         segment.set_space_end(end);

@@ -76,7 +76,7 @@ impl Storage {
         // A row may speak of entries after `replay_lsn`: they too must not be lost any more.
         self.shared.wal.sync_all()?;
         if !self.shared.options.lacks(Mutation::CheckpointBeforeSegments) {
-            sync_captured(captured.iter(), &self.shared, !info.clean && !self.shared.is_fast())?;
+            sync_captured(captured.iter(), &self.shared)?;
         }
         checkpointer.write(&self.shared, info, &rows, all)
     }

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::disk::{Disk, DiskSpace, FileHandle, OpenMode, lacks_descriptors};
+use crate::disk::{Disk, DiskSpace, FileHandle, OpenMode, Scheduler, lacks_descriptors};
 use crate::partition::OpenFiles;
 
 /// See the module.
@@ -68,8 +68,8 @@ impl Disk for FrugalDisk {
         self.disk.for_each(count, step)
     }
 
-    fn pause(&self) {
-        self.disk.pause();
+    fn scheduler(&self) -> Option<&Arc<Scheduler>> {
+        self.disk.scheduler()
     }
 
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {

@@ -47,7 +47,7 @@ impl Checkpointer {
     }
 
     fn write_row(&mut self, shared: &Shared, captured: &mut Captured) -> Result<(), UpkeepError> {
-        sync_captured(std::iter::once(&*captured), shared, false)?;
+        sync_captured(std::iter::once(&*captured), shared)?;
         shared.wal.sync_all()?;
         self.ensure_file().map_err(|error| self.error(shared, error))?;
         let rows: Vec<_> = captured.row.take().into_iter().map(|row| RowChange::Set(Box::new(row))).collect();

@@ -64,11 +64,6 @@ impl Shared {
         self.pass_bytes.load(Ordering::Relaxed)
     }
 
-    /// True while so much comes in that tails are moved in one go.
-    pub(crate) fn is_fast(&self) -> bool {
-        self.ease.lock().is_fast
-    }
-
     /// Notes that a pass begins that is made in one go.
     pub(crate) fn begin_whole_pass(&self, now_ms: TimestampMs) {
         self.end_pass();

@@ -1,0 +1,187 @@
+//! The calls with which a node asks what the page cache holds, fills it, and writes it back.
+
+use std::fs::File;
+use std::io::{self, IoSliceMut};
+use std::num::NonZeroU64;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::FileExt;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use rustix::fs::{Advice, fadvise};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
+use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
+
+/// Linux reads ahead no more than the device's limit for one advice, and that is rarely below this.
+const ADVICE_BYTES: u64 = 128 << 10;
+/// `cachestat` has this number on all architectures, from Linux 6.5 on.
+const SYS_CACHESTAT: libc::c_long = 451;
+
+/// Reads without waiting for the disk. Returns none if some of the bytes are not in the page cache.
+pub(super) fn read_cached(file: &File, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
+    let mut filled = 0;
+    while filled < buffer.len() {
+        let (rest, at) = (&mut buffer[filled..], position + filled as u64);
+        let read = match preadv2(file, &mut [IoSliceMut::new(rest)], at, ReadWriteFlags::NOWAIT) {
+            Err(Errno::AGAIN) => return Ok(None),
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) if !is_mapped_in(file, at, rest.len() as u64) => return Ok(None),
+            Err(Errno::OPNOTSUPP | Errno::NOSYS) => file.read_at(rest, at),
+            read => read.map_err(io::Error::from),
+        };
+        match read {
+            // Linux 5.9 and 5.10 report a miss as the end of the file.
+            Ok(0) if at < file.metadata()?.len() => return Ok(None),
+            Ok(0) => break,
+            Ok(count) => filled += count,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(Some(filled))
+}
+
+/// Returns whether the page cache holds the range, as far as the file reaches. It starts no I/O.
+pub(super) fn is_cached(file: &File, position: u64, bytes: u64) -> bool {
+    if bytes == 0 {
+        return true;
+    }
+    let page_bytes = rustix::param::page_size() as u64;
+    let pages = (position + bytes).div_ceil(page_bytes) - position / page_bytes;
+    match cached_pages(file, position, bytes) {
+        // The count includes pages that are still being read, and reads end in about their order.
+        Some(cached) if cached >= pages => matches!(read_cached(file, &mut [0], position + bytes - 1), Ok(Some(_))),
+        _ => is_mapped_in(file, position, bytes),
+    }
+}
+
+fn cached_pages(file: &File, position: u64, bytes: u64) -> Option<u64> {
+    static IS_MISSING: AtomicBool = AtomicBool::new(false);
+    if IS_MISSING.load(Ordering::Relaxed) {
+        return None;
+    }
+    let (range, mut counts) = ([position, bytes], [0_u64; 5]);
+    // SAFETY: the call reads two 64-bit numbers and writes five, and both arrays outlive it.
+    let result = unsafe { libc::syscall(SYS_CACHESTAT, file.as_raw_fd(), range.as_ptr(), counts.as_mut_ptr(), 0) };
+    if result != 0 && io::Error::last_os_error().raw_os_error() == Some(libc::ENOSYS) {
+        IS_MISSING.store(true, Ordering::Relaxed);
+    }
+    (result == 0).then_some(counts[0])
+}
+
+/// The slower test, by `mincore`. It also says true where the system cannot tell, so that a read goes on.
+fn is_mapped_in(file: &File, position: u64, bytes: u64) -> bool {
+    let page_bytes = rustix::param::page_size();
+    let end = file.metadata().map_or(0, |metadata| metadata.len()).min(position + bytes);
+    if position >= end {
+        return true;
+    }
+    let start = position - position % page_bytes as u64;
+    let length = (end - start) as usize;
+    // SAFETY: a new mapping at an address of the system's choice changes no other memory, and it is never read.
+    let mapped = unsafe { mmap(std::ptr::null_mut(), length, ProtFlags::READ, MapFlags::SHARED, file, start) };
+    let Ok(mapped) = mapped else { return true };
+    let mut pages = vec![0_u8; length.div_ceil(page_bytes)];
+    // SAFETY: the range is the mapping above, and `pages` has a byte for each of its pages.
+    let result = unsafe { libc::mincore(mapped, length, pages.as_mut_ptr()) };
+    // SAFETY: nothing refers to the mapping any more.
+    let _ = unsafe { munmap(mapped, length) };
+    result != 0 || pages.iter().all(|page| page & 1 == 1)
+}
+
+/// Starts to read the range into the page cache.
+pub(super) fn start_load(file: &File, position: u64, bytes: u64) {
+    for (start, end) in advised_ranges(position, bytes) {
+        // If the advice fails, the read that follows does the work.
+        let _ = fadvise(file, start, NonZeroU64::new(end - start), Advice::WillNeed);
+    }
+}
+
+/// Waits for the reads that [`start_load`] has started.
+pub(super) fn await_load(file: &File, position: u64, bytes: u64) -> io::Result<()> {
+    advised_ranges(position, bytes).try_for_each(|(_, end)| file.read_at(&mut [0], end - 1).map(drop))?;
+    if is_cached(file, position, bytes) {
+        return Ok(());
+    }
+    // The system has ignored the advice, or a part of it.
+    let mut buffer = vec![0; ADVICE_BYTES as usize];
+    advised_ranges(position, bytes)
+        .try_for_each(|(start, end)| file.read_at(&mut buffer[..(end - start) as usize], start).map(drop))
+}
+
+fn advised_ranges(position: u64, bytes: u64) -> impl Iterator<Item = (u64, u64)> {
+    let end = position + bytes;
+    (position..end).step_by(ADVICE_BYTES as usize).map(move |start| (start, end.min(start + ADVICE_BYTES)))
+}
+
+/// The bytes that this process has written to the page cache of one file, until their writeback starts.
+#[derive(Default)]
+pub(super) struct DirtyPages {
+    range: Mutex<DirtyRange>,
+    /// The first failure of a writeback. Linux reports it to one call only, which may be a wait and not a sync; so both take
+    /// this lock, and every later sync fails as well.
+    failure: Mutex<Option<Errno>>,
+}
+
+#[derive(Default)]
+struct DirtyRange {
+    start: u64,
+    end: u64,
+    /// Fewer than the range has, if direct writes lie in between.
+    bytes: u64,
+}
+
+impl DirtyPages {
+    pub(super) fn note_written(&self, position: u64, bytes: u64) {
+        let mut range = self.range.lock();
+        if range.bytes == 0 {
+            (range.start, range.end) = (position, position);
+        }
+        (range.start, range.end) = (range.start.min(position), range.end.max(position + bytes));
+        range.bytes = (range.bytes + bytes).min(range.end - range.start);
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.range.lock().bytes
+    }
+
+    pub(super) fn start_writeback(&self, file: &File, bytes_max: u64) {
+        let mut range = self.range.lock();
+        let (start, bytes) = (range.start, range.bytes.min(bytes_max));
+        range.bytes -= bytes;
+        range.start = if range.bytes == 0 { range.end } else { start + bytes };
+        let length = range.start - start;
+        drop(range);
+        if bytes > 0 {
+            // Without a wait the call consumes no error, so the sync reports it.
+            let _ = sync_file_range(file, start, length, libc::SYNC_FILE_RANGE_WRITE);
+        }
+    }
+
+    pub(super) fn await_writeback(&self, file: &File) {
+        let mut failure = self.failure.lock();
+        match sync_file_range(file, 0, 0, libc::SYNC_FILE_RANGE_WAIT_BEFORE) {
+            Ok(()) | Err(Errno::NOSYS | Errno::PERM | Errno::INVAL | Errno::SPIPE | Errno::OPNOTSUPP) => {}
+            Err(errno) => _ = failure.get_or_insert(errno),
+        }
+    }
+
+    pub(super) fn sync(&self, file: &File) -> io::Result<()> {
+        let mut failure = self.failure.lock();
+        self.range.lock().bytes = 0;
+        if failure.is_none() {
+            *failure = rustix::io::retry_on_intr(|| rustix::fs::fdatasync(file)).err();
+        }
+        let Some(errno) = *failure else { return Ok(()) };
+        // Linux marks pages that it could not write as clean. They must go, or the next process would take them for durable.
+        let _ = fadvise(file, 0, None, Advice::DontNeed);
+        Err(errno.into())
+    }
+}
+
+fn sync_file_range(file: &File, position: u64, bytes: u64, flags: libc::c_uint) -> Result<(), Errno> {
+    // SAFETY: the call takes numbers only.
+    match unsafe { libc::sync_file_range(file.as_raw_fd(), position as i64, bytes as i64, flags) } {
+        0 => Ok(()),
+        _ => Err(Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::IO)),
+    }
+}
