@@ -26,6 +26,7 @@ pub use chronik_state::disk::schedule::IoClass;
 pub use real::RealDisk;
 pub use scheduled::ScheduledDisk;
 pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
+pub(crate) use scope::unscheduled;
 pub use scope::{as_class, from_cache_only, is_cache_only};
 
 /// A shared handle on an open file.

@@ -41,6 +41,7 @@ mod inventory;
 mod lost;
 mod materialise;
 mod mend;
+mod page_cache;
 mod read;
 mod recover;
 mod reference;

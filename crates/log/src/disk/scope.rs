@@ -46,6 +46,11 @@ pub fn as_class<T>(class: IoClass, work: impl FnOnce() -> T) -> T {
     Scope::Class(class).run(work)
 }
 
+/// Runs `work` outside the caller's class, because it holds a lock that appends need.
+pub(crate) fn unscheduled<T>(work: impl FnOnce() -> T) -> T {
+    Scope::Unscheduled.run(work)
+}
+
 /// Runs `work` on a thread that must not wait for the disk. Opening a file, listing a directory and reading bytes that are
 /// not in the page cache fail with [`std::io::ErrorKind::WouldBlock`].
 pub fn from_cache_only<T>(work: impl FnOnce() -> T) -> T {

@@ -126,6 +126,9 @@ impl PartitionLog {
     }
 
     fn aborted_file_failed(&self, file: AbortedFile, source: io::Error) -> ReadError {
+        if source.kind() == io::ErrorKind::WouldBlock {
+            return ReadError::needs_disk();
+        }
         let mut state = self.state.lock();
         if state.deleted {
             return ReadError::Deleted;

@@ -20,6 +20,9 @@ use crate::wal::entry::EntryKind;
 use crate::wal::recover::ReplayedEntry;
 use crate::wal::reference::Reference;
 
+/// The bytes after a verified batch that are read with it.
+const PREFETCH_BYTES: u64 = 1 << 20;
+
 /// The last replayed entry that says where the segments of a log end.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ReplayedEnd {
@@ -69,6 +72,10 @@ impl PartitionLog {
         let length = file.as_ref().map(|file| file.length()).transpose().map_err(failed)?;
         let Some(file) = file.filter(|_| length >= Some(end)) else { return Ok(is_file_lost(length, start)) };
         verifier.buffer.resize(tail_bytes + batch_bytes, 0);
+        if !file.is_cached(start, end - start) {
+            // The next references of the log lie behind this one.
+            super::page_cache::prefetch(file.as_ref(), start..length.unwrap_or(end).min(end + PREFETCH_BYTES));
+        }
         file.read_at(&mut verifier.buffer, start).map_err(failed)?;
 
         let (mut before, batch) = verifier.buffer.split_at(tail_bytes);

@@ -10,16 +10,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::disk::{Disk, DiskFile, FileHandle, OpenMode, cannot_be_opened};
+use crate::disk::{Disk, DiskFile, FileHandle, OpenMode, cannot_be_opened, is_cache_only};
 use crate::errors::ReadError;
 
 /// Descriptors of one segment at most: its records, its index, and the records once more for large writes past the page cache.
 const DESCRIPTORS: usize = 3;
 /// Opening a file looks at no more than so many others for one to be closed.
 const LOOKS_MAX: usize = 32;
+/// A thread that holds the lock of a segment's files for longer is opening them, and may be waiting for the disk.
+const LOCK_PATIENCE: Duration = Duration::from_micros(100);
 
 /// The files of all segments of a node that are open.
 pub(crate) struct OpenFiles {
@@ -194,7 +197,10 @@ impl SegmentFiles {
         disk: &dyn Disk,
         note: impl FnOnce(&mut Slot),
     ) -> io::Result<(FileHandle, FileHandle)> {
-        let mut slot = self.slot.lock();
+        let mut slot = match is_cache_only() {
+            true => self.slot.try_lock_for(LOCK_PATIENCE).ok_or(io::ErrorKind::WouldBlock)?,
+            false => self.slot.lock(),
+        };
         if slot.is_retired {
             return Err(io::Error::other(Retired));
         }

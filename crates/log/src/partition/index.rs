@@ -8,10 +8,14 @@ use std::io;
 
 use chronik_state::ids::{Offset, TimestampMs};
 
+use super::page_cache::prefetch;
 use crate::disk::{DiskFile, is_bad_sector};
 
 /// Bytes of an entry on disk.
 pub(crate) const ENTRY_BYTES: usize = 24;
+
+/// A search reads the entries that are left with one request once they are so few.
+const PREFETCH_ENTRIES: u64 = (64 << 10) / ENTRY_BYTES as u64;
 
 const BATCH: u32 = 0;
 const SEAL: u32 = 1;
@@ -115,8 +119,11 @@ impl Index<'_> {
     /// Binary search; `holds` is true up to some entry and false from there on. Seals are passed over.
     fn last_numbered(&self, holds: impl Fn(&IndexEntry) -> bool) -> Result<Option<(u64, IndexEntry)>, IndexError> {
         let (mut low, mut high) = (0, self.entries());
-        let mut found = None;
+        let (mut found, mut is_prefetched) = (None, false);
         while low < high {
+            if high - low <= PREFETCH_ENTRIES && !std::mem::replace(&mut is_prefetched, true) {
+                prefetch(self.file, low * ENTRY_BYTES as u64..high * ENTRY_BYTES as u64);
+            }
             let middle = low + (high - low) / 2;
             let entry = self.entry(middle)?;
             if !entry.seal && holds(&entry) {

@@ -10,7 +10,7 @@ use super::recover::base_of;
 use super::segment::Segment;
 use super::{Opened, PartitionLog};
 use crate::checkpoint::ActiveRow;
-use crate::disk::{OpenMode, cannot_be_opened, create_log_directory};
+use crate::disk::{OpenMode, cannot_be_opened, create_log_directory, unscheduled};
 use crate::errors::ReadError;
 use crate::mutation::Mutation;
 
@@ -67,6 +67,7 @@ impl PartitionLog {
 
     /// Returns the number of restored files.
     fn examine(&self, now_ms: TimestampMs) -> Result<usize, ReadError> {
+        self.prepare_open();
         let locks = (self.swapper.lock(), self.segments_writer.lock());
         let mut state = self.state.lock();
         if state.deleted {
@@ -79,7 +80,7 @@ impl PartitionLog {
         drop(state);
         let mut restored = 0;
         for segment in &segments {
-            let was_deleted = self.restore_deleted(segment);
+            let was_deleted = unscheduled(|| self.restore_deleted(segment));
             restored += usize::from(was_deleted.map_err(|source| ReadError::Io { path: self.directory(), source })?);
             if segment.known_bounds().is_some_and(|known| self.lacks_bytes(segment, known.length).is_some()) {
                 segment.forget();

@@ -19,7 +19,7 @@ use super::cut::Cut;
 use super::mend::is_damage;
 use super::segment::{Bounds, ReadContext, Segment, SegmentView};
 use super::{PartitionLog, State};
-use crate::disk::{OpenMode, cannot_be_opened, create_log_directory};
+use crate::disk::{OpenMode, cannot_be_opened, create_log_directory, is_cache_only};
 use crate::errors::ReadError;
 
 impl PartitionLog {
@@ -104,7 +104,11 @@ impl PartitionLog {
         context: &ReadContext,
     ) -> Result<SegmentView, ReadError> {
         let Some(next_base) = next_base else { return SegmentView::of(segment, None, active, context) };
-        if !self.shared.damages.knows(self.id, segment.base) {
+        let is_damaged = self.shared.damages.knows(self.id, segment.base);
+        if is_cache_only() && (is_damaged || segment.known_bounds().is_none_or(|known| known.end != next_base)) {
+            return Err(ReadError::needs_disk());
+        }
+        if !is_damaged {
             match segment.sealed_bounds(next_base, context) {
                 Ok(bounds) => return Ok(SegmentView { segment, bounds }),
                 Err(error) => self.tolerate(error)?,

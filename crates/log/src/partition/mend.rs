@@ -196,6 +196,7 @@ impl PartitionLog {
 
     /// The segments there are, each by its first offset.
     pub fn segments(&self, now_ms: TimestampMs) -> Result<Vec<Offset>, ReadError> {
+        self.prepare_open();
         let mut state = self.state.lock();
         if state.deleted || (state.opened.is_none() && state.active.is_none()) {
             return Ok(Vec::new());
@@ -219,6 +220,7 @@ impl PartitionLog {
 
     /// None for a segment that is gone, or all of whose records are before the log's start.
     pub(super) fn extent(&self, base: Offset, now_ms: TimestampMs) -> Result<Option<Extent>, ReadError> {
+        self.prepare_open();
         let mut state = self.state.lock();
         if state.deleted {
             return Ok(None);

@@ -8,11 +8,11 @@ use chronik_state::ids::{Offset, TimestampMs};
 
 use super::files::retry_replaced;
 use super::mend::is_damage;
-use super::segment::{ReadContext, SegmentError, SegmentView};
+use super::segment::{Bounds, ReadContext, SegmentError, SegmentView};
 use super::{PartitionLog, State, TailBatch};
 use crate::batch::HEADER_BYTES;
 use crate::chunk::ChunkSlice;
-use crate::disk::FileHandle;
+use crate::disk::{FileHandle, is_cache_only, unscheduled};
 use crate::errors::ReadError;
 
 /// What to read.
@@ -122,7 +122,11 @@ pub(super) enum Source {
 }
 
 impl PartitionLog {
-    /// Reads whole batches from the one that holds `request.offset` on.
+    /// Reads whole batches from the one that holds `request.offset` on. Ranges of files are verified and in the page cache.
+    ///
+    /// # Errors
+    /// Within [`from_cache_only`](crate::disk::from_cache_only), a read that has to open, load, verify or rebuild anything
+    /// [would block](ReadError::would_block).
     pub fn read(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {
         retry_replaced(|| self.read_records(request)).map_err(|error| {
             // What was to be read may have been deleted meanwhile: that is no fault of the disk.
@@ -139,12 +143,15 @@ impl PartitionLog {
     /// that is too large.
     fn read_records(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {
         let mut outcome = self.read_pieces(request)?;
-        if request.at_least_one
-            && outcome.bytes == HEADER_BYTES
-            && let Ok(next) = self.read_pieces(ReadRequest { offset: outcome.next_offset, max_bytes: 0, ..request })
-        {
-            outcome.pieces.extend(next.pieces);
-            (outcome.bytes, outcome.next_offset) = (outcome.bytes + next.bytes, next.next_offset);
+        if request.at_least_one && outcome.bytes == HEADER_BYTES {
+            match self.read_pieces(ReadRequest { offset: outcome.next_offset, max_bytes: 0, ..request }) {
+                Ok(next) => {
+                    outcome.pieces.extend(next.pieces);
+                    (outcome.bytes, outcome.next_offset) = (outcome.bytes + next.bytes, next.next_offset);
+                }
+                Err(error) if error.would_block() => return Err(error),
+                Err(_) => {}
+            }
         }
         Ok(outcome)
     }
@@ -167,10 +174,12 @@ impl PartitionLog {
 
     /// Adds what one segment has, or the tail. Where to read on, if there may be more.
     fn read_segment(&self, offset: Offset, request: &ReadRequest, outcome: &mut ReadOutcome) -> Result<Option<Offset>, ReadError> {
-        let Source::Segment(view, context) = self.source(offset, request, outcome)? else { return Ok(None) };
+        let Source::Segment(view, context) = self.source(offset, request, outcome, false)? else { return Ok(None) };
         let max_bytes = (request.max_bytes - outcome.bytes.min(request.max_bytes)) as u64;
         let at_least_one = request.at_least_one && outcome.bytes == 0;
         let read = match view.read(offset, request.end_offset, max_bytes, at_least_one, &context) {
+            // A thread that may wait finds out what is wrong.
+            Err(_) if is_cache_only() => return Err(ReadError::needs_disk()),
             Err(SegmentError::Index) => self.read_without_index(&view, offset, max_bytes, at_least_one, request, &context)?,
             other => other.map_err(|error| error.into_read(&view))?,
         };
@@ -209,7 +218,8 @@ impl PartitionLog {
     }
 
     /// Where `offset` lies. What lies in the tail is taken at once, under the lock.
-    fn source(&self, offset: Offset, request: &ReadRequest, outcome: &mut ReadOutcome) -> Result<Source, ReadError> {
+    /// `is_prepared`: the caller has called `prepare_open`.
+    fn source(&self, offset: Offset, request: &ReadRequest, outcome: &mut ReadOutcome, is_prepared: bool) -> Result<Source, ReadError> {
         let mut state = self.state.lock();
         let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
         if state.deleted {
@@ -225,6 +235,18 @@ impl PartitionLog {
         if offset >= memory_begins {
             from_memory(&state.recent, &state.tail, offset, request, outcome);
             return Ok(Source::Tail);
+        }
+        let has_room = outcome.bytes < request.max_bytes || (request.at_least_one && outcome.bytes == 0);
+        if !has_room || offset >= request.end_offset {
+            return Ok(Source::Tail);
+        }
+        if state.opened.is_none() && is_cache_only() {
+            return Err(ReadError::needs_disk());
+        }
+        if state.opened.is_none() && !is_prepared {
+            drop(state);
+            self.prepare_open();
+            return self.source(offset, request, outcome, true);
         }
         self.ensure_open(&mut state, request.now_ms)?;
         let context = self.context(&state, request.now_ms);
@@ -244,8 +266,15 @@ impl PartitionLog {
 
     /// Builds a segment's index anew, after one of its entries was found wrong, and looks at the segment again.
     pub(super) fn repair_index(&self, view: &SegmentView, context: &ReadContext) -> Result<SegmentView, ReadError> {
+        view.segment.prefetch(0..view.bounds.length, context.disk.as_ref());
         let _writer = self.segments_writer.lock();
-        self.repair_index_locked(&mut self.state.lock(), view, context)
+        let mut state = self.state.lock();
+        if state.active.is_some_and(|active| active.base == view.segment.base) {
+            return self.repair_index_locked(&mut state, view, context);
+        }
+        drop(state);
+        let bounds = unscheduled(|| view.segment.rebuild_index(view.sealed_bounds(), true, context))?;
+        Ok(SegmentView { segment: view.segment.clone(), bounds })
     }
 
     /// As `repair_index`, for who holds the segments' lock.
@@ -253,14 +282,20 @@ impl PartitionLog {
         let is_active = state.active.is_some_and(|active| active.base == view.segment.base);
         let expected = match is_active {
             true => state.active_bounds().expect("checked"),
-            // It may have been written on and sealed since the reader looked.
-            false => view.segment.known_bounds().filter(|known| known.end >= view.bounds.end).unwrap_or(view.bounds),
+            false => view.sealed_bounds(),
         };
-        let bounds = view.segment.rebuild_index(expected, !is_active, context)?;
+        let bounds = unscheduled(|| view.segment.rebuild_index(expected, !is_active, context))?;
         if let Some(active) = state.active.as_mut().filter(|_| is_active) {
             active.index_length = bounds.index_length;
         }
         Ok(SegmentView { segment: view.segment.clone(), bounds })
+    }
+}
+
+impl SegmentView {
+    /// The segment may have been written on and sealed since the reader looked.
+    fn sealed_bounds(&self) -> Bounds {
+        self.segment.known_bounds().filter(|known| known.end >= self.bounds.end).unwrap_or(self.bounds)
     }
 }
 

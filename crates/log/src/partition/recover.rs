@@ -218,6 +218,11 @@ impl PartitionLog {
         if state.opened.is_some() {
             return Ok(());
         }
+        // Appends wait for `state`. A caller that can calls `prepare_open` before it takes the lock.
+        crate::disk::unscheduled(|| self.open_segments(state, now_ms))
+    }
+
+    fn open_segments(&self, state: &mut State, now_ms: TimestampMs) -> Result<(), ReadError> {
         let directory = self.directory();
         let failed = |source| ReadError::Io { path: directory.clone(), source };
         let disk = self.shared.disk.as_ref();

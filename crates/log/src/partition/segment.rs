@@ -15,10 +15,11 @@ use parking_lot::Mutex;
 
 use super::files::{OpenFiles, SegmentFiles, Writing};
 use super::index::{Index, IndexBuilder, IndexError};
+use super::page_cache::{load, prefetch};
 use super::read::FileRange;
 use crate::batch::{BatchView, HEADER_BYTES, total_bytes};
 use crate::chunk::{ChunkPool, ChunkSlice};
-use crate::disk::{Disk, FileHandle, cannot_be_opened, is_full};
+use crate::disk::{Disk, FileHandle, cannot_be_opened, is_cache_only, is_full};
 use crate::errors::ReadError;
 
 /// Bytes are verified in stretches of this size.
@@ -29,6 +30,9 @@ const VERIFIED_FOR_MS: i64 = 5 * 60_000;
 const HINTS: usize = 4;
 /// Headers are read this many bytes at a time.
 const WALK_BYTES: usize = 4096;
+/// A walk that has read so many windows prefetches, while its batches are smaller than a seek is worth.
+const SHORT_WALK_WINDOWS: u32 = 4;
+const SEEK_BYTES: u64 = 128 << 10;
 
 /// One segment's files, and what has been learnt about them.
 pub(crate) struct Segment {
@@ -420,7 +424,7 @@ impl Segment {
         mut offset: Offset,
         mut each: impl FnMut(BatchPlace),
     ) -> Result<Offset, ReadError> {
-        let mut reader = Buffered { segment: self, length, window: None };
+        let mut reader = Buffered { segment: self, length, stop, window: None };
         let mut position = start;
         while position < stop {
             let bytes = reader.batch(position, context)?;
@@ -474,7 +478,7 @@ impl SegmentView {
             range.map_or(Ok(()), |(end, _)| self.verify_range(first.position, end, context)).map(|()| range)
         });
         let range = match whole {
-            Err(SegmentError::Read(error)) => self.before_damage(&first, end_offset, max_bytes, at_least_one, context).ok_or(SegmentError::Read(error))?,
+            Err(SegmentError::Read(error)) if !is_cache_only() => self.before_damage(&first, end_offset, max_bytes, at_least_one, context).ok_or(SegmentError::Read(error))?,
             other => other?,
         };
         self.range(&first, range, context)
@@ -565,7 +569,8 @@ impl SegmentView {
 
     /// All bytes of one batch, verified.
     pub(crate) fn batch(&self, place: &BatchPlace, context: &ReadContext) -> Result<ChunkSlice, SegmentError> {
-        let mut reader = Buffered { segment: &self.segment, length: self.bounds.length, window: None };
+        let stop = place.position + place.bytes;
+        let mut reader = Buffered { segment: &self.segment, length: self.bounds.length, stop, window: None };
         let bytes = reader.batch(place.position, context).map_err(SegmentError::Read)?;
         self.segment.check(place.position, &bytes, place.base_offset, context).map_err(SegmentError::Read)?;
         Ok(bytes)
@@ -625,12 +630,21 @@ impl SegmentView {
         Ok(Some(end))
     }
 
-    /// Verifies the stretches that `start..end` touches, unless that was done a short while ago.
+    /// Verifies the stretches that `start..end` touches, unless that was done a short while ago, and brings these bytes into
+    /// the page cache.
     fn verify_range(&self, start: u64, end: u64, context: &ReadContext) -> Result<(), SegmentError> {
+        let (data, mut is_prefetched) = (self.segment.data(context.disk.as_ref()).map_err(|error| self.io(error))?, false);
         for stretch in stretches(start, end) {
             let done = self.segment.verified.lock().get(stretch).copied().unwrap_or(0);
             if done != 0 && (context.now_ms - done).abs() < VERIFIED_FOR_MS {
                 continue;
+            }
+            if is_cache_only() {
+                return Err(SegmentError::Read(ReadError::needs_disk()));
+            }
+            if !std::mem::replace(&mut is_prefetched, true) {
+                let stop = end.next_multiple_of(VERIFY_BYTES).min(self.bounds.length);
+                prefetch(data.as_ref(), start.min(stretch as u64 * VERIFY_BYTES)..stop);
             }
             self.verify_stretch(stretch as u64 * VERIFY_BYTES, context)?;
             let mut verified = self.segment.verified.lock();
@@ -639,7 +653,7 @@ impl SegmentView {
             }
             verified[stretch] = context.now_ms.max(1);
         }
-        Ok(())
+        load(data.as_ref(), start..end).map_err(|error| self.io(error))
     }
 
     fn verify_stretch(&self, start: u64, context: &ReadContext) -> Result<(), SegmentError> {
@@ -666,7 +680,7 @@ impl SegmentView {
     }
 
     fn walk_from(&self, (position, offset): (u64, Offset)) -> Walker<'_> {
-        Walker { view: self, start: position, position, offset, window: [0; WALK_BYTES], window_start: 0, window_bytes: 0 }
+        Walker { view: self, start: position, position, offset, window: [0; WALK_BYTES], window_start: 0, window_bytes: 0, windows: 0, prefetched_end: 0 }
     }
 
     fn bounds_lie(&self) -> SegmentError {
@@ -688,6 +702,9 @@ struct Walker<'a> {
     window: [u8; WALK_BYTES],
     window_start: u64,
     window_bytes: usize,
+    /// The windows that it has read.
+    windows: u32,
+    prefetched_end: u64,
 }
 
 impl Walker<'_> {
@@ -729,6 +746,12 @@ impl Walker<'_> {
         let end = self.position + HEADER_BYTES as u64;
         if self.position < self.window_start || end > self.window_start + self.window_bytes as u64 {
             let data = self.view.segment.data(context.disk.as_ref()).map_err(|error| self.view.io(error))?;
+            self.windows = self.windows.saturating_add(1);
+            let is_dense = self.windows > SHORT_WALK_WINDOWS && self.position < self.window_start + SEEK_BYTES;
+            if is_dense && end > self.prefetched_end {
+                self.prefetched_end = (self.position + VERIFY_BYTES).min(self.view.bounds.length);
+                prefetch(data.as_ref(), self.position..self.prefetched_end);
+            }
             self.window_bytes = data.read_at(&mut self.window, self.position).map_err(|error| self.view.io(error))?;
             self.window_start = self.position;
         }
@@ -744,6 +767,8 @@ impl Walker<'_> {
 struct Buffered<'a> {
     segment: &'a Segment,
     length: u64,
+    /// No batch that is wanted begins at or after this position.
+    stop: u64,
     window: Option<(u64, ChunkSlice)>,
 }
 
@@ -765,7 +790,8 @@ impl Buffered<'_> {
         if position + length as u64 > self.length {
             return Err(self.segment.corrupt(position, "a batch extends beyond the end of the file"));
         }
-        let size = length.max((self.length - position).min(VERIFY_BYTES) as usize);
+        let wanted_end = (self.stop + HEADER_BYTES as u64).clamp(position, self.length);
+        let size = length.max((wanted_end - position).min(VERIFY_BYTES) as usize);
         let mut range = context.pool.take(size).take(size);
         range.fill_zero();
         let data = self.segment.data(context.disk.as_ref()).map_err(|error| self.segment.io(error))?;

@@ -92,6 +92,7 @@ impl PartitionLog {
     }
 
     pub(super) fn stretch(&self) -> Result<Stretch, ReadError> {
+        self.prepare_open();
         let mut state = self.state.lock();
         if state.deleted {
             return Err(ReadError::Deleted);

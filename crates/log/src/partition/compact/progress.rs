@@ -7,7 +7,7 @@ use chronik_state::partition::compaction::{CopySource, Tombstones};
 
 use super::swap::Rewrite;
 use super::{CompactError, Compaction};
-use crate::disk::{OpenMode, cannot_be_opened, create_log_directory};
+use crate::disk::{OpenMode, cannot_be_opened, create_log_directory, is_cache_only, unscheduled};
 use crate::errors::ReadError;
 use crate::partition::mend::is_damage;
 use crate::partition::{PartitionLog, State};
@@ -105,12 +105,21 @@ impl PartitionLog {
     }
 
     pub(super) fn progress(&self) -> Result<Progress, ReadError> {
+        if let Some(compaction) = &self.state.lock().compaction {
+            return Ok(compaction.progress);
+        }
+        if is_cache_only() {
+            return Err(ReadError::needs_disk());
+        }
+        // The read under the lock, which appends need, then finds the file cached.
+        let file = self.shared.disk.open(&self.directory().join(NAME), OpenMode::Read);
+        let _ = file.and_then(|file| file.read_at(&mut [0], 0));
         Ok(self.compaction(&mut self.state.lock())?.progress)
     }
 
     pub(super) fn compaction<'a>(&self, state: &'a mut State) -> Result<&'a mut Compaction, ReadError> {
         if state.compaction.is_none() {
-            let progress = self.load_progress(state)?.unwrap_or_default();
+            let progress = unscheduled(|| self.load_progress(state))?.unwrap_or_default();
             state.compaction = Some(Box::new(Compaction { progress, ..Compaction::default() }));
         }
         Ok(state.compaction.get_or_insert_default())

@@ -9,6 +9,8 @@ use crate::partition::segment::{ReadContext, SegmentView};
 
 /// Small enough to stay in the processor's cache between the read and the checksum.
 const READ_BYTES: usize = 256 << 10;
+/// The disk gets requests of this size.
+const PREFETCH_BYTES: u64 = 2 << 20;
 
 pub(super) struct Scan<'a> {
     view: &'a SegmentView,
@@ -16,6 +18,7 @@ pub(super) struct Scan<'a> {
     buffer: Vec<u8>,
     /// The position of `buffer` in the segment.
     buffer_position: u64,
+    prefetched_end: u64,
     /// Position and offset of the next batch.
     position: u64,
     offset: Offset,
@@ -23,7 +26,15 @@ pub(super) struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     pub(super) fn new(view: &'a SegmentView, context: &'a ReadContext) -> Self {
-        Scan { view, context, buffer: Vec::new(), buffer_position: 0, position: 0, offset: view.segment.base }
+        Scan {
+            view,
+            context,
+            buffer: Vec::new(),
+            buffer_position: 0,
+            prefetched_end: 0,
+            position: 0,
+            offset: view.segment.base,
+        }
     }
 
     /// Begins with the batch at `position`, which has `offset`.
@@ -61,6 +72,11 @@ impl<'a> Scan<'a> {
         self.buffer.copy_within(start.., 0);
         self.buffer.resize(length.max(READ_BYTES).max(self.buffer.len()).min(left), 0);
         self.buffer_position = self.position;
+        let end = self.position + self.buffer.len() as u64;
+        if end > self.prefetched_end {
+            self.prefetched_end = (self.position + PREFETCH_BYTES).max(end).min(self.view.bounds.length);
+            segment.prefetch(self.position + kept as u64..self.prefetched_end, self.context.disk.as_ref());
+        }
         let file = segment.data(self.context.disk.as_ref());
         let read = file.and_then(|file| file.read_at(&mut self.buffer[kept..], self.position + kept as u64));
         let count = read.map_err(|error| segment.io(error))?;
