@@ -1,7 +1,9 @@
 //! An encoded response, whole or in runs of bytes that stay in the log's memory or files.
 
 use bytes::{Buf, Bytes};
+use chronik_log::disk::IoClass;
 use chronik_log::{ChunkSlice, FileRange, Piece};
+use chronik_runtime::readers::on_reader_thread;
 
 /// An encoded response, with its length prefix.
 pub enum Reply {
@@ -21,14 +23,17 @@ pub enum Run {
 }
 
 impl Reply {
-    /// Returns the whole frame in one buffer; none if a segment cannot be read.
-    pub fn into_frame(self) -> Option<Bytes> {
-        let runs = match self {
-            Reply::Bytes(frame) => return Some(frame),
-            Reply::Runs(runs) => runs,
-        };
+    /// Returns the whole frame in one buffer, for another node; none if a segment cannot be read.
+    pub async fn into_frame(self) -> Option<Bytes> {
+        match self {
+            Reply::Bytes(frame) => Some(frame),
+            Reply::Runs(runs) => on_reader_thread(IoClass::Replication, move || Reply::join(&runs)).await,
+        }
+    }
+
+    fn join(runs: &[Run]) -> Option<Bytes> {
         let mut frame = Vec::new();
-        for run in &runs {
+        for run in runs {
             if let Run::File(range) = run {
                 let start = frame.len();
                 frame.resize(start + range.length, 0);

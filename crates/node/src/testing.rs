@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use chronik_coordinator::thread::ThreadContext;
-use chronik_log::disk::RealDisk;
+use chronik_log::disk::{Disk, RealDisk};
 use chronik_replica::replication::Replication;
 use chronik_runtime::config::{ClusterConfig, Config};
 use tokio::sync::mpsc;
@@ -19,10 +19,11 @@ pub(crate) fn open(config: Config) -> Result<(Arc<Node>, Listeners, Ready), Star
 
 /// Creates a node that replicates, and is told by its test what it holds. Its own metadata is that of a single node, and unused.
 pub(crate) fn assemble_replicating(
+    disk: Arc<dyn Disk>,
     config: Config,
     cluster: &ClusterConfig,
 ) -> Result<(Arc<Node>, Listeners, Ready), StartError> {
-    let mut prepared = Prepared::open(Arc::new(RealDisk), config)?;
+    let mut prepared = Prepared::open(disk, config)?;
     prepared.replication = Replication::new(&Config { cluster: Some(cluster.clone()), ..Config::default() })
         .expect("the system gives a port");
     Node::assemble(prepared, None)

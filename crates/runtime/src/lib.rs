@@ -6,7 +6,7 @@
 //!
 //! - `harness`, `socket`, `task`, `text`
 //! - `blocking`, `clock`, `config`, `ids`, `metrics`, `settings`, `turn`
-//! - `dynamic`, `live`, `maintenance`
+//! - `dynamic`, `live`, `maintenance`, `readers`
 //! - `shutdown`
 //! - `thread`
 //! - `commit`
@@ -24,6 +24,7 @@ pub mod live;
 pub mod maintenance;
 pub mod metrics;
 pub mod reactor;
+pub mod readers;
 pub mod settings;
 pub mod shutdown;
 pub mod socket;

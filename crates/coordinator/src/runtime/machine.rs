@@ -55,8 +55,6 @@ pub enum LoadError {
     Busy,
     #[error("{0}")]
     Read(#[from] ReadError),
-    #[error("{0}")]
-    Io(#[from] std::io::Error),
     #[error("offset {offset}: {why}")]
     Content { offset: Offset, why: String },
 }

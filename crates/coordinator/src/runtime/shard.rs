@@ -216,7 +216,10 @@ impl<M: Machine> Shard<M> {
         let end_offset = self.partition.log.log_end_offset();
         let mut offset = self.partition.log.log_start_offset();
         while offset < end_offset {
-            offset = self.replay_from(offset, end_offset, &self.shared.metadata.image(), &mut machine)?;
+            let request =
+                ReadRequest { offset, max_bytes: LOAD_BYTES, end_offset, at_least_one: true, now_ms: now_ms() };
+            let bytes = self.partition.copy_batches(request).await?;
+            offset = Self::replay(offset, &bytes, &self.shared.metadata.image(), &mut machine)?;
             tokio::task::yield_now().await;
         }
         let mut state = self.state.lock();
@@ -280,17 +283,10 @@ impl<M: Machine> Shard<M> {
         self.shared.timer.set_alarm(deadline);
     }
 
-    fn replay_from(
-        &self,
-        offset: Offset,
-        end_offset: Offset,
-        image: &Image,
-        machine: &mut M,
-    ) -> Result<Offset, LoadError> {
-        let request = ReadRequest { offset, max_bytes: LOAD_BYTES, end_offset, at_least_one: true, now_ms: now_ms() };
-        let bytes = self.partition.log.read(request)?.to_vec()?;
+    /// Replays `bytes`, the batches from `offset` on. Returns the offset after them.
+    fn replay(offset: Offset, bytes: &[u8], image: &Image, machine: &mut M) -> Result<Offset, LoadError> {
         let mut next = offset;
-        for batch in batch::batches(&bytes) {
+        for batch in batch::batches(bytes) {
             let view = batch.map_err(|error| LoadError::content(next, error))?;
             machine.replay_batch(&view, image)?;
             next = view.last_offset() + 1;

@@ -153,7 +153,7 @@ impl<'a> Fetch<'a> {
     async fn available_bytes(&mut self, changed: &[usize], bytes_min: usize) -> usize {
         for number in changed {
             if let Some((led, bytes)) = self.watched.get_mut(number) {
-                *bytes = Reader { session: self.session, led }.available_bytes(bytes_min);
+                *bytes = Reader { session: self.session, led }.available_bytes(bytes_min).await;
             }
             self.turns.step().await;
         }

@@ -4,7 +4,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use chronik_log::batch::{self, BatchView};
+use chronik_log::disk::{IoClass, from_cache_only};
 use chronik_log::{ReadError, ReadRequest};
+use chronik_replica::partition::Partition;
 use chronik_replica::partition::read::FetchError;
 use chronik_replica::tier_cache::read::{ReadPurpose, Records, no_records};
 use chronik_runtime::clock::{now_ms, steady_ms};
@@ -24,6 +26,7 @@ const EMPTY_READS_MAX: usize = 16;
 const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The room that is left in a response.
+#[derive(Clone, Copy)]
 pub struct Budget {
     pub records: usize,
     pub bytes: usize,
@@ -48,11 +51,12 @@ pub(super) struct Reader<'a> {
 
 impl Reader<'_> {
     /// Returns the bytes in the log from the first available record on, but at most `bytes_max`.
-    pub(super) fn available_bytes(&self, bytes_max: usize) -> usize {
+    pub(super) async fn available_bytes(&self, bytes_max: usize) -> usize {
         let Some(wanted) = self.wanted(&Acquisition::new(self.session.id.holder, 1, true)) else { return 0 };
-        let end_offset = self.end_offset();
-        match self.read(wanted.start..end_offset, bytes_max, true) {
-            Ok((read, _)) if read.next_offset >= end_offset => read.bytes.min(bytes_max),
+        let (source, offset) = (self.source(), wanted.start);
+        let read = move |partition: &Partition| source.read(partition, offset..source.end_offset, bytes_max, true);
+        match self.read(offset, true, read).await {
+            Some(Ok((read, _))) if read.next_offset >= source.end_offset => read.bytes.min(bytes_max),
             // The acquisition reports an error.
             _ => bytes_max,
         }
@@ -64,7 +68,7 @@ impl Reader<'_> {
         let (mut records, mut empty_reads) = (Vec::new(), 0);
         while let Some(wanted) = self.wanted(&acquisition).filter(|_| empty_reads < EMPTY_READS_MAX) {
             let length_before = records.len();
-            match self.acquire_range(wanted, &mut acquisition, budget, &mut records) {
+            match self.acquire_range(wanted, &mut acquisition, budget, &mut records).await {
                 Ok(true) => turns.step().await,
                 Err(error) if records.is_empty() && !is_out_of_range(&error) => return Err(error),
                 // The next fetch reports the error, or skips the records that retention has just deleted.
@@ -86,19 +90,27 @@ impl Reader<'_> {
     }
 
     /// Appends the batches with locked records to `records`. Returns false if no batch could be read.
-    fn acquire_range(
+    async fn acquire_range(
         &self,
         wanted: Range<Offset>,
         acquisition: &mut Acquisition,
         budget: &mut Budget,
         records: &mut Vec<u8>,
     ) -> Result<bool, CoordinatorError> {
-        let (read, aborted) = self.read_covering(&wanted, budget).map_err(|error| self.failed(error))?;
-        let offsets = wanted.start..read.next_offset;
+        let (source, room, offset) = (self.source(), *budget, wanted.start);
+        let copy = move |partition: &Partition| {
+            let (read, aborted) = source.read_covering(partition, &wanted, room)?;
+            let unreadable = |source| FetchError::Log(ReadError::Io { path: partition.log.directory(), source });
+            Ok((read.to_vec().map_err(unreadable)?, read.next_offset, aborted))
+        };
+        // Locked records do not wait for the disk.
+        let Some(copied) = self.read(offset, budget.is_unused, copy).await else { return Ok(false) };
+        let (bytes, next_offset, aborted) = copied.map_err(|error| self.failed(error))?;
+        let offsets = offset..next_offset;
         if offsets.is_empty() || !self.session.is_open() {
             return Ok(false);
         }
-        let bytes = read.to_vec().map_err(|_| ErrorCode::KafkaStorageError)?;
+        self.led.partition.note_delivered(IoClass::ColdRead, offset, next_offset);
         let views: Vec<_> = batch::batches(&bytes).collect::<Result<_, _>>().map_err(|_| ErrorCode::CorruptMessage)?;
         let batches: Vec<_> = views.iter().map(|view| classify(view, &aborted)).collect();
         let Session { manager, settings, .. } = self.session;
@@ -116,34 +128,26 @@ impl Reader<'_> {
         Ok(true)
     }
 
-    /// Reads the batches that end within `wanted`, and the batch that reaches beyond it.
-    fn read_covering(&self, wanted: &Range<Offset>, budget: &Budget) -> Result<Records, FetchError> {
-        let end_offset = self.end_offset();
-        let wanted_end = wanted.end.min(end_offset);
-        let (mut read, mut aborted) = self.read(wanted.start..wanted_end, budget.bytes.min(READ_BYTES_MAX), false)?;
-        if read.next_offset < wanted_end {
-            match self.read(read.next_offset..end_offset, 0, true) {
-                Ok((last, more))
-                    if read.bytes + last.bytes <= budget.bytes || (budget.is_unused && read.bytes == 0) =>
-                {
-                    read.pieces.extend(last.pieces);
-                    (read.bytes, read.next_offset) = (read.bytes + last.bytes, last.next_offset);
-                    aborted.extend(more);
-                }
-                Err(error) if read.bytes == 0 => return Err(error),
-                _ => {}
-            }
-        }
-        Ok((read, aborted))
+    fn source(&self) -> Source {
+        Source { end_offset: self.end_offset(), read_committed: self.session.settings.read_committed }
     }
 
-    fn read(&self, offsets: Range<Offset>, max_bytes: usize, at_least_one: bool) -> Result<Records, FetchError> {
-        let Range { start: offset, end: end_offset } = offsets;
-        let request = ReadRequest { offset, max_bytes, end_offset, at_least_one, now_ms: now_ms() };
-        let read =
-            self.led.partition.read_records(request, self.session.settings.read_committed, ReadPurpose::Deliver)?;
-        // The partition wakes the fetch when tiered records are loaded.
-        Ok(read.unwrap_or_else(|| no_records(offset)))
+    /// Runs `read`, which begins at `offset`, on a reader thread if it needs the disk. Unless the fetch `waits`, it gets
+    /// `None` then, and the next one finds the records cached.
+    async fn read<T: Send + 'static>(
+        &self,
+        offset: Offset,
+        waits: bool,
+        read: impl Fn(&Partition) -> Result<T, FetchError> + Send + 'static,
+    ) -> Option<Result<T, FetchError>> {
+        let partition = &self.led.partition;
+        match from_cache_only(|| read(partition)) {
+            Err(error) if error.would_block() => {
+                let cold = partition.read_cold(IoClass::ColdRead, offset, read);
+                if waits || cold.is_repeated { Some(cold.await) } else { None }
+            }
+            cached => Some(cached),
+        }
     }
 
     fn end_offset(&self) -> Offset {
@@ -161,6 +165,56 @@ impl Reader<'_> {
             }
         }
         CoordinatorError::Read(error)
+    }
+}
+
+/// The part of a log that the member may get.
+#[derive(Clone, Copy)]
+struct Source {
+    end_offset: Offset,
+    read_committed: bool,
+}
+
+impl Source {
+    /// Reads the batches that end within `wanted`, and the batch that reaches beyond it.
+    fn read_covering(
+        self,
+        partition: &Partition,
+        wanted: &Range<Offset>,
+        budget: Budget,
+    ) -> Result<Records, FetchError> {
+        let end_offset = self.end_offset;
+        let wanted_end = wanted.end.min(end_offset);
+        let (mut read, mut aborted) =
+            self.read(partition, wanted.start..wanted_end, budget.bytes.min(READ_BYTES_MAX), false)?;
+        if read.next_offset < wanted_end {
+            match self.read(partition, read.next_offset..end_offset, 0, true) {
+                Ok((last, more))
+                    if read.bytes + last.bytes <= budget.bytes || (budget.is_unused && read.bytes == 0) =>
+                {
+                    read.pieces.extend(last.pieces);
+                    (read.bytes, read.next_offset) = (read.bytes + last.bytes, last.next_offset);
+                    aborted.extend(more);
+                }
+                Err(error) if read.bytes == 0 || error.would_block() => return Err(error),
+                _ => {}
+            }
+        }
+        Ok((read, aborted))
+    }
+
+    fn read(
+        self,
+        partition: &Partition,
+        offsets: Range<Offset>,
+        max_bytes: usize,
+        at_least_one: bool,
+    ) -> Result<Records, FetchError> {
+        let Range { start: offset, end: end_offset } = offsets;
+        let request = ReadRequest { offset, max_bytes, end_offset, at_least_one, now_ms: now_ms() };
+        let read = partition.read_records(request, self.read_committed, ReadPurpose::Deliver)?;
+        // The partition wakes the fetch when tiered records are loaded.
+        Ok(read.unwrap_or_else(|| no_records(offset)))
     }
 }
 

@@ -69,6 +69,8 @@ const STANDSTILL_MAX: Duration = Duration::from_secs(2);
 const MEMORY_POLL: Duration = Duration::from_millis(50);
 /// How long answers may wait for their peer in memory that belongs to the log, and uncounted.
 const OUTPUT_PATIENCE: Duration = Duration::from_secs(5);
+/// Ranges of files were in the page cache when their response was built. After this time they are checked again.
+const CACHED_FOR: Duration = Duration::from_millis(100);
 /// How long a peer may take over its answers once the node stops, and over its end once it is sent away.
 const STOP_PATIENCE: Duration = Duration::from_secs(1);
 
@@ -646,7 +648,8 @@ impl<'a> Connection<'a> {
         if self.output.write(&self.stream, self.tls.as_deref_mut())? {
             return Ok(());
         }
-        let patience_ends = Instant::now() + OUTPUT_PATIENCE;
+        let began = Instant::now();
+        let patience_ends = began + OUTPUT_PATIENCE;
         let mut detached = false;
         loop {
             if !detached && Instant::now() >= patience_ends {
@@ -655,7 +658,11 @@ impl<'a> Connection<'a> {
             }
             self.wait_for_reader((!detached).then_some(patience_ends)).await?;
             self.give_way().await;
-            if self.output.write(&self.stream, self.tls.as_deref_mut())? {
+            let is_written = match self.now < began + CACHED_FOR {
+                true => self.output.write(&self.stream, self.tls.as_deref_mut())?,
+                false => Box::pin(self.output.reload_and_write(&self.stream, self.tls.as_deref_mut())).await?,
+            };
+            if is_written {
                 self.output_share.try_resize(0);
                 return Ok(());
             }

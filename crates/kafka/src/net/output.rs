@@ -7,6 +7,8 @@ use std::io::{self, IoSlice};
 
 use bytes::Bytes;
 use chronik_log::FileRange;
+use chronik_log::disk::IoClass;
+use chronik_runtime::readers::on_reader_thread;
 use chronik_security::tls::TlsSession;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
@@ -37,10 +39,51 @@ impl Output {
     }
 
     /// Writes as much as the peer takes now. True if that was all.
-    pub(crate) fn write(&mut self, stream: &TcpStream, mut tls: Option<&mut TlsSession>) -> io::Result<bool> {
+    pub(crate) fn write(&mut self, stream: &TcpStream, tls: Option<&mut TlsSession>) -> io::Result<bool> {
+        self.write_up_to(WRITE_BYTES, stream, tls)
+    }
+
+    /// As [`Output::write`], for ranges of files that have waited so long that the page cache may have evicted them.
+    pub(crate) async fn reload_and_write(
+        &mut self,
+        stream: &TcpStream,
+        tls: Option<&mut TlsSession>,
+    ) -> io::Result<bool> {
+        let evicted = self.evicted(SENDFILE_BYTES);
+        if !evicted.is_empty() {
+            on_reader_thread(IoClass::ColdRead, move || evicted.iter().try_for_each(FileRange::load)).await?;
+        }
+        self.write_up_to(SENDFILE_BYTES as u64, stream, tls)
+    }
+
+    /// Returns the ranges among the next `bytes` that are not in the page cache.
+    fn evicted(&self, mut bytes: usize) -> Vec<FileRange> {
+        let mut evicted = Vec::new();
+        for run in &self.runs {
+            let length = bytes.min(run.len() as usize);
+            if let Run::File(range) = run {
+                let mut front = range.clone();
+                front.length = length;
+                evicted.extend(Some(front).filter(|front| !front.is_cached()));
+            }
+            bytes -= length;
+            if bytes == 0 {
+                break;
+            }
+        }
+        evicted
+    }
+
+    /// Touches no byte of a file beyond the next `bytes_max`.
+    fn write_up_to(
+        &mut self,
+        bytes_max: u64,
+        stream: &TcpStream,
+        mut tls: Option<&mut TlsSession>,
+    ) -> io::Result<bool> {
         let mut written_bytes = 0;
-        while !self.runs.is_empty() && written_bytes < WRITE_BYTES {
-            match self.write_once(stream, tls.as_deref_mut()) {
+        while !self.runs.is_empty() && written_bytes < bytes_max {
+            match self.write_once(stream, tls.as_deref_mut(), (bytes_max - written_bytes) as usize) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => written_bytes += count,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
@@ -65,10 +108,15 @@ impl Output {
         }
     }
 
-    fn write_once(&mut self, stream: &TcpStream, tls: Option<&mut TlsSession>) -> io::Result<u64> {
+    fn write_once(
+        &mut self,
+        stream: &TcpStream,
+        tls: Option<&mut TlsSession>,
+        file_bytes_max: usize,
+    ) -> io::Result<u64> {
         let written = match (self.runs.front(), tls) {
-            (Some(Run::File(range)), None) => send_file(stream, range)?,
-            (Some(Run::File(range)), Some(tls)) => encrypt_file(stream, tls, range)?,
+            (Some(Run::File(range)), None) => send_file(stream, range, file_bytes_max)?,
+            (Some(Run::File(range)), Some(tls)) => encrypt_file(stream, tls, range, file_bytes_max)?,
             (_, tls) => {
                 let mut slices = [IoSlice::new(&[]); SLICES_MAX];
                 let count = self.gather(&mut slices);
@@ -100,29 +148,29 @@ impl Output {
     }
 }
 
-fn encrypt_file(stream: &TcpStream, tls: &mut TlsSession, range: &FileRange) -> io::Result<u64> {
+fn encrypt_file(stream: &TcpStream, tls: &mut TlsSession, range: &FileRange, bytes_max: usize) -> io::Result<u64> {
     thread_local! {
         static PLAINTEXT: RefCell<Vec<u8>> = RefCell::new(vec![0; COPY_BYTES]);
     }
     // A full socket would make the read useless.
     tls.flush(&mut NonBlocking(stream))?;
     PLAINTEXT.with_borrow_mut(|buffer| {
-        let bytes = &mut buffer[..range.length.min(COPY_BYTES)];
+        let bytes = &mut buffer[..range.length.min(COPY_BYTES).min(bytes_max)];
         range.read_into(bytes)?;
         Ok(tls.write(&mut NonBlocking(stream), &[IoSlice::new(bytes)])? as u64)
     })
 }
 
 /// For disks without descriptors, which are those of tests.
-fn copy_file(stream: &TcpStream, range: &FileRange) -> io::Result<u64> {
-    let mut bytes = vec![0; range.length.min(COPY_BYTES)];
+fn copy_file(stream: &TcpStream, range: &FileRange, bytes_max: usize) -> io::Result<u64> {
+    let mut bytes = vec![0; range.length.min(COPY_BYTES).min(bytes_max)];
     range.read_into(&mut bytes)?;
     stream.try_write(&bytes).map(|written| written as u64)
 }
 
-fn send_file(stream: &TcpStream, range: &FileRange) -> io::Result<u64> {
-    let count = range.length.min(SENDFILE_BYTES);
-    let Some(file) = range.descriptor() else { return copy_file(stream, range) };
+fn send_file(stream: &TcpStream, range: &FileRange, bytes_max: usize) -> io::Result<u64> {
+    let count = range.length.min(SENDFILE_BYTES).min(bytes_max);
+    let Some(file) = range.descriptor() else { return copy_file(stream, range, bytes_max) };
     let mut position = range.position;
     stream.try_io(Interest::WRITABLE, || match rustix::fs::sendfile(stream, file, Some(&mut position), count)? {
         // The file ended before the range: it was cut behind our back.

@@ -39,5 +39,5 @@ async fn respond(
     if !is_served {
         return None;
     }
-    dispatch::serve_locally(&dispatcher, &mut connection, frame).await.ok()?.into_frame()
+    dispatch::serve_locally(&dispatcher, &mut connection, frame).await.ok()?.into_frame().await
 }

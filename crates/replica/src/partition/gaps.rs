@@ -110,6 +110,7 @@ impl Partition {
             let mut kept = match self.read_records(one, false, ReadPurpose::Count) {
                 Ok(Some((outcome, _))) => self.non_empty(&outcome)?,
                 Ok(None) => return Ok(None),
+                Err(error) if error.would_block() => return Err(error),
                 // The log begins here, or has a fault that concerns no record of this fetch.
                 Err(_) => break,
             };

@@ -5,21 +5,20 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use chronik_log::ReadError;
 use chronik_log::batch::batches;
-use chronik_log::records::trim_filler;
-use chronik_log::{ReadError, ReadRequest};
-use chronik_runtime::clock::{now_ms, steady_ms};
+use chronik_log::disk::IoClass;
+use chronik_runtime::clock::steady_ms;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::partition::leader::{Effects, Lag, NotEnoughReplicas, Outcome, Probe, Proof};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use thiserror::Error;
 
 use super::append::ProduceError;
+use super::load_frame::{FrameLoad, FrameLoads};
 use super::role::Role;
 use super::{NOBODY_SENT, Partition};
 
-/// Bytes of records in one frame, one batch apart.
-const FRAME_BYTES: usize = 256 << 10;
 /// Bytes that one session may have on the way: sent, and not confirmed.
 const CREDIT_BYTES: usize = 4 << 20;
 
@@ -31,6 +30,7 @@ pub(crate) struct Fed {
     /// Where each frame ends that is on its way, and its bytes.
     on_the_way: VecDeque<(Offset, usize)>,
     bytes_on_the_way: usize,
+    load: Option<FrameLoad>,
 }
 
 impl Fed {
@@ -41,6 +41,7 @@ impl Fed {
             told_log_start_offset: -1,
             on_the_way: VecDeque::new(),
             bytes_on_the_way: 0,
+            load: None,
         }
     }
 
@@ -148,8 +149,12 @@ impl Partition {
     /// Is what `follower` gets from here to be bounded (KIP-73)? Not once it is in sync, or may be: everybody waits for it then.
     pub fn is_throttled(&self, own_id: BrokerId, follower: BrokerId) -> bool {
         let is_added = self.link.get().is_some_and(|link| link.throttled_move.load().iter().any(|moving| moving.adding.contains(&follower)));
-        (is_added || self.settings().throttled.contains(self.id.partition, own_id))
-            && matches!(&*self.role.lock(), Role::Leader(leader) if leader.maximal_in_sync().all(|member| member != follower))
+        (is_added || self.settings().throttled.contains(self.id.partition, own_id)) && self.is_out_of_sync(follower)
+    }
+
+    /// Returns whether this node leads, and no write waits for `follower`.
+    pub(super) fn is_out_of_sync(&self, follower: BrokerId) -> bool {
+        matches!(&*self.role.lock(), Role::Leader(leader) if leader.maximal_in_sync().all(|member| member != follower))
     }
 
     /// The in-sync followers that hold the record at `offset`, with how far they are (KIP-392); none if this node does not lead.
@@ -289,8 +294,9 @@ impl Partition {
     }
 
     /// The next frame of a session, as far as its follower has room; none with records if there is no room at all
-    /// (`room`). What a frame says of offsets is of one moment (KAFKA-7104).
-    pub(crate) fn next_shipment(&self, fed: &mut Fed, room: bool) -> Result<Shipment, ReadError> {
+    /// (`room`). What a frame says of offsets is of one moment (KAFKA-7104). Records that need the disk are read as `class` on
+    /// a reader thread, and come in a later frame.
+    pub(crate) fn next_shipment(self: &Arc<Self>, fed: &mut Fed, room: bool, class: IoClass, loads: &FrameLoads) -> Result<Shipment, ReadError> {
         let (from, high_watermark) = {
             let Role::Leader(leader) = &mut *self.role.lock() else { return Ok(Shipment::Over) };
             if let Some(probe) = leader.next_probe(fed.session) {
@@ -302,10 +308,10 @@ impl Partition {
         let log_start_offset = self.log.log_start_offset();
         let has_records = from < self.log.log_end_offset() && room && fed.has_room();
         let has_news = fed.told_high_watermark < high_watermark || fed.told_log_start_offset < log_start_offset;
-        if !has_records && !has_news {
+        let bytes = if has_records { self.read_for_replica(from, &mut fed.load, class, loads)? } else { Vec::new() };
+        if bytes.is_empty() && !has_news {
             return Ok(Shipment::Nothing);
         }
-        let bytes = if has_records { self.read_for_replica(from)? } else { Vec::new() };
         let frame = Frame {
             session: fed.session,
             expected_end_offset: from,
@@ -325,20 +331,6 @@ impl Partition {
         }
         fed.sent(&frame, bytes.len());
         Ok(Shipment::Frame(frame, bytes))
-    }
-
-    fn read_for_replica(&self, offset: Offset) -> Result<Vec<u8>, ReadError> {
-        let request = ReadRequest {
-            offset,
-            max_bytes: FRAME_BYTES,
-            end_offset: Offset::MAX,
-            at_least_one: true,
-            now_ms: now_ms(),
-        };
-        let outcome = self.log.read(request)?;
-        let mut bytes = outcome.to_vec().map_err(|source| ReadError::Io { path: self.id.to_string().into(), source })?;
-        trim_filler(&mut bytes, offset);
-        Ok(bytes)
     }
 }
 

@@ -6,12 +6,14 @@
 
 pub mod append;
 pub mod appender;
+pub mod cold;
 mod copy_source;
 pub mod validate;
 pub(crate) mod follow;
 mod gaps;
 mod lag;
 pub mod lead;
+pub(crate) mod load_frame;
 pub mod probe;
 mod purged;
 pub(crate) mod queue;
@@ -70,6 +72,7 @@ pub struct Partition {
 struct Used {
     traffic: Traffic,
     tiered: ArcSwapOption<Tiered>,
+    cold: cold::ColdReaders,
 }
 
 /// What ties a partition with several replicas to the thread that replicates.
@@ -92,6 +95,8 @@ struct Link {
     sent_away: [AtomicI64; 16],
     /// The move whose new replicas are throttled, because the cluster has started it by itself.
     throttled_move: ArcSwapOption<Move>,
+    /// The reassignment that is under way, throttled or not.
+    moving: ArcSwapOption<Move>,
 }
 
 /// See [`Link::sent_away`].
@@ -126,6 +131,12 @@ impl Partition {
     pub(crate) fn set_throttled_move(&self, moving: Option<Arc<Move>>) {
         if let Some(link) = self.link.get().filter(|link| *link.throttled_move.load() != moving) {
             link.throttled_move.store(moving);
+        }
+    }
+
+    pub(crate) fn set_move(&self, moving: Option<Arc<Move>>) {
+        if let Some(link) = self.link.get().filter(|link| *link.moving.load() != moving) {
+            link.moving.store(moving);
         }
     }
 

@@ -1,12 +1,16 @@
 //! A follower that begins to copy where its leader may have removed tombstones and markers (ADR 0028).
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use chronik_log::disk::{IoClass, from_cache_only};
 use chronik_log::{CompactError, CutError, UpkeepError};
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::readers::on_reader_thread;
 use chronik_state::ids::{BrokerId, Offset};
 use chronik_state::partition::compaction::has_missed_tombstones;
 use chronik_state::partition::stream::SessionId;
+use tokio::sync::oneshot;
 use tracing::warn;
 
 use super::Partition;
@@ -14,14 +18,33 @@ use super::follow::{FollowError, Followed};
 use super::role::Role;
 
 impl Partition {
-    /// Returns the purged offset of this leader, if the session begins before it. It is at most the high watermark, so that no
-    /// in-sync replica drops its log.
-    pub(crate) fn purged_offset_for(&self, session: SessionId) -> Option<Offset> {
+    /// Starts to read the purged offset on a reader thread, if [`Partition::purged_offset_for`] would need the disk. The
+    /// receiver is closed when that has ended, and the partition is ready again.
+    pub(crate) fn load_purged_offset(self: &Arc<Self>, session: SessionId) -> Option<oneshot::Receiver<()>> {
+        self.committed_after(session)?;
+        from_cache_only(|| self.log.purged_offset()).err()?;
+        let (partition, log, (running, ended)) = (Arc::clone(self), Arc::clone(&self.log), oneshot::channel());
+        tokio::spawn(async move {
+            let _ = on_reader_thread(IoClass::Replication, move || log.purged_offset()).await;
+            drop(running);
+            partition.link.get().into_iter().for_each(|link| partition.is_ready(link));
+        });
+        Some(ended)
+    }
+
+    /// Returns the start of the session and the high watermark, if the session begins before it.
+    fn committed_after(&self, session: SessionId) -> Option<(Offset, Offset)> {
         let (_, from) = match &*self.role.lock() {
             Role::Leader(leader) => leader.next_frame(session)?,
             _ => return None,
         };
-        let committed = Some(self.high_watermark()).filter(|committed| from < *committed)?;
+        Some((from, self.high_watermark())).filter(|(from, committed)| from < committed)
+    }
+
+    /// Returns the purged offset of this leader, if the session begins before it. It is at most the high watermark, so that no
+    /// in-sync replica drops its log.
+    pub(crate) fn purged_offset_for(&self, session: SessionId) -> Option<Offset> {
+        let (from, committed) = self.committed_after(session)?;
         // If the offset cannot be read, a needless copy is the smaller harm.
         let purged = self.log.purged_offset().ok().or(self.settings().compact.then_some(committed))?;
         Some(purged.min(committed)).filter(|purged| from < *purged)

@@ -49,6 +49,8 @@ pub struct FetchedData {
     pub is_limited: bool,
     /// The records are being loaded from the object store.
     pub is_loading: bool,
+    /// The records need the disk, and the read was made within `from_cache_only`.
+    pub is_cold: bool,
     pub high_watermark: Offset,
     pub last_stable_offset: Offset,
     /// The aborted transactions that overlap the pieces; only for `read_committed`.
@@ -74,6 +76,13 @@ pub enum FetchError {
     /// Tiered records cannot be read now.
     StoreUnavailable,
     Log(ReadError),
+}
+
+impl FetchError {
+    /// See [`ReadError::would_block`].
+    pub fn would_block(&self) -> bool {
+        matches!(self, FetchError::Log(error) if error.would_block())
+    }
 }
 
 impl Partition {
@@ -128,6 +137,7 @@ impl Partition {
             next_offset: offset,
             is_limited: false,
             is_loading: false,
+            is_cold: false,
             high_watermark,
             last_stable_offset,
             aborted: Vec::new(),
@@ -147,6 +157,9 @@ impl Partition {
                 true => self.read_records(request, wanted.read_committed, purpose),
                 false => self.read_with_gaps(request, wanted.read_committed, purpose),
             };
+            if read.as_ref().is_err_and(FetchError::would_block) {
+                return Ok(FetchedData { is_cold: true, ..given });
+            }
             let read = read.map_err(|error| match error {
                 FetchError::Log(ReadError::OffsetOutOfRange { offset, log_end_offset, .. }) if !leads && offset > log_end_offset => FetchError::OffsetNotAvailable,
                 error => error,

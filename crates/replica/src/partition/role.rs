@@ -225,6 +225,7 @@ impl Link {
             queue: Arc::clone(queue),
             is_ready: AtomicBool::new(false),
             throttled_move: Default::default(),
+            moving: Default::default(),
             cut_lsn: AtomicU64::new(0),
             lost_proposal: AtomicI32::new(NO_PROPOSAL),
             told_log_start: AtomicI64::new(0),

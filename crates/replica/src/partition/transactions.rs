@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use chronik_log::Admission;
 use chronik_log::batch::ValidBatch;
+use chronik_log::disk::{IoClass, as_class};
 use chronik_log::records::marker_batch;
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
@@ -78,7 +79,7 @@ impl Partition {
         // Damaged records have to be repaired first.
         if is_needed && !self.log.has_damage() && !self.log.is_rebuilding_transactions() {
             let log = Arc::clone(&self.log);
-            let rebuild = move || match log.rebuild_transactions(now_ms()) {
+            let rebuild = move || match as_class(IoClass::ColdRead, || log.rebuild_transactions(now_ms())) {
                 Ok(true) => tracing::info!(partition = %log.id(), "rebuilt the index of aborted transactions"),
                 Ok(false) => {}
                 Err(error) => {

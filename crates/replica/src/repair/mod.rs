@@ -28,6 +28,7 @@ use std::time::{Duration, Instant};
 use chronik_controller::client::ClusterClient;
 use chronik_controller::cluster::Cluster;
 use chronik_controller::metadata::Metadata;
+use chronik_log::disk::{IoClass, as_class};
 use chronik_log::{Checked, DamagedSegment, MendError, PartitionLog, Place, Storage};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
@@ -56,9 +57,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 const AGAIN: Duration = Duration::from_secs(1);
 /// Until replicas are asked again that do not have the records: they may have been mended.
 const LOST_AGAIN: Duration = Duration::from_secs(60);
-/// Read at once; then others have the disk for a moment.
+/// The bytes that are verified between two looks at the stop signal.
 const STEP_BYTES: u64 = 1 << 20;
-const STEP_PAUSE: Duration = Duration::from_millis(2);
 /// How long one segment is worked on before the others, and the replicas' places, are looked at.
 const TURN: Duration = Duration::from_millis(200);
 
@@ -80,7 +80,7 @@ pub struct RepairHandles {
 pub fn spawn(handles: RepairHandles) -> io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("repair".to_owned()).spawn(move || {
         let ended = catch_unwind(AssertUnwindSafe(|| match chronik_runtime::thread::event_loop() {
-            Ok(runtime) => runtime.block_on(run(&handles)),
+            Ok(runtime) => as_class(IoClass::Replication, || runtime.block_on(run(&handles))),
             Err(error) => error!("damaged records cannot be repaired: the repair thread could not create its event queue: {error}"),
         }));
         if ended.is_err() {
@@ -110,9 +110,11 @@ async fn work(handles: &RepairHandles) {
             Some(at) => tokio::time::sleep_until(at.min(due_at).into()).await,
             None => _ = tokio::time::timeout_at(due_at.into(), damage_found.notified()).await,
         }
-        inventory.step(&handles.storage, |id| display_name(&handles.metadata.image(), id));
-        scrub.step(handles);
-        let pause = if repair.look(handles).await { STEP_PAUSE } else { LOOK_EVERY };
+        as_class(IoClass::Scrub, || {
+            inventory.step(&handles.storage, |id| display_name(&handles.metadata.image(), id));
+            scrub.step(handles);
+        });
+        let pause = if repair.look(handles).await { Duration::ZERO } else { LOOK_EVERY };
         look_at = (!repair.is_idle()).then(|| Instant::now() + pause);
     }
 }
@@ -288,7 +290,7 @@ async fn mend(handles: &RepairHandles, segment: DamagedSegment, attempt: &mut At
                 return Outcome::Later;
             }
         }
-        tokio::time::sleep(STEP_PAUSE).await;
+        tokio::task::yield_now().await;
     }
     Outcome::Continues
 }

@@ -19,6 +19,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::Notify;
+use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::{timeout, timeout_at};
 
 use super::delay::ConfirmationDelay;
@@ -28,6 +29,7 @@ use super::thread::Hub;
 use crate::partition::Partition;
 use crate::partition::follow::{FollowError, Followed, Says};
 use crate::partition::lead::{Fed, Shipment};
+use crate::partition::load_frame::FrameLoads;
 
 /// What is put together for one write, the last frame apart.
 const OUT_BYTES: usize = 256 << 10;
@@ -96,6 +98,7 @@ pub(super) struct Channel {
     starved: RefCell<FxHashSet<LogId>>,
     /// Sessions that ended as their records could not be read this time.
     broken_off: RefCell<Vec<BrokenOff>>,
+    loads: FrameLoads,
     echoes: Echoes,
     pub(super) delay: RefCell<ConfirmationDelay>,
     /// Something stands in line.
@@ -138,6 +141,8 @@ struct BrokenOff {
 #[derive(Default)]
 struct Lane {
     answer: Option<Answer>,
+    /// The answer waits while the purged offset, which follows it, is read from the disk.
+    purged_load: Option<oneshot::Receiver<()>>,
     over: Option<SessionId>,
     fed: Option<Fed>,
 }
@@ -159,6 +164,7 @@ impl Channel {
             bytes_on_the_way: Cell::new(0),
             starved: RefCell::default(),
             broken_off: RefCell::default(),
+            loads: FrameLoads::default(),
             echoes: Echoes::default(),
             delay: RefCell::default(),
             wake: Notify::new(),
@@ -308,6 +314,9 @@ impl Channel {
         let mut lanes = self.lanes.borrow_mut();
         let lane = lanes.entry(id).or_default();
         if let Verdict::Stream(session) = answer.verdict {
+            if lane.purged_load.is_none() && hub.metadata.image().allows_compaction() {
+                lane.purged_load = hub.partition(id).and_then(|partition| partition.load_purged_offset(session));
+            }
             let earlier = lane.fed.replace(Fed::by(session));
             lane.over = None;
             self.make_room(earlier.map_or(0, |fed| fed.bytes_on_the_way()));
@@ -443,6 +452,10 @@ impl Channel {
     fn feed(&self, hub: &Hub, id: LogId, out: &mut BytesMut) -> bool {
         let mut lanes = self.lanes.borrow_mut();
         let Some(lane) = lanes.get_mut(&id) else { return false };
+        lane.purged_load.take_if(|load| load.try_recv() != Err(TryRecvError::Empty));
+        if lane.purged_load.is_some() {
+            return false;
+        }
         if let Some(answer) = lane.answer.take() {
             frame::encode(&Message::Answer(id, answer), out);
             if let Verdict::Stream(session) = answer.verdict
@@ -473,7 +486,7 @@ impl Channel {
         let held_back = is_throttled && !hub.may_catch_up(self.peer, id);
         let room = self.has_room() && !held_back;
         let before = fed.bytes_on_the_way();
-        match partition.next_shipment(fed, room) {
+        match partition.next_shipment(fed, room, partition.class_for(self.peer, is_throttled), &self.loads) {
             Ok(Shipment::Frame(frame, bytes)) => {
                 if is_throttled {
                     hub.throttle.spend(bytes.len(), tokio::time::Instant::now());

@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use chronik_log::disk::{IoClass, as_class};
 use chronik_log::{TimestampOffset, first_in_batch};
 use chronik_runtime::blocking::BlockingPool;
 use chronik_state::ids::{Offset, TimestampMs};
@@ -46,11 +47,11 @@ impl TierManager {
         began: Instant,
     ) -> Result<Option<TimestampOffset>, FetchError> {
         let log = Arc::clone(&partition.log);
-        let on_disk = self.blocking.run(move || match search {
+        let find = move || match search {
             TimestampSearch::Since(timestamp_ms) => log.offset_for_timestamp(timestamp_ms, end_offset),
             TimestampSearch::Newest => log.max_timestamp(end_offset),
-        });
-        let on_disk = on_disk.await.map_err(FetchError::Log)?;
+        };
+        let on_disk = self.searches.run(|| as_class(IoClass::ColdRead, find)).await.map_err(FetchError::Log)?;
         // Only now, so that records which have left the disk meanwhile are searched in the store.
         let local_start = partition.log.log_start_offset();
         let Some(tiered) = partition.tiered() else { return Ok(on_disk) };

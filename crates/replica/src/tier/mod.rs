@@ -50,6 +50,8 @@ pub struct TierManager {
     shutdown: Arc<Shutdown>,
     maintenance: Arc<MaintenanceWaker>,
     blocking: Arc<BlockingPool>,
+    /// Runs the searches by time in local logs, which wait for the disk and may decompress.
+    searches: BlockingPool,
     metadata: Arc<Metadata>,
     cluster: Option<Arc<Cluster>>,
     cluster_client: Arc<ClusterClient>,
@@ -123,6 +125,7 @@ impl TierManager {
             commit,
             shutdown,
             maintenance,
+            searches: BlockingPool::default(),
             blocking,
             metadata,
             cluster,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
+use chronik_log::disk::{IoClass, as_class};
 use chronik_runtime::task::boxed;
 use chronik_tier::segment::TierError;
 use chronik_tier::{Store, StoreConfig};
@@ -103,7 +104,7 @@ fn spawn_uploader(manager: &TierManager, concurrency: usize) -> io::Result<(Join
     let thread = Builder::new().name("tier-upload".to_owned()).spawn(move || {
         // On Linux this concerns only the calling thread and the threads that it starts.
         let _ = rustix::process::nice(UPLOAD_NICENESS);
-        runtime.block_on(async { _ = stopping.wait_for(|stopping| *stopping).await });
+        as_class(IoClass::Upload, || runtime.block_on(async { _ = stopping.wait_for(|stopping| *stopping).await }));
         runtime.shutdown_background();
     })?;
     Ok((thread, handle))

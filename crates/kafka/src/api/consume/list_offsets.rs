@@ -13,10 +13,12 @@
 
 use std::collections::BTreeSet;
 
+use chronik_log::disk::{IoClass, from_cache_only};
 use chronik_log::TimestampOffset;
 use chronik_replica::cleaner::{ANY_REPLICA, CLEAN_OFFSET};
 use chronik_replica::partition::Partition;
 use chronik_replica::tier::TimestampSearch;
+use chronik_runtime::readers::on_reader_thread;
 use chronik_runtime::turn::Turns;
 use chronik_state::health::TierStatus;
 use chronik_state::ids::Offset;
@@ -143,7 +145,12 @@ impl Lookup<'_> {
         if self.any_replica && asked.timestamp == CLEAN_OFFSET {
             let partition = self.apis.partitions.find_replica(self.image, topic, asked.partition_index).map_err(errors::lookup)?;
             partition.check_epoch(asked.current_leader_epoch).map_err(|error| errors::fetch(&error))?;
-            let offset = partition.log.clean_offset().map_err(|_| ErrorCode::KafkaStorageError)?;
+            let log = std::sync::Arc::clone(&partition.log);
+            let offset = match from_cache_only(|| log.clean_offset()) {
+                Err(error) if error.would_block() => on_reader_thread(IoClass::ColdRead, move || log.clean_offset()).await,
+                known => known,
+            };
+            let offset = offset.map_err(|_| ErrorCode::KafkaStorageError)?;
             return Ok(Some(Found { offset, timestamp_ms: NONE, leader_epoch: partition.leader_epoch(), ..Found::default() }));
         }
         if !is_known(asked.timestamp, self.version) {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use chronik_client::Connection;
+use chronik_log::disk::{Disk, RealDisk};
 use chronik_replica::testing::cluster::{self, Running};
 use chronik_runtime::config::{ClusterConfig, Config};
 use chronik_state::ids::{BrokerId, LogId};
@@ -81,7 +82,11 @@ pub(super) fn send_only<R: KafkaRequest>(address: SocketAddr, request: &R, versi
 }
 
 fn start_node(config: Config, cluster: &ClusterConfig) -> Running<Arc<Node>> {
-    let (node, mut listeners, ready) = crate::testing::assemble_replicating(config, cluster).unwrap();
+    start_node_on(Arc::new(RealDisk), config, cluster)
+}
+
+pub(super) fn start_node_on(disk: Arc<dyn Disk>, config: Config, cluster: &ClusterConfig) -> Running<Arc<Node>> {
+    let (node, mut listeners, ready) = crate::testing::assemble_replicating(disk, config, cluster).unwrap();
     let (mut threads, dealt) = node.spawn_reactors().unwrap();
     threads.push(node.replica.log_maintenance.spawn().unwrap());
     threads.extend(node.spawn_replication().unwrap());

@@ -1,9 +1,11 @@
 //! Two and three whole nodes that replicate over real sockets, as Kafka clients see them. The controller is a function call.
 
 mod cluster;
+mod cold;
 mod damage;
 mod leading;
 mod reading;
+mod slow_disk;
 
 use std::sync::Arc;
 use std::time::Duration;

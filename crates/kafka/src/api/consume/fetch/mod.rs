@@ -8,6 +8,7 @@
 //! KIP-227 (sessions, v7), KIP-320 and KIP-595 (epochs, v9 and v12), KIP-392 (reading the replica in one's own rack, v11), KIP-516
 //! (topic ids, v13), KIP-951 (current leader, v16). Replicas do not fetch here: leaders push (docs/replication.md).
 
+mod cold;
 pub(crate) mod sessions;
 mod waiting;
 #[cfg(test)]
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use chronik_log::Piece as LogPiece;
+use chronik_log::disk::from_cache_only;
 use chronik_replica::partition::Partition;
 use chronik_replica::partition::read::{FetchError, FetchParams, FetchedData};
 use chronik_runtime::clock::now_ms;
@@ -34,6 +36,7 @@ use crate::api::common::leaders::Leaders;
 use crate::errors::{self, BadRequest};
 use crate::reply::{Reply, Run};
 use crate::request::{Request, serves};
+use cold::ColdReads;
 use sessions::{Exchange, Target};
 
 serves!(Fetch, ConsumeApis, InHandler);
@@ -72,7 +75,9 @@ async fn handle(request: Request<'_, ConsumeApis>) -> Result<Reply, BadRequest> 
         reading.elsewhere = None;
         let deadline = Instant::now() + Duration::from_millis(wait_ms);
         reading.wait(&request, deadline, round, &mut turns).await;
-        round = reading.read(&mut turns).await;
+        round = Round { has_waited: true, ..reading.read(&mut turns).await };
+    }
+    if round.has_waited {
         exchange.withhold_revoked(&mut round);
     }
     count(&request, &targets, &round);
@@ -90,6 +95,7 @@ fn count(request: &Request<'_, ConsumeApis>, targets: &[Target], round: &Round) 
         match (&target.partition, result) {
             (Ok(partition), Ok(given)) if given.bytes > 0 => {
                 partition.traffic().bytes_out.add(given.bytes as u64);
+                partition.note_delivered(cold::class_of(target.wanted), target.wanted.offset, given.next_offset);
                 if is_tiered(partition, target.wanted.offset) {
                     request.apis.dynamic.charge_tiered(given.bytes);
                 }
@@ -171,6 +177,10 @@ struct Round {
     bytes: usize,
     /// Something must be told at once, or nothing that comes could be added.
     urgent: bool,
+    /// The records of a partition need the disk.
+    has_cold: bool,
+    /// The fetch has waited, for the disk or for records.
+    has_waited: bool,
 }
 
 impl Round {
@@ -180,16 +190,47 @@ impl Round {
 }
 
 impl Reading<'_> {
+    /// Reads all partitions. Those that need the disk are left out if they would hold back other records for long.
     async fn read(&self, turns: &mut Turns) -> Round {
+        let round = self.pass(None, turns).await;
+        if round.has_cold { Box::pin(self.read_cold(round, turns)).await } else { round }
+    }
+
+    async fn read_cold(&self, mut round: Round, turns: &mut Turns) -> Round {
+        let (mut cold, mut is_last) = (ColdReads::new(), false);
+        loop {
+            // After the last pass too: the next fetch then finds the records cached.
+            cold.start(self, &round);
+            if is_last || !cold.is_running() {
+                return Round { has_waited: true, ..round };
+            }
+            is_last = cold.wait(self, &round).await;
+            cold.take_back(&mut round);
+            round = self.pass(Some((&mut cold, &round)), turns).await;
+        }
+    }
+
+    /// Reads what needs no disk. `earlier` has the cold reads of this fetch and the round before.
+    async fn pass(&self, mut earlier: Option<(&mut ColdReads, &Round)>, turns: &mut Turns) -> Round {
         let now_ms = now_ms();
-        let mut round = Round { partitions: Vec::with_capacity(self.targets.len()), bytes: 0, urgent: false };
-        for target in self.targets {
-            let must_advance = round.bytes == 0 && !self.is_throttled;
-            let result = self.read_one(target, self.bytes_max.saturating_sub(round.bytes), must_advance, now_ms);
+        let partitions = Vec::with_capacity(self.targets.len());
+        let mut round = Round { partitions, bytes: 0, urgent: false, has_cold: false, has_waited: false };
+        for (number, target) in self.targets.iter().enumerate() {
+            let (bytes_left, must_advance) = (self.bytes_max.saturating_sub(round.bytes), round.bytes == 0 && !self.is_throttled);
+            let result = match &mut earlier {
+                None => self.read_one(target, self.preferred(target), bytes_left, must_advance, now_ms),
+                Some((cold, before)) => cold.take(number, bytes_left, must_advance).unwrap_or_else(|| {
+                    // A second choice would take the reader for one that has come back.
+                    let preferred = before.partitions[number].as_ref().ok().and_then(|given| given.preferred);
+                    let read = self.read_one(target, preferred, bytes_left, must_advance, now_ms);
+                    read.map(|given| FetchedData { is_limited: given.is_limited || (given.is_cold && cold.is_ready(number)), ..given })
+                }),
+            };
             match &result {
                 Ok(given) => {
                     round.bytes += given.bytes;
                     round.urgent |= given.is_limited || given.diverging.is_some() || given.preferred.is_some();
+                    round.has_cold |= given.is_cold;
                 }
                 Err(_) => round.urgent = true,
             }
@@ -199,32 +240,42 @@ impl Reading<'_> {
         round
     }
 
+    fn preferred(&self, target: &Target) -> Option<BrokerId> {
+        self.elsewhere.as_ref()?.nearer(target.partition.as_ref().ok()?, target.wanted.offset)
+    }
+
     /// Above `remote.log.manager.fetch.max.bytes.per.second` a fetch gets no tiered records, and waits as at the end of the log.
     fn exceeds_tiered_rate(&self, partition: &Partition, offset: Offset) -> bool {
         is_tiered(partition, offset) && self.apis.dynamic.charge_tiered(0)
     }
 
-    fn read_one(&self, target: &Target, bytes_left: usize, must_advance: bool, now_ms: i64) -> Result<FetchedData, ErrorCode> {
+    fn read_one(&self, target: &Target, preferred: Option<BrokerId>, bytes_left: usize, must_advance: bool, now_ms: i64) -> Result<FetchedData, ErrorCode> {
         let partition = target.partition.as_ref().map_err(|error| *error)?;
-        let preferred = self.elsewhere.as_ref().and_then(|elsewhere| elsewhere.nearer(partition, target.wanted.offset));
         // Who is sent elsewhere gets nothing here.
         let is_withheld = preferred.is_some() || self.exceeds_tiered_rate(partition, target.wanted.offset);
         let bytes_max = if is_withheld { 0 } else { target.wanted.bytes_max.min(bytes_left) };
         let wanted = FetchParams { bytes_max, ..target.wanted };
-        let given = partition.read(wanted, must_advance && !is_withheld, now_ms);
-        given.map(|given| FetchedData { preferred, is_limited: given.is_limited && !is_withheld, ..given }).map_err(|error| {
-            if let FetchError::Log(error @ (chronik_log::ReadError::Corrupt { .. } | chronik_log::ReadError::Io { .. })) = &error {
-                tracing::error!(partition = %partition.id, offset = wanted.offset, "records cannot be read for a fetch request: {error}");
-            }
-            if !target.exists(&self.apis.metadata) {
-                // Deleted while the request waited. As Kafka, also where the request names topics by id.
-                return ErrorCode::UnknownTopicOrPartition;
-            }
-            let is_damage = matches!(error, FetchError::Log(chronik_log::ReadError::Corrupt { .. }));
-            // Another replica may have them, and lead soon: clients ask again, where CORRUPT_MESSAGE would be given to their users.
-            let is_mended = is_damage && partition.is_replicated() && partition.log.is_damaged();
-            if is_mended { ErrorCode::KafkaStorageError } else { errors::fetch(&error) }
-        })
+        let given = from_cache_only(|| partition.read(wanted, must_advance && !is_withheld, now_ms));
+        given.map(|given| FetchedData { preferred, is_limited: given.is_limited && !is_withheld, ..given }).map_err(|error| self.refusal(target, &error))
+    }
+
+    /// Returns the error code for a failed read, and logs a fault of the disk.
+    fn refusal(&self, target: &Target, error: &FetchError) -> ErrorCode {
+        let partition = match &target.partition {
+            Ok(partition) => partition,
+            Err(code) => return *code,
+        };
+        if let FetchError::Log(error @ (chronik_log::ReadError::Corrupt { .. } | chronik_log::ReadError::Io { .. })) = error {
+            tracing::error!(partition = %partition.id, offset = target.wanted.offset, "records cannot be read for a fetch request: {error}");
+        }
+        if !target.exists(&self.apis.metadata) {
+            // Deleted while the request waited. As Kafka, also where the request names topics by id.
+            return ErrorCode::UnknownTopicOrPartition;
+        }
+        let is_damage = matches!(error, FetchError::Log(chronik_log::ReadError::Corrupt { .. }));
+        // Another replica may have them, and lead soon: clients ask again, where CORRUPT_MESSAGE would be given to their users.
+        let is_mended = is_damage && partition.is_replicated() && partition.log.is_damaged();
+        if is_mended { ErrorCode::KafkaStorageError } else { errors::fetch(error) }
     }
 }
 

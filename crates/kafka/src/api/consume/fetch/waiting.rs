@@ -4,6 +4,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
+use chronik_log::disk::from_cache_only;
 use chronik_replica::partition::Waiter;
 use chronik_replica::partition::read::FetchParams;
 use chronik_runtime::clock::now_ms;
@@ -69,10 +70,12 @@ impl Reading<'_> {
             target.wanted.bytes_max.saturating_sub(part.bytes).min(self.bytes_max.saturating_sub(readable.bytes));
         let wanted = FetchParams { bytes_max, ..target.wanted };
         // An error is found again when the answer is read, and told then.
-        let Ok(more) = partition.read_on(wanted, part.next_offset, readable.bytes == 0, now_ms()) else { return true };
+        let more = from_cache_only(|| partition.read_on(wanted, part.next_offset, readable.bytes == 0, now_ms()));
+        let Ok(more) = more else { return true };
         *part = Part { next_offset: more.next_offset, bytes: part.bytes + more.bytes };
         readable.bytes += more.bytes;
-        more.is_limited || more.diverging.is_some() || readable.bytes >= self.bytes_min
+        // Records that need the disk are not counted here.
+        more.is_cold || more.is_limited || more.diverging.is_some() || readable.bytes >= self.bytes_min
     }
 }
 
@@ -115,9 +118,9 @@ impl<'a> Waiting<'a> {
             if let Ok(partition) = &target.partition {
                 partition.wait(&waiting.waiter, number);
                 // Afterwards, so that no change falls between.
-                let is_same = result
-                    .as_ref()
-                    .is_ok_and(|given| !given.is_loading && given.high_watermark == partition.high_watermark());
+                let is_same = result.as_ref().is_ok_and(|given| {
+                    !given.is_loading && !given.is_cold && given.high_watermark == partition.high_watermark()
+                });
                 if !is_same || !partition.serves(target.wanted) {
                     waiting.waiter.note(number);
                 }

@@ -1,0 +1,140 @@
+//! The partitions of a fetch whose records need the disk. Reader threads read them while the fetch waits.
+//!
+//! A fetch that has nothing else to return waits for the disk whatever its `max_wait_ms`, as in Kafka.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use chronik_log::disk::IoClass;
+use chronik_replica::partition::Partition;
+use chronik_replica::partition::read::{FetchError, FetchParams, FetchedData};
+use chronik_runtime::clock::now_ms;
+use chronik_wire::ErrorCode;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt};
+use rustc_hash::FxHashMap;
+use tokio::time::{Instant, sleep_until};
+
+use super::{Reading, Round};
+
+/// How long records that are ready wait for those of other partitions.
+const PATIENCE: Duration = Duration::from_millis(25);
+
+type Fetched = Result<FetchedData, ErrorCode>;
+
+enum Read {
+    Running,
+    Ready(Fetched),
+    /// The result is in the current round.
+    Taken,
+}
+
+/// The cold reads of one fetch, by the number of the target.
+pub(super) struct ColdReads {
+    began: Instant,
+    /// A target is read at most once.
+    results: FxHashMap<usize, Read>,
+    running: FuturesUnordered<LocalBoxFuture<'static, (usize, bool, Result<FetchedData, FetchError>)>>,
+    /// The running reads without which the fetch is not answered.
+    required: usize,
+}
+
+pub(super) fn class_of(wanted: FetchParams) -> IoClass {
+    if wanted.is_repair { IoClass::Replication } else { IoClass::ColdRead }
+}
+
+impl ColdReads {
+    pub(super) fn new() -> Self {
+        ColdReads {
+            began: Instant::now(),
+            results: FxHashMap::default(),
+            running: FuturesUnordered::new(),
+            required: 0,
+        }
+    }
+
+    /// Starts the reads for the cold partitions of `round`, as far as the response can have room for them.
+    pub(super) fn start(&mut self, reading: &Reading<'_>, round: &Round) {
+        let (mut bytes_left, mut is_first) = (reading.bytes_max, true);
+        for (number, (target, result)) in reading.targets.iter().zip(&round.partitions).enumerate() {
+            let (Ok(partition), Ok(given)) = (&target.partition, result) else { continue };
+            let bytes_max = target.wanted.bytes_max.min(bytes_left);
+            if given.is_cold && (bytes_max > 0 || is_first) && !self.results.contains_key(&number) {
+                self.start_one(number, partition, FetchParams { bytes_max, ..target.wanted });
+            }
+            let is_running = matches!(self.results.get(&number), Some(Read::Running));
+            bytes_left = bytes_left.saturating_sub(if is_running { bytes_max } else { given.bytes });
+            is_first &= !is_running && given.bytes == 0;
+        }
+    }
+
+    fn start_one(&mut self, number: usize, partition: &Arc<Partition>, wanted: FetchParams) {
+        let read = move |partition: &Partition| partition.read(wanted, true, now_ms());
+        let read = partition.read_cold(class_of(wanted), wanted.offset, read);
+        let is_required = read.is_repeated;
+        self.required += usize::from(is_required);
+        self.results.insert(number, Read::Running);
+        self.running.push(Box::pin(async move { (number, is_required, read.await) }));
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        !self.running.is_empty()
+    }
+
+    /// Returns the result for a target, if it has one that fits into `bytes_max`.
+    pub(super) fn take(&mut self, number: usize, bytes_max: usize, must_advance: bool) -> Option<Fetched> {
+        let slot = self.results.get_mut(&number)?;
+        match std::mem::replace(slot, Read::Taken) {
+            Read::Ready(read) if must_advance || !read.as_ref().is_ok_and(|given| given.bytes > bytes_max) => {
+                return Some(read);
+            }
+            other => *slot = other,
+        }
+        None
+    }
+
+    /// Returns whether a target has a result that was not taken.
+    pub(super) fn is_ready(&self, number: usize) -> bool {
+        matches!(self.results.get(&number), Some(Read::Ready(_)))
+    }
+
+    /// Takes its results back from a round that is to be read again.
+    pub(super) fn take_back(&mut self, round: &mut Round) {
+        for (number, slot) in self.results.iter_mut().filter(|(_, slot)| matches!(slot, Read::Taken)) {
+            *slot = Read::Ready(std::mem::replace(&mut round.partitions[*number], Err(ErrorCode::None)));
+        }
+    }
+
+    /// Waits until all reads have ended, or until the fetch has waited long enough for the rest. Returns true in that case.
+    pub(super) async fn wait(&mut self, reading: &Reading<'_>, round: &Round) -> bool {
+        let (mut bytes, mut is_urgent) = (round.bytes, round.urgent);
+        let mut look_at = self.began + PATIENCE;
+        loop {
+            let is_late = Instant::now() >= self.began + PATIENCE;
+            let is_enough = is_urgent || bytes >= reading.bytes_min.max(1);
+            if is_late && self.required == 0 && (is_enough || has_new_records(reading, round)) {
+                return true;
+            }
+            tokio::select! {
+                biased;
+                ended = self.running.next() => {
+                    let Some((number, is_required, read)) = ended else { return false };
+                    self.required -= usize::from(is_required);
+                    bytes += read.as_ref().map_or(0, |given| given.bytes);
+                    is_urgent |= !read.as_ref().is_ok_and(|given| !given.is_limited);
+                    let read = read.map_err(|error| reading.refusal(&reading.targets[number], &error));
+                    self.results.insert(number, Read::Ready(read));
+                }
+                () = sleep_until(look_at) => look_at = Instant::now() + PATIENCE,
+            }
+        }
+    }
+}
+
+/// Returns whether a partition that needs no disk has got records since `round`.
+fn has_new_records(reading: &Reading<'_>, round: &Round) -> bool {
+    reading.targets.iter().zip(&round.partitions).any(|(target, result)| match (&target.partition, result) {
+        (Ok(partition), Ok(given)) => !given.is_cold && given.high_watermark < partition.high_watermark(),
+        _ => false,
+    })
+}

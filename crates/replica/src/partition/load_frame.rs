@@ -1,0 +1,105 @@
+//! Reads the records of a frame for a follower, without waiting for the disk.
+
+use std::sync::Arc;
+
+use chronik_log::disk::{IoClass, from_cache_only};
+use chronik_log::records::trim_filler;
+use chronik_log::{ReadError, ReadRequest};
+use chronik_runtime::clock::now_ms;
+use chronik_state::ids::{BrokerId, Offset};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::task::AbortHandle;
+
+use super::Partition;
+
+/// Bytes of records in one frame, one batch apart.
+const FRAME_BYTES: usize = 256 << 10;
+/// The frames of one connection and class that are being read from the disk, or wait in memory to be sent.
+const LOADS_MAX: usize = 32;
+
+type Copied = Result<(Vec<u8>, Offset), ReadError>;
+
+/// The limits of one connection. Throttled frames wait in memory for long, so they have their own.
+pub(crate) struct FrameLoads {
+    replication: Arc<Semaphore>,
+    moves: Arc<Semaphore>,
+}
+
+impl Default for FrameLoads {
+    fn default() -> Self {
+        FrameLoads { replication: Arc::new(Semaphore::new(LOADS_MAX)), moves: Arc::new(Semaphore::new(LOADS_MAX)) }
+    }
+}
+
+/// The next frame of a session, on its way from the disk.
+pub(super) struct FrameLoad {
+    offset: Offset,
+    result: oneshot::Receiver<(Copied, Option<OwnedSemaphorePermit>)>,
+    task: AbortHandle,
+}
+
+impl Drop for FrameLoad {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Partition {
+    /// Returns the class of the reads for `follower`: a move if it is throttled, or if a reassignment adds it and no
+    /// producer waits for it yet.
+    pub(crate) fn class_for(&self, follower: BrokerId, is_throttled: bool) -> IoClass {
+        let is_added = self
+            .link
+            .get()
+            .is_some_and(|link| link.moving.load().iter().any(|moving| moving.adding.contains(&follower)));
+        if is_throttled || (is_added && self.is_out_of_sync(follower)) { IoClass::Move } else { IoClass::Replication }
+    }
+
+    /// Returns the batches from `offset` on, or none while `load` reads them. The partition is ready again after that.
+    pub(super) fn read_for_replica(
+        self: &Arc<Self>,
+        offset: Offset,
+        load: &mut Option<FrameLoad>,
+        class: IoClass,
+        loads: &FrameLoads,
+    ) -> Result<Vec<u8>, ReadError> {
+        let request = ReadRequest {
+            offset,
+            max_bytes: FRAME_BYTES,
+            end_offset: Offset::MAX,
+            at_least_one: true,
+            now_ms: now_ms(),
+        };
+        load.take_if(|load| load.offset != offset || offset < self.log.log_start_offset());
+        let copied = match load.as_mut().map(|load| load.result.try_recv()) {
+            Some(Ok((copied, _permit))) => copied,
+            Some(Err(TryRecvError::Empty)) => return Ok(Vec::new()),
+            Some(Err(TryRecvError::Closed)) => panic!("a reader thread has panicked"),
+            None => match from_cache_only(|| self.copy_local(request)) {
+                Err(error) if error.would_block() => {
+                    *load = Some(self.load_frame(request, class, loads));
+                    return Ok(Vec::new());
+                }
+                copied => copied,
+            },
+        };
+        *load = None;
+        let (mut bytes, next_offset) = copied?;
+        self.note_delivered(class, offset, next_offset);
+        trim_filler(&mut bytes, offset);
+        Ok(bytes)
+    }
+
+    fn load_frame(self: &Arc<Self>, request: ReadRequest, class: IoClass, loads: &FrameLoads) -> FrameLoad {
+        let limit = Arc::clone(if class == IoClass::Move { &loads.moves } else { &loads.replication });
+        let (partition, (sender, result)) = (Arc::clone(self), oneshot::channel());
+        let task = tokio::spawn(async move {
+            let permit = limit.acquire_owned().await.ok();
+            let copied = partition.read_cold(class, request.offset, move |partition| partition.copy_local(request));
+            let _ = sender.send((copied.await, permit));
+            partition.link.get().into_iter().for_each(|link| partition.is_ready(link));
+        });
+        FrameLoad { offset: request.offset, result, task: task.abort_handle() }
+    }
+}
