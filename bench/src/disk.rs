@@ -18,6 +18,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The block device under a directory.
 pub(crate) struct Disk {
+    directory: PathBuf,
     /// Absent for file systems without a device of their own, such as tmpfs and overlayfs.
     stat: Option<PathBuf>,
 }
@@ -25,6 +26,7 @@ pub(crate) struct Disk {
 /// Fields of a `stat` file in /sys/dev/block.
 #[derive(Debug, PartialEq)]
 struct Counters {
+    read_bytes: u64,
     written_bytes: u64,
     in_flight: u64,
     busy_ms: u64,
@@ -34,7 +36,19 @@ impl Disk {
     pub(crate) fn under(directory: &Path) -> Result<Disk> {
         let device = fs::metadata(directory)?.dev();
         let stat = format!("/sys/dev/block/{}:{}/stat", rustix::fs::major(device), rustix::fs::minor(device));
-        Ok(Disk { stat: Some(PathBuf::from(stat)).filter(|stat| stat.exists()) })
+        Ok(Disk { directory: directory.to_owned(), stat: Some(PathBuf::from(stat)).filter(|stat| stat.exists()) })
+    }
+
+    /// Writes out the dirty pages of its file system.
+    pub(crate) fn sync(&self) -> Result<()> {
+        Ok(rustix::fs::syncfs(fs::File::open(&self.directory)?)?)
+    }
+
+    /// Returns the bytes that all processes have read from the device and written to it; NaN without counters.
+    pub(crate) fn transferred_bytes(&self) -> Result<[f64; 2]> {
+        let Some(stat) = &self.stat else { return Ok([f64::NAN; 2]) };
+        let counters = Counters::read(stat)?;
+        Ok([counters.read_bytes as f64, counters.written_bytes as f64])
     }
 
     /// Writes out the page cache and waits until the device is idle, discards of deleted files included.
@@ -57,7 +71,7 @@ impl Disk {
     /// Waits until the device is idle and returns the bytes that all processes have written to it; NaN without counters.
     pub(crate) fn written_when_idle(&self) -> Result<f64> {
         self.wait_until_idle()?;
-        self.stat.as_ref().map_or(Ok(f64::NAN), |stat| Ok(Counters::read(stat)?.written_bytes as f64))
+        Ok(self.transferred_bytes()?[1])
     }
 }
 
@@ -68,7 +82,8 @@ impl Counters {
 
     fn parse(text: &str) -> Option<Counters> {
         let field = |at| text.split_whitespace().nth(at)?.parse::<u64>().ok();
-        Some(Counters { written_bytes: field(6)? * SECTOR_BYTES, in_flight: field(8)?, busy_ms: field(9)? })
+        let (read_bytes, written_bytes) = (field(2)? * SECTOR_BYTES, field(6)? * SECTOR_BYTES);
+        Some(Counters { read_bytes, written_bytes, in_flight: field(8)?, busy_ms: field(9)? })
     }
 }
 
@@ -79,6 +94,22 @@ pub(crate) fn allocated_bytes(directory: &Path) -> u64 {
         file => file.map_or(0, |file| file.blocks() * SECTOR_BYTES),
     };
     fs::read_dir(directory).into_iter().flatten().flatten().map(size).sum()
+}
+
+/// Drops the clean pages of all files below a directory from the page cache.
+pub(crate) fn evict(directory: &Path) {
+    for path in fs::read_dir(directory).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        if path.is_dir() {
+            evict(&path);
+        } else if let Ok(file) = fs::File::open(path) {
+            let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+        }
+    }
+}
+
+/// Returns the bytes that a process has read from block devices.
+pub(crate) fn read_bytes(process: u32) -> Result<u64> {
+    machine::status_number(&fs::read_to_string(format!("/proc/{process}/io"))?, "read_bytes:")
 }
 
 /// Returns the space of the deleted files that a process still has open.
@@ -95,7 +126,10 @@ mod tests {
     #[test]
     fn counters_are_read_by_position() {
         let counters = Counters::parse("  43178 9196 3348010 7360 112348 33126 1000 210171 2 64148 250543\n");
-        assert_eq!(counters, Some(Counters { written_bytes: 512_000, in_flight: 2, busy_ms: 64_148 }));
+        assert_eq!(
+            counters,
+            Some(Counters { read_bytes: 1_714_181_120, written_bytes: 512_000, in_flight: 2, busy_ms: 64_148 })
+        );
         assert_eq!(Counters::parse("1 2 3"), None);
     }
 }

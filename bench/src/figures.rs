@@ -12,6 +12,8 @@ mod idle;
 mod latency;
 mod librdkafka;
 mod many_producers;
+mod neighbours;
+mod network_disk;
 mod one_record;
 mod partitions;
 mod produce;
@@ -21,6 +23,8 @@ mod security;
 mod shapes;
 mod start;
 mod streams;
+mod three_disks;
+mod throughput;
 mod tiering;
 mod tiering_latency;
 mod transactions;
@@ -56,8 +60,18 @@ pub(crate) const ALL: &[Figure] = &[
 ];
 
 /// Figures that are only taken when they are named.
-pub(crate) const APART: &[Figure] =
-    &[crate::long::FIGURE, cluster::FIGURE, cluster_moves::FIGURE, tiering::FIGURE, tiering_latency::FIGURE];
+pub(crate) const APART: &[Figure] = &[
+    crate::long::FIGURE,
+    cluster::FIGURE,
+    cluster_moves::FIGURE,
+    tiering::FIGURE,
+    tiering_latency::FIGURE,
+    neighbours::NETWORK,
+    neighbours::LOCAL,
+    network_disk::FIGURE,
+    streams::LOCAL_DISK,
+    three_disks::FIGURE,
+];
 
 /// What a change to the server is looked at with: a few minutes, and nothing to be fetched.
 pub(crate) const QUICK: &[Figure] =

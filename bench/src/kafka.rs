@@ -57,6 +57,12 @@ pub(crate) fn prepare(jars: &Path, directory: &Path, node: &Node) -> Result<Comm
     Ok(command)
 }
 
+/// Returns the command for a Java program that uses Kafka's clients, without the program's name.
+pub(crate) fn client(jars: &Path, directory: &Path) -> Result<Command> {
+    fs::write(directory.join("log4j2.properties"), LOGGING)?;
+    Ok(java(jars, directory, HEAP))
+}
+
 /// Returns whether the broker in `directory` still has a partition of a topic on disk, renamed for deletion or not.
 pub(crate) fn has_files(directory: &Path, topic: &str) -> bool {
     let prefix = format!("{topic}-");

@@ -2,18 +2,31 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 
 use crate::machine;
+use crate::netdisk::{self, Model, NetDisk};
 use crate::peer::Peer;
 use crate::process::{Broker, Programs, Settings};
-use crate::topic::{Topic, batches};
+use crate::topic::{RECORD_BYTES, Topic, batches};
 
 /// Requests that Kafka gets before anything is measured, so that its virtual machine has compiled what is measured.
 const KAFKA_WARM_UP: usize = 20_000;
+/// More than two files of the write-ahead log.
+const WAL_WARM_UP_BYTES: usize = 140_000_000;
+
+/// The options that shorten a run during work on the server.
+#[derive(Default)]
+pub(crate) struct Selection {
+    /// Empty for all parts.
+    pub(crate) parts: Vec<String>,
+    pub(crate) rounds: Option<NonZeroUsize>,
+    pub(crate) no_kafka: bool,
+}
 
 /// Everything a figure needs.
 pub(crate) struct Lab {
@@ -25,7 +38,10 @@ pub(crate) struct Lab {
     pub(crate) minutes: f64,
     /// Where a figure leaves more than its record, if anything is kept.
     pub(crate) results: Option<PathBuf>,
+    pub(crate) selection: Selection,
     brokers: BTreeMap<Peer, Broker>,
+    /// Present while each new node gets a network disk.
+    network_disks: Option<Vec<NetDisk>>,
     settings: Settings,
     count: usize,
 }
@@ -41,7 +57,9 @@ impl Lab {
             small,
             minutes: 30.0,
             results: None,
+            selection: Selection::default(),
             brokers: BTreeMap::new(),
+            network_disks: None,
             settings: &[],
             count: 0,
         })
@@ -51,19 +69,37 @@ impl Lab {
     pub(crate) fn broker(&mut self, peer: Peer) -> Result<&mut Broker> {
         let process = peer.process();
         if !self.brokers.contains_key(&process) {
-            let broker = self.fresh(process)?;
-            broker.wait()?;
-            if process == Peer::Kafka {
-                warm_up(&broker, if self.small { KAFKA_WARM_UP / 20 } else { KAFKA_WARM_UP })?;
-            }
+            let broker = self.warm(process)?;
             self.brokers.insert(process, broker);
         }
         self.brokers.get_mut(&process).context("it was just put there")
     }
 
+    /// Returns a broker of its own, up and warm.
+    pub(crate) fn warm(&mut self, peer: Peer) -> Result<Broker> {
+        let broker = self.fresh(peer)?;
+        broker.wait()?;
+        if peer == Peer::Kafka {
+            warm_up(&broker, if self.small { KAFKA_WARM_UP / 20 } else { KAFKA_WARM_UP })?;
+        } else {
+            self.fill_wal(&broker)?;
+        }
+        Ok(broker)
+    }
+
+    /// On network disks, fills the first files of the write-ahead log on this node and its followers. A new node writes
+    /// zeros to these files before it uses them, which would count as the cost of the first runs.
+    pub(crate) fn fill_wal(&self, node: &Broker) -> Result<()> {
+        if self.network_disks.is_none() {
+            return Ok(());
+        }
+        let load = batches(8, self.size(WAL_WARM_UP_BYTES, WAL_WARM_UP_BYTES / 20) / (8 * RECORD_BYTES), 64);
+        Topic::temporary(node, Peer::Ours, "warm-up", 1, |topic| topic.produce(&load).map(drop))
+    }
+
     /// A broker of its own on an empty directory, not waited for: for figures that start and kill.
     pub(crate) fn fresh(&mut self, peer: Peer) -> Result<Broker> {
-        let directory = self.scratch("broker");
+        let directory = self.node_directory()?;
         Broker::launch(&self.programs, peer, directory, self.settings)
     }
 
@@ -79,6 +115,33 @@ impl Lab {
         self.stop_all();
         self.settings = &[];
         outcome
+    }
+
+    /// Calls `run` with new brokers, each on a network disk of its own, and removes both afterwards.
+    pub(crate) fn with_network_disks<T>(&mut self, run: impl FnOnce(&mut Lab) -> Result<T>) -> Result<T> {
+        netdisk::check_permission()?;
+        self.stop_all();
+        self.network_disks = Some(Vec::new());
+        let outcome = run(self);
+        self.stop_all();
+        self.network_disks = None;
+        outcome
+    }
+
+    /// Creates an empty directory for a node.
+    pub(crate) fn node_directory(&mut self) -> Result<PathBuf> {
+        let mut directory = self.scratch("node");
+        if let Some(disks) = &mut self.network_disks {
+            disks.push(NetDisk::mount(&directory, Model::STANDARD)?);
+            directory.push("node");
+        }
+        fs::create_dir_all(&directory)?;
+        Ok(directory)
+    }
+
+    /// Returns whether this part of a figure is to be measured.
+    pub(crate) fn selects(&self, part: &str) -> bool {
+        self.selection.parts.is_empty() || self.selection.parts.iter().any(|selected| selected == part)
     }
 
     /// Ends brokers that others would have to share the machine with.
@@ -101,8 +164,8 @@ impl Lab {
     /// These peers, less those whose programs are not there.
     pub(crate) fn present(&self, peers: &[Peer]) -> Vec<Peer> {
         let is_present = |peer: &Peer| match peer.process() {
-            Peer::Kafka => self.programs.kafka_jars.is_some(),
-            Peer::Baseline => self.programs.baseline.is_some(),
+            Peer::Kafka => self.programs.kafka_jars.is_some() && !self.selection.no_kafka,
+            Peer::Baseline | Peer::BaselineUnsynced => self.programs.baseline.is_some(),
             _ => true,
         };
         peers.iter().copied().filter(is_present).collect()
@@ -129,13 +192,14 @@ impl Lab {
 
     /// How many rounds are kept.
     pub(crate) fn rounds(&self, full: usize) -> usize {
-        self.size(full, 1)
+        self.selection.rounds.map_or(self.size(full, 1), NonZeroUsize::get)
     }
 }
 
 impl Drop for Lab {
     fn drop(&mut self) {
         self.stop_all();
+        self.network_disks = None;
         let _ = fs::remove_dir_all(&self.directory);
     }
 }

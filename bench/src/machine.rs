@@ -70,6 +70,13 @@ pub(crate) fn real_time(process: u32, on: bool) -> bool {
     Command::new("chrt").args(policy).arg(process.to_string()).output().is_ok_and(|output| output.status.success())
 }
 
+/// Does the same for the calling thread alone, if the system permits it.
+pub(crate) fn real_time_thread() {
+    if let Some(thread) = fs::read_link("/proc/thread-self").ok().as_deref().and_then(Path::file_name) {
+        let _ = Command::new("chrt").args(["--fifo", "--pid", "10"]).arg(thread).output();
+    }
+}
+
 /// The number behind a name in a `status` file of /proc.
 pub(crate) fn status_number(status: &str, name: &str) -> Result<u64> {
     let line = status.lines().find(|line| line.starts_with(name)).with_context(|| format!("no {name}"))?;

@@ -8,7 +8,9 @@ mod lab;
 mod long;
 mod machine;
 mod meter;
+mod netdisk;
 mod peer;
+mod probe;
 mod process;
 mod raw;
 mod report;
@@ -18,19 +20,34 @@ mod session;
 mod topic;
 mod trio;
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Instant;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
 
 use crate::figure::Figure;
-use crate::lab::Lab;
+use crate::lab::{Lab, Selection};
 use crate::process::Programs;
 use crate::report::page::Places;
 use crate::report::record::Record;
 use crate::report::text;
+
+const PARTS: [&str; 11] = [
+    "reader",
+    "move",
+    "compaction",
+    "upload",
+    "large",
+    "medium",
+    "interval",
+    "java",
+    "latency",
+    "one-record",
+    "throughput",
+];
 
 /// Measures brokers on this machine. Started by `cargo xtask bench`, which builds and fetches what is measured.
 #[derive(Parser)]
@@ -68,6 +85,16 @@ struct Arguments {
     /// A tenth of the sizes and one round: to see that everything works. Its figures mean nothing.
     #[arg(long)]
     small: bool,
+    /// Runs only these parts of a figure on network disks or of `neighbours-local`: `reader`, `move`, `compaction`, `upload`;
+    /// `large`, `medium`, `interval`, `java`, `latency`; `one-record`, `throughput`.
+    #[arg(long, value_delimiter = ',', value_parser = PARTS, conflicts_with = "page")]
+    only: Vec<String>,
+    /// The number of rounds, instead of that of each figure.
+    #[arg(long, conflicts_with = "page")]
+    rounds: Option<NonZeroUsize>,
+    /// Starts no Kafka broker, and uses the jars only for Java's producers.
+    #[arg(long, conflicts_with = "page")]
+    no_kafka: bool,
     /// How long the long run takes, after its first minute.
     #[arg(long, default_value_t = 30.0)]
     minutes: f64,
@@ -79,8 +106,12 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    match run(&Arguments::parse()) {
-        Ok(()) => ExitCode::SUCCESS,
+    let result = match std::env::args_os().nth(1).is_some_and(|first| first == netdisk::command::NAME) {
+        true => netdisk::command::run(),
+        false => run(&Arguments::parse()).map(|()| ExitCode::SUCCESS),
+    };
+    match result {
+        Ok(code) => code,
         Err(error) => {
             eprintln!("bench: {error:#}");
             ExitCode::FAILURE
@@ -112,6 +143,7 @@ fn run(arguments: &Arguments) -> Result<()> {
     let started = Instant::now();
     let mut lab = Lab::new(programs, directory, arguments.small)?;
     lab.minutes = arguments.minutes;
+    lab.selection = Selection { parts: arguments.only.clone(), rounds: arguments.rounds, no_kafka: arguments.no_kafka };
     lab.results = arguments.results.clone();
     for figure in figures {
         take(figure, &mut lab, arguments)?;
@@ -149,6 +181,7 @@ fn take(figure: &Figure, lab: &mut Lab, arguments: &Arguments) -> Result<()> {
     let started = Instant::now();
     let mut outcome = (figure.run)(lab).with_context(|| figure.name)?;
     let seconds = started.elapsed().as_secs_f64();
+    ensure!(arguments.only.is_empty() || !outcome.rows.is_empty(), "--only names no part of `{}`", figure.name);
     text::print(&outcome);
     let level = outcome.chronik_version.map_or_else(|| lab.chronik_version(), Ok)?;
     outcome.chronik_version = Some(level);

@@ -9,6 +9,12 @@ pub(crate) enum Peer {
     OursUnsynced,
     /// An earlier version of our server, as it ships.
     Baseline,
+    /// The earlier version with `[storage] sync = "interval"`.
+    BaselineUnsynced,
+    /// Three nodes of our server, in a figure that also has a single one.
+    OursThree,
+    /// Three nodes of the earlier version.
+    BaselineThree,
     /// Apache Kafka as it ships: an acknowledged record is in the page cache.
     Kafka,
     /// Apache Kafka with `flush.messages=1` on the topic: it syncs each append before it acknowledges it.
@@ -28,12 +34,25 @@ impl Peer {
             Peer::Ours => "Chronik",
             Peer::OursUnsynced => "Chronik, sync = interval",
             Peer::Baseline => "earlier program",
+            Peer::BaselineUnsynced => "earlier program, sync = interval",
+            Peer::OursThree => "Chronik, three nodes",
+            Peer::BaselineThree => "earlier program, three nodes",
             Peer::Kafka => "Kafka",
             Peer::KafkaFlushed => "Kafka, flush.messages=1",
             Peer::Floor => "minimal broker",
             Peer::FloorUnsynced => "minimal broker, no sync",
             Peer::RawDisk => "raw disk",
         }
+    }
+
+    /// Returns whether it acknowledges records from the page cache.
+    pub(crate) fn is_unsynced(self) -> bool {
+        matches!(self, Peer::OursUnsynced | Peer::BaselineUnsynced | Peer::Kafka | Peer::FloorUnsynced)
+    }
+
+    /// Returns Chronik's class of durability, for the text of a claim.
+    pub(crate) fn class(self) -> &'static str {
+        if self.is_unsynced() { "sync = interval" } else { "synced" }
     }
 
     /// The process that plays it: Kafka's two classes differ by a setting of the topic.

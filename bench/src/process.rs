@@ -1,5 +1,6 @@
 //! Brokers as processes, and what /proc says about them.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -11,13 +12,18 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use chronik_load::Cluster;
 
+use crate::disk::Disk;
 use crate::peer::Peer;
 use crate::{disk, kafka, machine};
 
 /// How long a broker may take until it accepts connections.
 const START: Duration = Duration::from_secs(120);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(180);
 /// Longer than one load, so that the floor's file holds a whole run to be fetched.
 const FLOOR_FILE_MIB: usize = 1_300;
+
+/// The file of a node, in its directory.
+pub(crate) const CONFIG: &str = "chronik.toml";
 
 /// Broker settings by Kafka's names, for Chronik and Kafka alike.
 pub(crate) type Settings = &'static [(&'static str, &'static str)];
@@ -35,6 +41,16 @@ pub(crate) struct Programs {
     pub(crate) librdkafka: Option<PathBuf>,
 }
 
+impl Programs {
+    /// Returns the version of Chronik that plays a peer.
+    pub(crate) fn chronik(&self, peer: Peer) -> Result<&Path> {
+        match peer {
+            Peer::Baseline | Peer::BaselineUnsynced => self.baseline.as_deref().context("no earlier program was given"),
+            _ => Ok(&self.server),
+        }
+    }
+}
+
 /// A broker on loopback. Killed and its directory removed when it goes out of scope.
 pub(crate) struct Broker {
     pub(crate) port: u16,
@@ -50,12 +66,11 @@ impl Broker {
         fs::create_dir_all(&directory)?;
         let port = free_port()?;
         let command = match peer {
-            Peer::Ours => server(&programs.server, &directory, port, "commit", settings)?,
-            Peer::OursUnsynced => server(&programs.server, &directory, port, "interval", settings)?,
-            Peer::Baseline => {
-                let program = programs.baseline.as_deref().context("no earlier program was given")?;
-                server(program, &directory, port, "commit", settings)?
+            Peer::Ours | Peer::OursUnsynced | Peer::Baseline | Peer::BaselineUnsynced => {
+                let sync = if peer.is_unsynced() { "interval" } else { "commit" };
+                server(programs.chronik(peer)?, &directory, port, sync, settings)?
             }
+            Peer::OursThree | Peer::BaselineThree => bail!("a cluster is not a broker"),
             Peer::RawDisk => bail!("the raw disk is not a broker"),
             Peer::Floor => floor(&programs.floor, &directory, port, true),
             Peer::FloorUnsynced => floor(&programs.floor, &directory, port, false),
@@ -129,6 +144,18 @@ impl Broker {
         disk::allocated_bytes(&self.directory) + disk::unlinked_bytes(self.id())
     }
 
+    /// Waits until the space of its deleted files is free and its disk is idle.
+    pub(crate) fn wait_until_idle(&self) -> Result<()> {
+        let (disk, deadline) = (Disk::under(&self.directory)?, Instant::now() + RELEASE_TIMEOUT);
+        disk.wait_until_idle()?;
+        // Chronik shortens deleted files in steps, and the disk looks idle in the pauses between them.
+        while disk::unlinked_bytes(self.id()) >= 4 << 20 {
+            ensure!(Instant::now() < deadline, "the broker still has deleted files open after {RELEASE_TIMEOUT:?}");
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        disk.wait_until_idle()
+    }
+
     /// Asks the node for the finalized level of `chronik.version`.
     pub(crate) fn chronik_version(&self) -> Result<i16> {
         Ok(Cluster::connect(&format!("127.0.0.1:{}", self.port))?.feature_level("chronik.version")?)
@@ -137,13 +164,28 @@ impl Broker {
     /// Processor time of all threads so far, in seconds: nanoseconds on a processor, as the scheduler counts them.
     /// Threads that have ended are not in it; none of the brokers ends threads while it is under load.
     pub(crate) fn cpu_seconds(&self) -> Result<f64> {
-        let mut total_ns = 0u64;
+        Ok(self.threads()?.iter().map(|(_, seconds)| seconds).sum())
+    }
+
+    /// Returns the name of each thread and its processor time so far in seconds, by its id.
+    pub(crate) fn thread_cpu_seconds(&self) -> Result<BTreeMap<u32, (String, f64)>> {
+        let named = self.threads()?.into_iter().filter_map(|(id, seconds)| {
+            let name = fs::read_to_string(format!("/proc/{}/task/{id}/comm", self.id())).ok()?;
+            Some((id, (name.trim().to_owned(), seconds)))
+        });
+        Ok(named.collect())
+    }
+
+    fn threads(&self) -> Result<Vec<(u32, f64)>> {
+        let mut threads = Vec::new();
         for task in fs::read_dir(format!("/proc/{}/task", self.id()))? {
+            let task = task?;
             // A thread may end between the listing and the reading.
-            let Ok(text) = fs::read_to_string(task?.path().join("schedstat")) else { continue };
-            total_ns += text.split_whitespace().next().context("empty schedstat")?.parse::<u64>()?;
+            let Ok(text) = fs::read_to_string(task.path().join("schedstat")) else { continue };
+            let ns: u64 = text.split_whitespace().next().context("empty schedstat")?.parse()?;
+            threads.push((task.file_name().to_string_lossy().parse()?, ns as f64 / 1e9));
         }
-        Ok(total_ns as f64 / 1e9)
+        Ok(threads)
     }
 
     /// Returns the processor time so far including that of ended threads, in seconds, to a hundredth.
@@ -194,7 +236,7 @@ fn end_with_the_bench() -> std::io::Result<()> {
 }
 
 pub(crate) fn server(program: &Path, directory: &Path, port: u16, sync: &str, settings: Settings) -> Result<Command> {
-    let config = directory.join("chronik.toml");
+    let config = directory.join(CONFIG);
     let mut text = format!("[node.addresses]\nkafka = \"127.0.0.1:{port}\"\n[storage]\nsync = \"{sync}\"\n[kafka]\n");
     text.extend(settings.iter().map(|(name, value)| format!("\"{name}\" = {value}\n")));
     fs::write(&config, text)?;

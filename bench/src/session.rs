@@ -7,11 +7,14 @@ use anyhow::{Context, Result, bail, ensure};
 use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
 use chronik_client::records::Record;
 use chronik_client::{Cluster, Connection, Settings, code_text};
+use chronik_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use chronik_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use chronik_wire::messages::{
-    FindCoordinatorRequest, IncrementalAlterConfigsRequest, KafkaDecode, KafkaRequest, KafkaResponse, ProduceRequest,
-    ProduceResponse, RequestResponsePair,
+    AlterPartitionReassignmentsRequest, CreateTopicsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
+    KafkaDecode, KafkaRequest, KafkaResponse, ListOffsetsRequest, ProduceRequest, ProduceResponse, RequestResponsePair,
 };
 use chronik_wire::{ErrorCode, decode_response, message};
 use tokio::runtime::{Builder, Runtime};
@@ -22,6 +25,7 @@ use crate::process::Broker;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 /// The first version of Produce that adds its partitions to the transaction (KIP-890).
 pub(crate) const PRODUCE: i16 = 12;
+const POLL: Duration = Duration::from_millis(20);
 const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 
 /// The key types of FindCoordinator.
@@ -67,6 +71,34 @@ impl Session {
         self.ask(&request, 1, |response| response.responses.first().map_or(-1, |altered| altered.error_code)).map(drop)
     }
 
+    /// Creates a topic with one partition, whose only replica is on this node.
+    pub(crate) fn create_topic_on(&mut self, name: &str, node: i32) -> Result<()> {
+        let assignments = vec![message!(CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![node] })];
+        let topics = vec![message!(CreatableTopic {
+            name: name.into(),
+            num_partitions: -1,
+            replication_factor: -1,
+            assignments
+        })];
+        self.ask(&message!(CreateTopicsRequest { topics }), 5, |response| response.topics[0].error_code).map(drop)
+    }
+
+    /// Starts to move partition 0 to these nodes.
+    pub(crate) fn reassign(&mut self, topic: &str, replicas: Vec<i32>) -> Result<()> {
+        let partitions = vec![message!(ReassignablePartition { partition_index: 0, replicas: Some(replicas) })];
+        let topics = vec![message!(ReassignableTopic { name: topic.into(), partitions })];
+        self.ask(&message!(AlterPartitionReassignmentsRequest { topics }), 0, |response| response.error_code).map(drop)
+    }
+
+    /// Returns the offset of partition 0 for a timestamp or one of the special values of ListOffsets; -1 if there is none.
+    pub(crate) fn list_offset(&mut self, topic: &str, timestamp: i64) -> Result<i64> {
+        let partitions = vec![message!(ListOffsetsPartition { timestamp })];
+        let topics = vec![message!(ListOffsetsTopic { name: topic.into(), partitions })];
+        let request = message!(ListOffsetsRequest { replica_id: -1, topics });
+        let response = self.ask(&request, 11, |response| response.topics[0].partitions[0].error_code)?;
+        Ok(response.topics[0].partitions[0].offset)
+    }
+
     pub(crate) fn send<R: KafkaRequest>(&mut self, request: &R, version: i16) -> Result<()> {
         self.runtime.block_on(self.connection.send_only(request, version))?;
         Ok(())
@@ -94,6 +126,16 @@ impl Session {
             std::thread::sleep(RETRY_BACKOFF);
         }
     }
+}
+
+/// Polls until a condition holds. `what` names it in the error after [`TIMEOUT`].
+pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> Result<bool>) -> Result<()> {
+    let deadline = Instant::now() + TIMEOUT;
+    while !holds()? {
+        ensure!(Instant::now() < deadline, "waited {TIMEOUT:?} in vain for {what}");
+        std::thread::sleep(POLL);
+    }
+    Ok(())
 }
 
 /// Fails unless `code` is NONE.

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use chronik_load::{BatchShape, Cluster, ConsumeLoad, Consumed, Offsets, ProduceLoad, Produced, Target, Until};
 
-use crate::disk::{Disk, unlinked_bytes};
 use crate::kafka;
 use crate::peer::Peer;
 use crate::process::Broker;
@@ -59,11 +58,7 @@ impl Topic {
         let outcome = run(&topic)?;
         topic.delete()?;
         wait_for_removal(name, || broker.disk_bytes() <= before + RETAINED_BYTES)?;
-        let disk = Disk::under(broker.directory())?;
-        disk.wait_until_idle()?;
-        // Chronik shortens deleted files in steps, and the disk looks idle in the pauses between them.
-        wait_for_removal(name, || unlinked_bytes(broker.id()) < 4 << 20)?;
-        disk.wait_until_idle()?;
+        broker.wait_until_idle()?;
         Ok(outcome)
     }
 
@@ -119,6 +114,11 @@ pub(crate) fn batches(records_in_batch: usize, batches: usize, in_flight: usize)
             Until::Records((records_in_batch * batches) as u64),
         )
     }
+}
+
+/// Returns a load that fills a topic with so many bytes, in batches of 100 KiB.
+pub(crate) fn backlog(bytes: usize) -> ProduceLoad {
+    batches(100, bytes.div_ceil(100 * RECORD_BYTES), 32)
 }
 
 /// Length of a value, unless a figure says otherwise.

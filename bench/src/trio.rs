@@ -26,8 +26,7 @@ impl Trio {
 
     /// The same with further tables in the files of our nodes.
     pub(crate) fn launch_with(lab: &mut Lab, peer: Peer, tables: &str) -> Result<Trio> {
-        let directories: Vec<_> = (0..NODES).map(|_| lab.scratch("node")).collect();
-        directories.iter().try_for_each(fs::create_dir_all)?;
+        let directories = (0..NODES).map(|_| lab.node_directory()).collect::<Result<Vec<_>>>()?;
         let ports = (0..NODES).map(|_| free_port()).collect::<Result<Vec<_>>>()?;
         // Those between the nodes: two for each of ours, one for each of Kafka's.
         let between = (0..2 * NODES).map(|_| free_port()).collect::<Result<Vec<_>>>()?;
@@ -37,7 +36,7 @@ impl Trio {
                 let node = kafka::Node { id: at + 1, port: ports[at], controllers: between[..NODES].to_vec() };
                 kafka::prepare(jars, directory, &node)
             }
-            _ => ours(&lab.programs.server, directory, at, &ports, &between, tables),
+            _ => ours(lab.programs.chronik(peer)?, directory, at, &ports, &between, tables),
         });
         let commands = commands.collect::<Result<Vec<_>>>()?;
         let started = commands.into_iter().zip(&ports).zip(directories);
@@ -45,7 +44,8 @@ impl Trio {
         let trio = Trio { brokers: brokers.collect::<Result<_>>()? };
         trio.brokers.iter().try_for_each(Broker::wait)?;
         if peer.process() != Peer::Kafka {
-            wait_until_healthy(&lab.programs.server, trio.first())?;
+            wait_until_healthy(lab.programs.chronik(peer)?, trio.first())?;
+            lab.fill_wal(trio.first())?;
         }
         Ok(trio)
     }

@@ -16,6 +16,9 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     if let Some(("failover", rest)) = arguments.split_first().map(|(first, rest)| (first.as_str(), rest)) {
         return failover(rest);
     }
+    if arguments.first().is_some_and(|first| first == "netdisk") {
+        return netdisk(arguments);
+    }
     let kept = is_kept(arguments)?;
     let (build, folder) = if is_quick(arguments) {
         (["build", "--release"].as_slice(), "release")
@@ -81,6 +84,13 @@ fn failover(arguments: &[String]) -> Result<()> {
     script.env("E2E_KAFKA_JARS", prepare::kafka_jars()?);
     script.arg("--commit").arg(commit()?).arg("--results").arg(root().join("bench/results/failover.json"));
     step("ending leaders", script.args(arguments))
+}
+
+/// Runs a command on the model of a network disk, in the caller's directory.
+fn netdisk(arguments: &[String]) -> Result<()> {
+    step("building", cargo().args(["build", "--release", "--package", "chronik-bench", "--bin", "chronik-bench"]))?;
+    let program = cache().with_file_name("release").join("chronik-bench");
+    step("running on a network disk", Command::new(program).args(arguments))
 }
 
 /// For work on the server itself: no peers to fetch, and a build that takes seconds.

@@ -33,8 +33,12 @@ cargo xtask <command>
         What the server costs and how fast it is, beside Apache Kafka and the floor broker in the same run: all figures
         (about 40 minutes), or those named. --list names them, --small tries them in sizes that mean nothing.
         --keep stores the named figures in the tree. --baseline names the earlier program to compare with.
+        --only PART, --rounds N and --no-kafka shorten a run that is not stored.
   bench quick
         The figures that a change to the server moves first, beside the floor broker alone. Two or three minutes.
+  bench netdisk [OPTION]… DIRECTORY -- COMMAND…
+        Runs a command while DIRECTORY is a model of a network disk: 125 MB/s, 3,000 operations per second, 1 ms.
+        Needs root. --help names the options.
   bench callgrind [--compare]
         Instructions of one produce and one fetch request, counted by valgrind, into bench/results/callgrind.json;
         --compare fails when there are over 2 % more than are written there.

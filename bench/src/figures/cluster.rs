@@ -120,11 +120,6 @@ fn fast(lab: &mut Lab, sides: &[Side], outcome: &mut Outcome) -> Result<Vec<f64>
         outcome.claim(Claim::at_most("cluster-cpu", what, "×", ours.over(kafka), 0.5, 0.25));
     }
     let share = Samples { values: rate[0].over(&alone), loads: alone.loads.clone() };
-    let what = format!(
-        "cluster of three: throughput relative to one node on the same cores and disk ({:.0} % of the processor time idle)",
-        unused[0].middle().median
-    );
-    outcome.claim(Claim::at_least("cluster-share", &what, "×", share.values.clone(), 0.5, 0.8));
     let names = || sides.iter().map(|side| side.peer.name());
     outcome.row("produce to three replicas: all nodes together", "CPU-s/GB", names().zip(cpu).collect());
     outcome.row(

@@ -34,6 +34,7 @@ const ROUNDS: usize = 3;
 const RECORDS_PER_KEY: usize = 4;
 const KEY_BYTES: usize = 16;
 const VALUE_BYTES: usize = 234;
+pub(super) const BYTES_PER_KEY: usize = RECORDS_PER_KEY * (KEY_BYTES + VALUE_BYTES);
 const BATCH_RECORDS: usize = 400;
 const REQUESTS_IN_FLIGHT: usize = 16;
 const SEGMENT_AGE: Duration = Duration::from_secs(1);
@@ -148,10 +149,10 @@ fn seal(builder: &mut BatchBuilder) -> Vec<u8> {
 }
 
 /// The partition to be compacted. Its content is a function of the offset.
-struct Log {
-    session: Session,
-    topic: String,
-    keys: usize,
+pub(super) struct Log {
+    pub(super) session: Session,
+    pub(super) topic: String,
+    pub(super) keys: usize,
 }
 
 impl Log {
@@ -179,7 +180,7 @@ impl Log {
     }
 
     /// Writes all records, and one more in a new segment: the active segment is never compacted.
-    fn fill(&mut self) -> Result<()> {
+    pub(super) fn fill(&mut self) -> Result<()> {
         self.configure("segment.bytes", &(128 << 20).to_string())?;
         let mut builder = BatchBuilder::default();
         let bases: Vec<usize> = (0..self.records()).step_by(BATCH_RECORDS).collect();
@@ -200,11 +201,11 @@ impl Log {
         Ok(())
     }
 
-    fn configure(&mut self, name: &str, value: &str) -> Result<()> {
+    pub(super) fn configure(&mut self, name: &str, value: &str) -> Result<()> {
         self.session.configure(Resource::Topic, &self.topic, name, value)
     }
 
-    fn is_compacted(&mut self) -> Result<bool> {
+    pub(super) fn is_compacted(&mut self) -> Result<bool> {
         Ok(!self.holds(self.records() as i64 - 2)? && !self.holds(0)?)
     }
 

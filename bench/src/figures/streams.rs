@@ -6,10 +6,10 @@ use anyhow::{Context, Result, anyhow};
 use chronik_load::{BatchShape, ProduceLoad, Produced, Rhythm, Until};
 
 use super::baseline;
+use super::throughput::{BusiestThreads, ThreadMeter};
 use crate::disk::Disk;
 use crate::figure::{Claim, Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
-use crate::meter::Meter;
 use crate::peer::Peer;
 use crate::topic::{RECORD_BYTES, Topic};
 use crate::{machine, raw};
@@ -27,6 +27,12 @@ pub(crate) const MEDIUM: Figure = Figure {
             run; Kafka does not sync by default",
     run: medium,
 };
+pub(crate) const LOCAL_DISK: Figure = Figure {
+    name: "local-disk",
+    about: "batches of 100 records of 1 KiB from 4 producers to 16 partitions, five in flight per producer, at least 5 s \
+            and 10 GB per run; Kafka does not sync by default",
+    run: local_disk,
+};
 pub(crate) const SMALL_BESIDE_LARGE: Figure = Figure {
     name: "small-beside-large",
     about: "200 synced records of 1 KiB per second on a topic and a connection of their own, each timed from the \
@@ -40,8 +46,6 @@ const ROUNDS: usize = 3;
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Before its first run, Kafka's virtual machine has to compile the code for this load.
 const WARM_UP_KAFKA: Duration = Duration::from_secs(5);
-/// A virtual machine returns the page cache of Kafka's deleted topic to its host, which would slow the disk for the next run.
-const PAUSE_PER_CACHED_GIB: Duration = Duration::from_secs(4);
 const PREFAULT_BYTES: usize = 512 << 20;
 const RAW_BYTES: usize = 4 << 30;
 const SMALL_PER_SECOND: f64 = 200.0;
@@ -53,6 +57,7 @@ const P50: usize = 1;
 const P99: usize = 2;
 const CPU: usize = 3;
 const WRITTEN: usize = 4;
+const BUSIEST: usize = 5;
 
 /// A load at full speed. A run ends when it has reached both `time` and `bytes`.
 struct Stream {
@@ -64,10 +69,14 @@ struct Stream {
     partitions: usize,
     time: Duration,
     bytes: usize,
-    /// About as much page cache as Kafka fills in a run.
+    /// About as much page cache as a broker fills in a run without syncs.
     cached_bytes: usize,
+    /// The wait after such a run. A virtual machine returns the freed page cache to its host, which slows the disk.
+    pause: Duration,
     /// Limit and aim of the synced throughput relative to Kafka.
     synced_target: (f64, f64),
+    /// Whether its p99 has limits.
+    limits_p99: bool,
 }
 
 const LARGE_STREAM: Stream = Stream {
@@ -79,7 +88,9 @@ const LARGE_STREAM: Stream = Stream {
     time: Duration::from_secs(20),
     bytes: 10_000_000_000,
     cached_bytes: 10 << 30,
+    pause: Duration::from_secs(40),
     synced_target: (0.8, 1.0),
+    limits_p99: true,
 };
 const MEDIUM_STREAM: Stream = Stream {
     name: "medium-batches",
@@ -90,7 +101,20 @@ const MEDIUM_STREAM: Stream = Stream {
     time: Duration::from_secs(5),
     bytes: 0,
     cached_bytes: 1_536 << 20,
+    pause: Duration::from_secs(4),
     synced_target: (0.9, 1.2),
+    limits_p99: true,
+};
+const LOCAL_DISK_STREAM: Stream = Stream {
+    name: "local-disk",
+    what: "local disk, 100 KiB on 16 partitions",
+    records: 100,
+    partitions: 16,
+    time: Duration::from_secs(5),
+    pause: Duration::from_secs(20),
+    synced_target: (0.7, 1.0),
+    limits_p99: false,
+    ..LARGE_STREAM
 };
 
 fn large(lab: &mut Lab) -> Result<Outcome> {
@@ -101,6 +125,10 @@ fn medium(lab: &mut Lab) -> Result<Outcome> {
     MEDIUM_STREAM.measure(lab, &[Peer::Ours, Peer::Kafka, Peer::OursUnsynced])
 }
 
+fn local_disk(lab: &mut Lab) -> Result<Outcome> {
+    LOCAL_DISK_STREAM.measure(lab, &[Peer::Ours, Peer::Kafka, Peer::OursUnsynced])
+}
+
 impl Stream {
     fn load(&self, until: Until) -> ProduceLoad {
         let batch = BatchShape::plain(self.records, RECORD_BYTES);
@@ -108,14 +136,16 @@ impl Stream {
     }
 
     fn measure(&self, lab: &mut Lab, peers: &[Peer]) -> Result<Outcome> {
+        let mut busiest = BusiestThreads::default();
         let measured = turns(lab, peers, ROUNDS, |lab, peer, round| match peer {
             Peer::RawDisk => raw_disk(lab),
-            Peer::Kafka => {
-                let quantities = self.run(lab, peer, round);
-                std::thread::sleep(lab.time(PAUSE_PER_CACHED_GIB * (self.cached_bytes >> 30) as u32));
-                quantities
+            _ => {
+                let quantities = self.run(lab, peer, round, busiest.of(peer))?;
+                if peer.is_unsynced() {
+                    std::thread::sleep(lab.time(self.pause));
+                }
+                Ok(quantities)
             }
-            _ => self.run(lab, peer, round),
         })?;
         let mut outcome = Outcome::default();
         let what = self.what;
@@ -124,6 +154,8 @@ impl Stream {
         outcome.row(&format!("{what}, p99"), "ms", measured.row(P99));
         outcome.row("processor time of the broker", "CPU-s/GB", measured.row(CPU));
         outcome.row("bytes written to the device per produced byte", "×", measured.row(WRITTEN));
+        outcome.row("busiest thread of the broker", "CPU-s/GB", measured.row(BUSIEST));
+        outcome.remark(busiest.remark(what));
         self.claims(&measured, &mut outcome);
         outcome.remark(
             "Throughput and processor time count up to the last acknowledgement. The bytes written to the device also \
@@ -132,7 +164,7 @@ impl Stream {
         Ok(outcome)
     }
 
-    fn claims(&self, measured: &Measured<5>, outcome: &mut Outcome) {
+    fn claims(&self, measured: &Measured<6>, outcome: &mut Outcome) {
         let Stream { name, what, .. } = self;
         let text = format!("{what}, synced: throughput relative to the raw disk");
         let share = measured.ratio(RATE, Peer::Ours, Peer::RawDisk);
@@ -140,45 +172,47 @@ impl Stream {
         let classes = [(Peer::Ours, "synced", self.synced_target), (Peer::OursUnsynced, "interval", (1.0, 1.2))];
         for (peer, class, (must, aim)) in classes {
             let name = format!("{name}-{class}");
-            let class = if peer == Peer::Ours { class } else { "sync = interval" };
+            let class = peer.class();
             let ratio = |quantity| measured.ratio(quantity, peer, Peer::Kafka);
             let text = format!("{what}, {class}: throughput relative to Kafka");
             outcome.claim(Claim::at_least(&name, &text, "×", ratio(RATE), must, aim));
-            let text = format!("{what}, {class}: p99 relative to Kafka");
-            outcome.claim(Claim::at_most(&format!("{name}-p99"), &text, "×", ratio(P99), 1.0, 0.5));
+            if self.limits_p99 {
+                let text = format!("{what}, {class}: p99 relative to Kafka");
+                outcome.claim(Claim::at_most(&format!("{name}-p99"), &text, "×", ratio(P99), 1.0, 0.5));
+            }
         }
     }
 
-    fn run(&self, lab: &mut Lab, peer: Peer, round: usize) -> Result<[f64; 5]> {
+    fn run(&self, lab: &mut Lab, peer: Peer, round: usize, busiest: &mut Vec<String>) -> Result<[f64; 6]> {
         let warm_up = lab.time(if peer == Peer::Kafka && round == 0 { WARM_UP_KAFKA } else { WARM_UP });
-        let prefault = lab.size(if peer == Peer::Kafka { self.cached_bytes } else { PREFAULT_BYTES }, 16 << 20);
+        let prefault = lab.size(if peer.is_unsynced() { self.cached_bytes } else { PREFAULT_BYTES }, 16 << 20);
         let (time, bytes) = (lab.time(self.time), lab.size(self.bytes, self.bytes / 200));
         let disk = Disk::under(&lab.directory)?;
         let name = lab.topic_name(self.name);
-        let broker = lab.broker(peer)?;
+        let broker = &*lab.broker(peer)?;
         Topic::temporary(broker, peer, &name, self.partitions, |topic| {
             topic.produce(&self.load(Until::Time(warm_up))).context("warming up")?;
             let before = disk.written_when_idle()?;
             machine::prefault(prefault.min(machine::available_bytes()? / 2));
-            let meter = Meter::start(broker)?;
+            let brokers = [broker];
+            let meter = ThreadMeter::start(&brokers)?;
             let mut produced = topic.produce(&self.load(Until::Time(time)))?;
             let missing = (bytes as u64).saturating_sub(produced.bytes).div_ceil(RECORD_BYTES as u64);
             if missing > 0 {
                 produced.add(&topic.produce(&self.load(Until::Records(missing)))?);
             }
-            let (cpu, _) = meter.stop(broker)?;
+            let [cpu, busiest] = meter.stop(produced.bytes, busiest)?;
             let written = disk.written_when_idle()? - before;
             let [p50, p99] = percentiles_ms(&produced);
-            let bytes = produced.bytes as f64;
-            Ok([megabytes_per_second(&produced), p50, p99, cpu / (bytes / 1e9), written / bytes])
+            Ok([megabytes_per_second(&produced), p50, p99, cpu, written / produced.bytes as f64, busiest])
         })
     }
 }
 
-fn raw_disk(lab: &mut Lab) -> Result<[f64; 5]> {
+fn raw_disk(lab: &mut Lab) -> Result<[f64; 6]> {
     let disk = Disk::under(&lab.directory)?;
     let (path, bytes) = (lab.scratch("direct"), lab.size(RAW_BYTES, 64 << 20));
-    let mut quantities = [f64::NAN; 5];
+    let mut quantities = [f64::NAN; 6];
     let before = disk.written_when_idle()?;
     quantities[RATE] = raw::write_direct(&path, bytes)? / 1e6;
     quantities[WRITTEN] = (disk.written_when_idle()? - before) / bytes as f64;

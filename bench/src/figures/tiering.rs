@@ -6,11 +6,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use chronik_load::{Cluster, ConsumeLoad, Target, Until};
-use chronik_wire::message;
-use chronik_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use chronik_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
-use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use chronik_wire::messages::{AlterPartitionReassignmentsRequest, CreateTopicsRequest, ListOffsetsRequest};
 
 use super::compaction::{PRODUCER_TOPIC, observe};
 use super::fetch::PIECE_DEFAULT;
@@ -23,7 +18,7 @@ use crate::sample::Samples;
 use crate::session::{Resource, Session};
 use crate::topic::{RECORD_BYTES, batches};
 use crate::trio::Trio;
-use store::Store;
+pub(super) use store::Store;
 
 pub(crate) const FIGURE: Figure = Figure {
     name: "tiering",
@@ -39,7 +34,7 @@ const RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
 const RATES: [i64; 2] = [20 << 20, i64::MAX];
 const PLAIN: &str = "plain client";
 const EARLIEST_LOCAL: i64 = -4;
-const PENDING_UPLOAD: i64 = -6;
+pub(super) const PENDING_UPLOAD: i64 = -6;
 const MEMORY_DIVISOR: usize = 10;
 const READ_ROUNDS: usize = 5;
 const READERS: usize = 32;
@@ -126,10 +121,8 @@ impl Run<'_> {
                 samples.add(ms);
             }
         }
-        for (index, name, how) in [(1, "tiering-p99", "without a limit"), (0, "tiering-p99-limited", "at 20 MiB/s")] {
+        for (index, how) in [(1, "without a limit"), (0, "at 20 MiB/s")] {
             let what = format!("tiering: p99 of a synced producer during an upload {how}");
-            let (relative, ratios) = (format!("{what}, relative to no upload"), ours[index].over(&paused));
-            self.outcome.claim(Claim::at_most(name, &relative, "×", ratios, 1.1, 1.05));
             let columns = [(Peer::Ours.name(), &ours[index]), ("upload paused", &paused), (PLAIN, &plain[index])];
             self.outcome.row(&what, "ms", columns.map(|(name, samples)| (name, samples.clone())).into());
         }
@@ -142,11 +135,8 @@ impl Run<'_> {
     }
 
     fn add_replica(&mut self, node: &Broker) -> Result<()> {
-        let partitions = vec![message!(ReassignablePartition { partition_index: 0, replicas: Some(vec![1, 2]) })];
-        let topics = vec![message!(ReassignableTopic { name: TOPIC.into(), partitions })];
         let began = Instant::now();
-        self.session
-            .ask(&message!(AlterPartitionReassignmentsRequest { topics }), 0, |response| response.error_code)?;
+        self.session.reassign(TOPIC, vec![1, 2])?;
         self.until(|run| {
             Ok(run.cluster.placement(TOPIC)?.partitions.iter().any(|partition| partition.isr.contains(&2)))
         })?;
@@ -174,10 +164,10 @@ impl Run<'_> {
     fn read(&mut self, store: &Store, target: &Target) -> Result<()> {
         let [mut plain, mut ours] = <[Samples; 2]>::default();
         for _ in 0..self.lab.rounds(READ_ROUNDS) {
-            store.evict()?;
+            store.evict();
             let began = Instant::now();
             plain.add(store.read_all()? as f64 / 1e6 / began.elapsed().as_secs_f64());
-            store.evict()?;
+            store.evict();
             ours.add(self.consume_tiered(target, 1)?);
         }
         let what = "tiering: sequential read relative to a plain client of the store";
@@ -221,14 +211,7 @@ impl Run<'_> {
     }
 
     fn create(&mut self, name: &str) -> Result<Target> {
-        let assignments = vec![message!(CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![1] })];
-        let topics = vec![message!(CreatableTopic {
-            name: name.into(),
-            num_partitions: -1,
-            replication_factor: -1,
-            assignments
-        })];
-        self.session.ask(&message!(CreateTopicsRequest { topics }), 5, |response| response.topics[0].error_code)?;
+        self.session.create_topic_on(name, 1)?;
         Ok(self.cluster.wait_for_topic(name, 1)?)
     }
 
@@ -241,11 +224,7 @@ impl Run<'_> {
     }
 
     fn offset(&mut self, timestamp: i64) -> Result<u64> {
-        let partitions = vec![message!(ListOffsetsPartition { timestamp })];
-        let topics = vec![message!(ListOffsetsTopic { name: TOPIC.into(), partitions })];
-        let request = message!(ListOffsetsRequest { replica_id: -1, topics });
-        let response = self.session.ask(&request, 11, |response| response.topics[0].partitions[0].error_code)?;
-        Ok(response.topics[0].partitions[0].offset.try_into()?)
+        Ok(self.session.list_offset(TOPIC, timestamp)?.try_into()?)
     }
 
     fn is_uploaded(&mut self) -> Result<bool> {

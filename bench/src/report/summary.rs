@@ -6,6 +6,7 @@ use std::fmt::Write;
 use super::record::Record;
 use super::text::{bound, cells, number, systems};
 use crate::figure::{Row, Verdict};
+use crate::peer::Peer;
 
 /// A table of the page. Its columns are the systems that its rows have.
 struct Section {
@@ -25,6 +26,9 @@ struct Line {
 const fn line(figure: &'static str, row: &'static str, unit: &'static str, label: &'static str) -> Line {
     Line { figure, row, unit, label }
 }
+
+/// The figures whose limits the page shows also when they are met.
+const DISK_FIGURES: [&str; 5] = ["neighbours", "neighbours-local", "network-disk", "local-disk", "three-disks"];
 
 const SECTIONS: &[Section] = &[
     Section {
@@ -52,6 +56,32 @@ const SECTIONS: &[Section] = &[
             line("medium-batches", "10 KiB batches, 16 producers, 64 partitions, p99", "ms", "the same, p99"),
             line("medium-batches", "processor time", "CPU-s/GB", "the same"),
             line("medium-batches", "bytes written", "×", "the same, bytes written per produced byte"),
+        ],
+    },
+    Section {
+        heading: "Runs of 10 GB on the local disk",
+        lines: &[
+            line("local-disk", "local disk", "MB/s", "4 producers, 16 partitions, batches of 100 KiB"),
+            line("local-disk", "processor time", "CPU-s/GB", "the same"),
+            line("local-disk", "busiest thread", "CPU-s/GB", "the same, busiest thread"),
+        ],
+    },
+    Section {
+        heading: "Network disk",
+        lines: &[
+            line("network-disk", "900 KiB", "MB/s", "900 KiB on 4 partitions, until all is on the disk"),
+            line("network-disk", "100 KiB", "MB/s", "100 KiB on 16 partitions"),
+            line("network-disk", "100 KiB", "×", "the same, bytes written per produced byte"),
+            line("network-disk", "16 KiB", "MB/s", "16 KiB on 64 partitions"),
+            line("network-disk", "4 Java", "MB/s", "4 Java producers with keys, 32 partitions"),
+            line("network-disk", "4 Java", "×", "the same, bytes written per produced byte"),
+            line("network-disk", "10 MB/s: p50", "ms", "a producer of 10 MB/s, p50"),
+            line("network-disk", "10 MB/s: p99", "ms", "the same, p99"),
+            line("neighbours", "a cold reader: producer, p99", "ms", "the same beside a cold reader"),
+            line("neighbours", "a cold reader: its rate", "MB/s", "that reader"),
+            line("three-disks", "one record at a time: p50", "ms", "a disk per node: one record at a time, p50"),
+            line("three-disks", "10 MB/s: p50", "ms", "the same at 10 MB/s"),
+            line("three-disks", "100 KiB", "MB/s", "the same, 100 KiB on 6 partitions"),
         ],
     },
     Section {
@@ -161,8 +191,24 @@ pub(super) fn text(records: &[Record], notes: &BTreeMap<String, String>) -> Stri
     for section in SECTIONS {
         table(&mut out, section, records);
     }
+    disk_limits(&mut out, records);
     misses(&mut out, records, notes);
     out
+}
+
+/// Lists every limit of [`DISK_FIGURES`].
+fn disk_limits(out: &mut String, records: &[Record]) {
+    let records = records.iter().filter(|record| DISK_FIGURES.contains(&record.figure.as_str()));
+    let claims: Vec<_> = records.flat_map(|record| &record.outcome.claims).collect();
+    if claims.is_empty() {
+        return;
+    }
+    out.push_str("### Limits for disks\n\n| ratio | measured | limit | aim |\n|---|---|---|---|\n");
+    for claim in claims {
+        let (measured, limit) = (number(claim.middle().median), bound(claim, claim.must));
+        let _ = writeln!(out, "| {} | {measured} | {limit} | {} |", claim.what, claim.aim);
+    }
+    out.push('\n');
 }
 
 impl Line {
@@ -178,7 +224,11 @@ fn table(out: &mut String, section: &Section, records: &[Record]) {
     if found.is_empty() {
         return;
     }
-    let systems = systems(found.iter().map(|(_, (_, row))| *row));
+    let mut systems = systems(found.iter().map(|(_, (_, row))| *row));
+    // The earlier program has a section of its own, and its other columns are in the page with all figures.
+    if section.lines.iter().any(|line| DISK_FIGURES.contains(&line.figure)) {
+        systems.retain(|system| !system.starts_with(Peer::Baseline.name()));
+    }
     let _ = writeln!(out, "### {}\n\n| | {} | version |", section.heading, systems.join(" | "));
     let _ = writeln!(out, "|---|{}---|", "---|".repeat(systems.len()));
     for (line, (record, row)) in found {
@@ -239,9 +289,19 @@ mod tests {
     }
 
     #[test]
+    fn a_met_limit_is_listed_only_for_a_figure_of_disks() {
+        let record = Record { figure: "three-disks".to_owned(), ..Record::example(1.5) };
+        let page = text(&[record], &BTreeMap::new());
+        assert!(page.contains("| a thing against another | 1.50 | ≤ 2 | 1 |\n"), "{page}");
+        assert!(!text(&[Record::example(1.5)], &BTreeMap::new()).contains("Limits for disks"));
+    }
+
+    #[test]
     fn the_stored_results_have_every_line() {
         let records = Record::read_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("results")).unwrap();
-        for line in SECTIONS.iter().flat_map(|section| section.lines) {
+        let is_stored = |figure| records.iter().any(|record| record.figure == figure);
+        let lines = SECTIONS.iter().flat_map(|section| section.lines);
+        for line in lines.filter(|line| is_stored(line.figure) || !DISK_FIGURES.contains(&line.figure)) {
             assert!(line.find(&records).is_some(), "{} has no row `{}` in {}", line.figure, line.row, line.unit);
         }
     }

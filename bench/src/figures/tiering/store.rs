@@ -22,17 +22,23 @@ const PART_BYTES: usize = 4 << 20;
 const KEY_ID: &str = "test-key-id";
 const SECRET: &str = "test-secret-key";
 
-pub(super) struct Store {
+pub(crate) struct Store {
     directory: PathBuf,
     minio: Option<Broker>,
     /// The table `[tier]` of a node's file.
-    pub(super) table: String,
+    pub(crate) table: String,
 }
 
 impl Store {
     pub(super) fn start(lab: &mut Lab) -> Result<Store> {
-        let own = |parent| Path::new(&parent).join(format!("chronik-store-{}", std::process::id()));
-        let directory = std::path::absolute(std::env::var_os(PLACE).map_or_else(|| lab.scratch("store"), own))?;
+        Store::start_in(lab, std::env::var_os(PLACE).as_deref().map(Path::new))
+    }
+
+    /// Starts a store below `parent`, or on the measured disk.
+    pub(crate) fn start_in(lab: &mut Lab, parent: Option<&Path>) -> Result<Store> {
+        let name = lab.topic_name("store");
+        let own = |parent: &Path| parent.join(format!("chronik-{name}-{}", std::process::id()));
+        let directory = std::path::absolute(parent.map_or_else(|| lab.scratch("store"), own))?;
         let home = lab.scratch("minio");
         fs::create_dir_all(directory.join(BUCKET))?;
         let Some(program) = std::env::var_os("CHRONIK_BENCH_MINIO") else {
@@ -101,17 +107,22 @@ impl Store {
         Ok(fs::remove_dir_all(self.directory.join(PLAIN))?)
     }
 
-    /// Drops the store's files from the page cache.
-    pub(super) fn evict(&self) -> Result<()> {
-        for path in find(&self.directory.join(BUCKET), Path::is_file)? {
-            rustix::fs::fadvise(File::open(path)?, 0, None, rustix::fs::Advice::DontNeed)?;
+    /// Frees the space of all uploaded records. Their topics must be deleted.
+    pub(crate) fn delete_parts(&self) {
+        // The node may be deleting them too.
+        for part in find(&self.directory.join(BUCKET), is_part).unwrap_or_default() {
+            let _ = fs::remove_file(&part).or_else(|_| fs::remove_dir_all(&part));
         }
-        Ok(())
+    }
+
+    /// Drops the store's files from the page cache.
+    pub(super) fn evict(&self) {
+        crate::disk::evict(&self.directory.join(BUCKET));
     }
 
     /// Reads all parts in order, without a node. Returns their size.
     pub(super) fn read_all(&self) -> Result<u64> {
-        let parts = find(&self.directory.join(BUCKET), |path| path.extension().is_some_and(|end| end == "part"))?;
+        let parts = find(&self.directory.join(BUCKET), is_part)?;
         let Some(minio) = &self.minio else {
             let mut buffer = vec![0; 8 << 20];
             return parts.iter().map(|path| Ok(File::open(path)?.read(&mut buffer)? as u64)).sum();
@@ -143,6 +154,10 @@ impl Drop for Store {
         self.minio = None;
         let _ = fs::remove_dir_all(&self.directory);
     }
+}
+
+fn is_part(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "part")
 }
 
 fn find(directory: &Path, is_wanted: fn(&Path) -> bool) -> Result<Vec<PathBuf>> {
