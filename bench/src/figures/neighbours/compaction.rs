@@ -27,6 +27,7 @@ pub(super) fn launch(lab: &mut Lab, peer: Peer, bytes: usize) -> Result<Box<dyn 
 impl Neighbour for Compaction {
     fn prepare(&mut self) -> Result<()> {
         self.current.take().map_or(Ok(()), |(topic, _)| topic.delete())?;
+        self.node.wait_until_idle()?;
         self.jobs += 1;
         let name = format!("compacted-{}", self.jobs);
         let topic = Topic::create(&self.node, self.peer, &name, 1)?;

@@ -42,6 +42,7 @@ pub(super) fn launch(lab: &mut Lab, peer: Peer, bytes: usize) -> Result<Box<dyn 
 impl Neighbour for Upload {
     fn prepare(&mut self) -> Result<()> {
         self.current.take().map_or(Ok(()), |(topic, _)| topic.delete())?;
+        self.node.wait_until_idle()?;
         self.store.delete_parts();
         self.jobs += 1;
         let name = format!("uploaded-{}", self.jobs);
