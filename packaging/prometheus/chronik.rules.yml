@@ -149,6 +149,14 @@ groups:
           summary: "{{ $labels.instance }}: less than 10 % of the disk is free"
           description: With less free space than disk_reserve, the node rejects produce requests. Shorten the retention, or free disk space.
 
+      - alert: ChronikWalDiskFull
+        expr: chronik_wal_disk_free_bytes / chronik_wal_disk_total_bytes < 0.25
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: less than 25 % of the disk of wal_dir is free"
+          description: With less free space than disk_reserve, the node rejects produce requests. Free space on that disk, or enlarge it.
+
       - alert: ChronikDiskFullSoon
         expr: chronik_disk_full_eta_seconds < 86400
         for: 30m

@@ -146,6 +146,7 @@ fn check(node: &NodeArguments, online: bool, old: &OldFlags) -> Exit {
         Ok(loaded) => {
             let notes = [loaded.detected_id().map(|text| format!("note: {text}")), members_note::members_note(&loaded)];
             print::problems(private::exposed(&loaded.node.data_dir).as_slice());
+            print::problems(loaded.node.wal_dir.as_deref().and_then(private::exposed).as_slice());
             notes.iter().flatten().for_each(|note| print::remark(note));
             print::out(&format!("configuration valid: {}\n", print::source(&loaded)));
             if online { store::check_online(loaded.node.tier.store.as_ref()) } else { Exit::Done }

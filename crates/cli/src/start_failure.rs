@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::Path;
 
 use chronik_config::{Code, Problem};
-use chronik_log::{IdentityError, StorageError};
+use chronik_log::{IdentityError, StorageError, WalDirectoryError};
 use chronik_node::{Config, OneLeader, Part, RunError, StartError};
 
 /// Explains what happened to a node with this configuration, why, and what to do about it.
@@ -28,6 +28,7 @@ fn code(error: &RunError) -> Code {
     match error {
         StartError::Listen { .. } => Code::Listen,
         StartError::Storage(StorageError::Locked { .. }) => Code::DirectoryInUse,
+        StartError::Storage(StorageError::WalDirectory(_)) => Code::WalDirectory,
         StartError::Identity(IdentityError::OtherNode { .. }) => Code::OtherDirectory,
         StartError::Storage(StorageError::Io { .. })
         | StartError::Identity(IdentityError::Io { .. })
@@ -44,14 +45,23 @@ fn storage(error: &StorageError, config: &Config) -> Problem {
         StorageError::Locked { .. } => problem(error)
             .why("two nodes that write to the same log would corrupt it")
             .fix("stop the other node, or give this one its own directory: --data-dir DIR"),
+        StorageError::Io { path, .. } if is_in_wal_dir(path, config) => problem(error)
+            .why("the node keeps its write-ahead log in wal_dir")
+            .fix("check that wal_dir is a mounted directory with free space, and that the user who runs the node may write to it; a systemd service needs it in ReadWritePaths="),
         StorageError::Io { path, source, .. } => disk(error, path, source),
-        StorageError::Damaged { .. } | StorageError::Lost { .. } => {
+        StorageError::Damaged { .. }
+        | StorageError::Lost { .. }
+        | StorageError::WalDirectory(WalDirectoryError::Missing { .. } | WalDirectoryError::LeftBehind { .. }) => {
             let problem = in_three_parts(error);
             let fix = format!("{}. {}", problem.fix, without_files(config));
             problem.fix(fix)
         }
-        StorageError::Stopped(_) => in_three_parts(error),
+        StorageError::Stopped(_) | StorageError::WalDirectory(_) => in_three_parts(error),
     }
+}
+
+fn is_in_wal_dir(path: &Path, config: &Config) -> bool {
+    config.wal_dir.iter().flat_map(std::path::absolute).any(|wal_dir| path.starts_with(wal_dir))
 }
 
 /// The fix for a node whose files are lost for good.

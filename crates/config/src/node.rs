@@ -29,6 +29,7 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         node_id: number(settings.integer(&schema::NODE_ID)),
         node_id_is_chosen: settings.entry(&schema::NODE_ID).origin != Origin::Default,
         data_dir: PathBuf::from(settings.text(&schema::DATA_DIR)),
+        wal_dir: wal_dir(settings, problems),
         listen,
         advertise,
         security: security::config(settings, problems),
@@ -66,6 +67,26 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
     listeners::add(&mut config, settings, problems, resolve);
     security::check_listeners(&config, problems);
     config
+}
+
+/// Returns `wal_dir`, which must not overlap the node's other files.
+fn wal_dir(settings: &Settings, problems: &mut Vec<Problem>) -> Option<PathBuf> {
+    let given = crate::settings::text(settings, &schema::WAL_DIR)?;
+    let absolute = |path: &str| std::path::absolute(path).unwrap_or_else(|_| path.into());
+    let (wal_dir, data_dir) = (absolute(&given), absolute(settings.text(&schema::DATA_DIR)));
+    let is_taken = ["wal", "topics", "metadata"].iter().any(|name| wal_dir.starts_with(data_dir.join(name)));
+    if is_taken || data_dir.starts_with(&wal_dir) {
+        problems.push(
+            Problem::error(
+                Code::Contradiction,
+                format!("`wal_dir` overlaps the data directory {}", data_dir.display()),
+            )
+            .at(place_of(&settings.entry(&schema::WAL_DIR).origin, &given))
+            .why("the write-ahead log needs a directory of its own")
+            .fix("choose a directory outside of the data directory, or remove the key to keep the log there"),
+        );
+    }
+    Some(given.into())
 }
 
 /// Finds limits of group configs that no value satisfies, and sessions that end between two heartbeats.
@@ -121,4 +142,31 @@ fn contradiction(low: &schema::Key, high: &schema::Key, settings: &Settings) -> 
             .why("no value satisfies both limits")
             .fix(format!("lower `{}` to at most {b}, or raise `{}`", low.name, high.name))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings::Assignment;
+
+    #[test]
+    fn wal_dir_does_not_overlap_the_files_of_the_data_directory() {
+        for (path, is_valid) in [
+            ("/mnt/wal", true),
+            ("data/second", true),
+            ("data/", false),
+            (".", false),
+            ("data/wal", false),
+            ("./data/topics/a", false),
+        ] {
+            let (mut settings, mut problems) = (Settings::defaults(), Vec::new());
+            settings.lay(Assignment {
+                key: &schema::WAL_DIR,
+                value: Value::Text(path.into()),
+                origin: Origin::Variable(schema::WAL_DIR.variable()),
+            });
+            assert_eq!(wal_dir(&settings, &mut problems), Some(path.into()));
+            assert_eq!(problems.is_empty(), is_valid, "{path}");
+        }
+    }
 }

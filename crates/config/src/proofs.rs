@@ -71,6 +71,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("replication.receiver", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("storage.sync", (KEYS_TESTS, "sync_is_what_topics_inherit")),
     ("storage.sync_interval", (KEYS_TESTS, "sync_is_what_topics_inherit")),
+    ("storage.wal_dir", ("tests/e2e/cases/wal_directory.py", "the_log_moves_with_wal_dir_and_is_required")),
     ("storage.wal_file_size", (KEYS_TESTS, "files_of_the_write_ahead_log_have_the_size_that_was_set")),
     ("storage.checkpoint_distance", (KEYS_TESTS, "files_of_the_write_ahead_log_have_the_size_that_was_set")),
     ("storage.disk_reserve", (KEYS_TESTS, "produce_is_refused_below_the_disk_reserve_and_the_rest_goes_on")),

@@ -363,6 +363,13 @@ pub(crate) const SYNC_INTERVAL: Key = Key {
     about: "With `sync = \"interval\"`: maximum time until an acknowledged record is synced to disk.",
     ..key("storage", "sync_interval")
 };
+pub(crate) const WAL_DIR: Key = Key {
+    kind: Kind::Path,
+    unset: "`wal` in the data directory",
+    about: "Directory for the write-ahead log, usually on a second disk. It must be empty at first, and is created if it \
+            does not exist. After the key is set, changed or removed, the next start moves the log.",
+    ..key("storage", "wal_dir")
+};
 pub(crate) const WAL_FILE_SIZE: Key = Key {
     kind: Kind::Bytes { min: 4 * MIB, max: GIB },
     default: Some("64MiB"),
@@ -378,8 +385,9 @@ pub(crate) const CHECKPOINT_DISTANCE: Key = Key {
 pub(crate) const DISK_RESERVE: Key = Key {
     kind: Kind::Bytes { min: 0, max: 1024 * 1024 * GIB },
     default: Some("256MiB"),
-    about: "Minimum free space on the file system of the data directory. With less, produce requests fail with a \
-            retriable error. With less than half of it, all other requests that need space fail as well.",
+    about: "Minimum free space on the file system of the data directory, and on that of `wal_dir`. With less, produce \
+            requests fail with a retriable error. With less than half of it, all other requests that need space fail \
+            as well.",
     ..key("storage", "disk_reserve")
 };
 pub(crate) const SCRUB_RATE: Key = Key {
@@ -451,6 +459,7 @@ pub static KEYS: &[&Key] = &[
     &DNS_SERVER,
     &SYNC,
     &SYNC_INTERVAL,
+    &WAL_DIR,
     &WAL_FILE_SIZE,
     &CHECKPOINT_DISTANCE,
     &DISK_RESERVE,

@@ -46,6 +46,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const ALONE_LOOK_EVERY: Duration = Duration::from_secs(1);
 const ALONE_LIMIT_MS: u64 = 3000;
 
+/// The position of the call of the write-ahead log in [`Storage::open_disk_calls`].
+const WAL_CALL: usize = 0;
+
 /// Others may have to be elected first.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(1);
 
@@ -97,8 +100,10 @@ async fn watch(monitor: &Rc<DiskMonitor>) {
         }
         let state = &monitor.disk;
         let (open, now_ms) = (open_calls(monitor), steady_ms());
-        let silent_ms =
-            disks.iter_mut().zip(open).filter_map(|(disk, open)| disk.look(open, now_ms)).max().map(i64::unsigned_abs);
+        let silences = disks.iter_mut().zip(open).map(|(disk, open)| disk.look(open, now_ms));
+        let longest =
+            silences.enumerate().filter_map(|(call, silent_ms)| Some((silent_ms?.unsigned_abs(), call))).max();
+        let silent_ms = longest.map(|(silent_ms, _)| silent_ms);
         let standing = match silent_ms {
             None if state.hangs.swap(false, Ordering::AcqRel) => {
                 info!(
@@ -114,7 +119,7 @@ async fn watch(monitor: &Rc<DiskMonitor>) {
                 if !state.hangs() {
                     state.relieved_at.store(0, Ordering::Release);
                     state.hangs.store(true, Ordering::Release);
-                    say_that_it_hangs(monitor, silent_ms);
+                    say_that_it_hangs(monitor, silent_ms, longest.is_some_and(|(_, call)| call == WAL_CALL));
                 }
                 Standing::DiskHangs { silent_ms }
             }
@@ -128,7 +133,8 @@ async fn watch(monitor: &Rc<DiskMonitor>) {
     }
 }
 
-fn say_that_it_hangs(monitor: &DiskMonitor, silent_ms: u64) {
+fn say_that_it_hangs(monitor: &DiskMonitor, silent_ms: u64, is_wal_call: bool) {
+    let wal_dir = monitor.storage.wal_directory().filter(|_| is_wal_call);
     let meanwhile = match monitor.cluster {
         Some(_) => "other nodes lead in its place, and it comes back by itself when the disk answers",
         None => "producers wait until it answers",
@@ -137,7 +143,7 @@ fn say_that_it_hangs(monitor: &DiskMonitor, silent_ms: u64) {
         "the disk does not answer: a write below {} has been open for {silent_ms} ms; {meanwhile}\n\n\
          Fix: the system's log (dmesg) says what the device waits for: a failing disk, a network volume that is gone, a file system that was \
          frozen (fsfreeze --unfreeze). If it does not come back, stop this node and give it another disk",
-        monitor.config.data_dir.display()
+        wal_dir.unwrap_or(&monitor.config.data_dir).display()
     );
 }
 

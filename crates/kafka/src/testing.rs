@@ -102,6 +102,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 listeners: Arc::clone(&listeners),
             },
             configs: ConfigApis {
+                storage: Arc::clone(&base.storage),
                 config: Arc::clone(config),
                 live: Arc::clone(live),
                 metadata: Arc::clone(metadata),

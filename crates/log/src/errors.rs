@@ -31,6 +31,10 @@ impl Fatal {
         Fatal(format!("writing {directory}: the disk is full, although the file system had reserved space for these records"))
     }
 
+    pub(crate) fn stamping(error: &StorageError) -> Self {
+        Fatal(error.to_string())
+    }
+
     pub(crate) fn damaged(error: &ReadError) -> Self {
         Fatal(error.to_string())
     }
@@ -185,12 +189,87 @@ pub enum StorageError {
         path.display()
     )]
     Lost { path: PathBuf },
+    /// See [`WalDirectoryError`].
+    #[error(transparent)]
+    WalDirectory(#[from] WalDirectoryError),
     /// The storage stopped while it was opened.
     #[error("{0}")]
     Stopped(String),
     /// The disk failed, or refused.
     #[error("{doing} {} failed: {source}", path.display())]
     Io { doing: &'static str, path: PathBuf, source: io::Error },
+}
+
+/// Why the directory of the write-ahead log was refused. `owner` is the data directory that its marker names.
+#[derive(Debug, thiserror::Error)]
+pub enum WalDirectoryError {
+    /// The configured directory held the log, and has no marker.
+    #[error(
+        "wal_dir {path} {cause}, but the write-ahead log of {data_directory} was there\n\n\
+         Its volume is probably not mounted. Without the log the node would lose acknowledged records.\n\n\
+         Fix: mount the volume, or set wal_dir to the directory that has its files"
+    )]
+    Missing { path: PathBuf, data_directory: PathBuf, cause: &'static str },
+    /// The key was removed or changed, and the log is not where it was.
+    #[error(
+        "the write-ahead log of {data_directory} was last in {path}, which {cause}\n\n\
+         The log is not in a configured wal_dir either. After a change of wal_dir, the next start needs the previous \
+         directory to move the log from there.\n\n\
+         Fix: mount the volume at {path} again, or set wal_dir to the directory that has its files"
+    )]
+    LeftBehind { path: PathBuf, data_directory: PathBuf, cause: &'static str },
+    /// Another log is in the place of this node's.
+    #[error(
+        "wal_dir {path} holds the write-ahead log of another node or cluster, not that of {data_directory}\n\n\
+         Its id differs; it was last used with a data directory at {owner}. Volumes may have been exchanged.\n\n\
+         Fix: mount this node's volume at {path}, or set wal_dir to the directory that has its files"
+    )]
+    Exchanged { path: PathBuf, data_directory: PathBuf, owner: PathBuf },
+    /// The directory is new to this data directory, and holds a log.
+    #[error(
+        "wal_dir {path} already holds a write-ahead log, which does not belong to {data_directory}\n\n\
+         It was last used with a data directory at {owner}. Either that data directory is not mounted or was \
+         emptied, or the log is that of another node or cluster.\n\n\
+         Fix: mount the data directory that belongs to this log, or give this node an empty wal_dir. If that data \
+         directory is lost for good, remove the files in {path}"
+    )]
+    Used { path: PathBuf, data_directory: PathBuf, owner: PathBuf },
+    /// The directory is new to this data directory, and holds other files.
+    #[error(
+        "{path} cannot take the write-ahead log: it contains `{name}`\n\n\
+         The log needs a directory of its own, which is empty at first and is not a link to the previous one.\n\n\
+         Fix: set wal_dir to an empty directory, or to one that does not exist yet"
+    )]
+    NotEmpty { path: PathBuf, name: String },
+    /// The stamps differ.
+    #[error(
+        "the write-ahead log in {path} {relation} the data directory {data_directory}\n\n\
+         One of them was restored from a snapshot or a copy. Together they would lose or mix up acknowledged \
+         records.\n\n\
+         Fix: mount the volumes with which the node last ran, or restore both from copies of the same moment"
+    )]
+    OtherTime { path: PathBuf, data_directory: PathBuf, relation: &'static str },
+    /// A copy of a data directory would take the log of the original.
+    #[error(
+        "{data_directory} is a copy of {owner}, whose write-ahead log is in {path}\n\n\
+         If the copy used or moved that log, the original could not start again.\n\n\
+         Fix: copy {path} as well and set wal_dir to that copy; or, to give up the original, set wal_dir to {path}"
+    )]
+    Copied { path: PathBuf, data_directory: PathBuf, owner: PathBuf },
+    /// Another process holds the lock.
+    #[error(
+        "wal_dir {path} is in use by another process\n\n\
+         Two nodes that write to the same log would corrupt it.\n\n\
+         Fix: give each node its own wal_dir, or stop the other process"
+    )]
+    InUse { path: PathBuf },
+    /// A marker is damaged, or of a later version.
+    #[error(
+        "{path} cannot be read: {reason}\n\n\
+         The file ties the write-ahead log to its data directory.\n\n\
+         Fix: restore the file as it was when the node last ran, and start the version that ran then"
+    )]
+    Unreadable { path: PathBuf, reason: &'static str },
 }
 
 impl StorageError {

@@ -10,7 +10,7 @@
 //! - `chunk`, `committed`, `damage`, `errors`, `identity`, `mark`, `records`, `snapshot`, `vote`
 //! - `gather`, `wal`
 //! - `checkpoint`, `options`
-//! - `partition`
+//! - `partition`, `wal_directory`
 //! - `storage`
 
 pub mod batch;
@@ -31,10 +31,11 @@ pub mod snapshot;
 mod storage;
 pub mod vote;
 mod wal;
+mod wal_directory;
 
 pub use chunk::ChunkSlice;
 pub use damage::DamagedSegment;
-pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError};
+pub use errors::{AppendError, CutError, Fatal, ReadError, StorageError, UpkeepError, WalDirectoryError};
 pub use options::StorageOptions;
 pub use partition::{Admission, NonEmptyBatches, first_in_batch};
 pub use partition::{Append, Appended, Behind, Checked, FileRange, LogConfig, MendError, PartitionLog, Piece, Place, ReadOutcome, ReadRequest, Replicate, TimestampOffset};
@@ -44,4 +45,5 @@ pub use mutation::Mutation;
 pub use storage::{Pressure, Recovered, Storage, wal_file_bytes};
 pub use wal::commit::Commit;
 pub use wal::{Lsn, SyncClass};
+pub use wal_directory::{WalMove, find_wal_directory};
 pub use identity::{Identity, IdentityError};

@@ -36,4 +36,22 @@ pub enum Mutation {
     PruneBeforeMark,
     /// The files of a log are not compared with its checkpoint, so that only a reader finds one missing.
     FilesUninspected,
+    /// A move of the write-ahead log writes to its target before the data directory names that target.
+    MoveUnannounced,
+    /// A move switches to copies that were not synced.
+    SwitchBeforeCopies,
+    /// A move switches to copies whose names were not synced.
+    SwitchBeforeNames,
+    /// A move removes the files of its source before the switch.
+    RemovalBeforeSwitch,
+    /// A start acts on markers whose names may not be durable.
+    MarkersUnsynced,
+    /// The `wal_dir` gets a new stamp before the data directory accepts it.
+    StampUnannounced,
+    /// A start accepts a `wal_dir` with any id.
+    WalIdUnchecked,
+    /// A start accepts a `wal_dir` with any stamp.
+    WalStampUnchecked,
+    /// The free space of the `wal_dir` is not compared with the reserve.
+    WalSpaceUnchecked,
 }

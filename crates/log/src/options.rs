@@ -12,6 +12,8 @@ pub struct StorageOptions {
     pub data_directory: PathBuf,
     /// The directory of the write-ahead log, usually on a second disk. `None` is `wal` in the data directory.
     pub wal_directory: Option<PathBuf>,
+    /// Opening moves a log that is elsewhere to `wal_directory`. Commands for a stopped node leave it where it is.
+    pub may_move_wal: bool,
     /// Size of a file of the write-ahead log.
     pub wal_file_bytes: u64,
     /// What each such file keeps for metadata when the disk is full.
@@ -65,6 +67,7 @@ impl StorageOptions {
         StorageOptions {
             data_directory: data_directory.into(),
             wal_directory: None,
+            may_move_wal: true,
             wal_file_bytes: 64 << 20,
             wal_reserve_bytes: 256 << 10,
             checkpoint_distance_bytes: 64 << 20,
@@ -93,6 +96,11 @@ impl StorageOptions {
 }
 
 impl StorageOptions {
+    /// Returns the directory of the write-ahead log.
+    pub(crate) fn wal_path(&self) -> PathBuf {
+        self.wal_directory.clone().unwrap_or_else(|| self.data_directory.join("wal"))
+    }
+
     #[cfg(feature = "mutations")]
     pub(crate) fn lacks(&self, mutation: Mutation) -> bool {
         self.mutation == Some(mutation)

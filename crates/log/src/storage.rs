@@ -5,10 +5,11 @@
 
 use std::any::Any;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use chronik_state::ids::{LogId, Offset};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rustc_hash::FxHashMap;
 
 use crate::damage::DamagedSegment;
@@ -18,6 +19,7 @@ use crate::partition::shared::Shared;
 use crate::partition::{LogConfig, PartitionLog};
 use crate::wal::Lsn;
 use crate::wal::commit::Commit;
+use crate::wal_directory::{WalDirectory, WalMove};
 
 mod checkpointer;
 mod compact;
@@ -48,12 +50,15 @@ pub struct Recovered {
     pub end_lsn: Lsn,
     /// The last stop was clean: nothing had to be replayed.
     pub clean: bool,
+    /// The write-ahead log was moved, because `wal_directory` has changed.
+    pub moved_wal: Option<WalMove>,
 }
 
 /// See the module.
 pub struct Storage {
     pub(crate) shared: Arc<Shared>,
     logs: RwLock<FxHashMap<LogId, Arc<PartitionLog>>>,
+    wal_directory: Mutex<WalDirectory>,
     _lock: Box<dyn Any + Send + Sync>,
 }
 
@@ -217,7 +222,17 @@ impl Storage {
         self.shared.disk.space(&self.shared.options.data_directory)
     }
 
-    /// Whether appends are refused because the disk has less than `disk_reserve_bytes` free, or a write found no room.
+    /// Returns the directory of the write-ahead log, unless that is `wal` in the data directory.
+    pub fn wal_directory(&self) -> Option<&Path> {
+        self.shared.options.wal_directory.as_deref()
+    }
+
+    /// Returns the size and the free space of the file system of [`Storage::wal_directory`], if it reports them.
+    pub fn wal_disk_space(&self) -> Option<DiskSpace> {
+        self.shared.disk.space(self.wal_directory()?).ok()
+    }
+
+    /// Whether appends are refused because either disk has less than `disk_reserve_bytes` free, or a write found no room.
     pub fn is_full(&self) -> bool {
         self.shared.is_full()
     }

@@ -395,7 +395,7 @@ fn a_log_that_was_compacted_has_nothing_to_replay_and_gives_its_files_back() {
         storage.commit().unwrap();
     }
     let before = all_bytes(&log);
-    let file_bytes = || wal_file_bytes(&RealDisk, directory.path()).unwrap();
+    let file_bytes = || wal_file_bytes(&RealDisk, &directory.path().join("wal")).unwrap();
     assert!(file_bytes() >= 22 << 20 && storage.replay_bytes() >= 22 << 20);
     storage.compact(30).unwrap();
     assert_eq!((file_bytes(), storage.replay_bytes()), (3 * FILE_BYTES, 0), "the one that is written to, and two for later");

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use chronik_controller::metadata;
 use chronik_log::disk::Disk;
-use chronik_log::{Identity, Recovered, Storage, StorageOptions, mark};
+use chronik_log::{Identity, Recovered, Storage, StorageOptions, WalMove, mark};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::ids::{random_id, readable_id};
+use tracing::info;
 
 use crate::error::StartError;
 
@@ -19,6 +20,9 @@ pub(crate) fn open_directory(
     let found = Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?;
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
     let (storage, recovered) = Storage::open(disk, options, now_ms())?;
+    if let Some(WalMove { from, to, bytes }) = &recovered.moved_wal {
+        info!(from = %from.display(), to = %to.display(), bytes, "moved the write-ahead log, because wal_dir has changed");
+    }
     if found.is_some() && mark::RECOVERS.peek(storage.disk(), &config.data_dir).map_err(StartError::Mark)?.is_some() {
         return Err(StartError::InterruptedRecovery);
     }
@@ -63,6 +67,7 @@ pub(crate) fn storage_options(config: &Config) -> StorageOptions {
     StorageOptions {
         // Appends must not wait for a checkpoint that is not due yet.
         wal_bytes_max: defaults.wal_bytes_max.max(config.checkpoint_distance_bytes.saturating_mul(2)),
+        wal_directory: config.wal_dir.clone(),
         wal_file_bytes: config.wal_file_bytes,
         checkpoint_distance_bytes: config.checkpoint_distance_bytes,
         disk_reserve_bytes: config.disk_reserve_bytes,

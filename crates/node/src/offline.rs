@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use chronik_log::disk::RealDisk;
-use chronik_log::{Identity, Recovered, Storage, StorageError, StorageOptions, wal_file_bytes};
+use chronik_log::{Identity, Recovered, Storage, StorageError, StorageOptions, find_wal_directory, wal_file_bytes};
 use chronik_replica::repair::offline::{Damage, find_damage};
 use chronik_replica::upkeep::compact::{Compaction, WalUse, wal_use};
 use chronik_runtime::clock::now_ms;
@@ -35,8 +35,11 @@ pub fn compact_stopped(config: &Config) -> Result<Compaction, CompactError> {
     let identity = found.ok_or_else(|| CompactError::NotFound(data_dir.clone()))?;
     let began = Instant::now();
     // Opening makes a file of its own.
-    let file_bytes = wal_file_bytes(&RealDisk, data_dir).map_err(|error| failed(&error))?;
+    let wal_dir = find_wal_directory(&RealDisk, data_dir, config.wal_dir.as_slice()).map_err(StartError::Storage)?;
+    let file_bytes = wal_file_bytes(&RealDisk, &wal_dir);
+    // Its error explains a missing directory, so it comes first.
     let (storage, recovered) = open_stopped(config)?;
+    let file_bytes = file_bytes.map_err(|error| failed(&error))?;
     // Opening a log completes a swap of segments that a crash has interrupted, which an earlier version could not do.
     storage.log_ids().into_iter().filter_map(|id| storage.log(id)).for_each(|log| _ = log.segments(now_ms()));
     storage.close(now_ms()).map_err(|error| failed(&error))?;
@@ -64,7 +67,7 @@ fn open_stopped(config: &Config) -> Result<(Arc<Storage>, Recovered), CompactErr
     Settings::parse(&config.kafka).map_err(StartError::Settings)?;
     let found = Identity::read_any(&RealDisk, &config.data_dir).map_err(StartError::Identity)?;
     found.ok_or_else(|| CompactError::NotFound(config.data_dir.clone()))?;
-    let options = StorageOptions { must_exist: true, ..directory::storage_options(config) };
+    let options = StorageOptions { must_exist: true, may_move_wal: false, ..directory::storage_options(config) };
     match Storage::open(Arc::new(RealDisk), options, now_ms()) {
         Err(StorageError::Locked { .. }) => Err(CompactError::InUse(config.data_dir.clone())),
         opened => Ok(opened.map_err(StartError::Storage)?),

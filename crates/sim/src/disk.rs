@@ -5,6 +5,8 @@
 //! of the changes. The cut comes at a chosen operation, which is itself half done. Beside that the disk can be
 //! full, fail a sync, and rot. It can also fail to write a page back: the file's next sync says so, but only if the file was
 //! never closed by all who had it open. Otherwise error and page are forgotten, as systems do that need the memory.
+//!
+//! The paths below [`SECOND_MOUNT`] are on a second [`Device`], with its own space. No rename leads from one to the other.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,8 +20,10 @@ use chronik_log::disk::{BLOCK_BYTES, Disk, DiskFile, DiskSpace, FileHandle, Open
 use crate::random::Random;
 
 mod crash;
+mod device;
 mod file;
 
+pub use device::{Device, SECOND_MOUNT};
 use file::{Change, FileImage};
 
 /// Promises that the disk breaks, for tests that must notice.
@@ -46,6 +50,8 @@ pub struct Faults {
     pub lose_write_at: Option<u64>,
     /// Bytes that fit.
     pub capacity: Option<u64>,
+    /// Bytes that fit on the second device.
+    pub second_capacity: Option<u64>,
     /// Files that the process may have open.
     pub descriptors: Option<usize>,
 }
@@ -137,9 +143,19 @@ impl SimDisk {
         self.lock().faults
     }
 
-    /// Bytes of all files.
+    /// Bytes of all files of the first device.
     pub fn used_bytes(&self) -> u64 {
-        self.lock().used_bytes()
+        self.used_bytes_of(Device::First)
+    }
+
+    /// Bytes of all files of a device.
+    pub fn used_bytes_of(&self, device: Device) -> u64 {
+        self.lock().used_bytes(device)
+    }
+
+    /// Makes the unsynced writes and names of a device durable, so that a power cut affects only the other one.
+    pub fn write_back(&self, device: Device) {
+        self.lock().write_back(device);
     }
 
     /// Sets which promises are broken.
@@ -238,7 +254,7 @@ impl Disk for SimDisk {
             None if matches!(mode, OpenMode::Read | OpenMode::Existing) => Err(io::ErrorKind::NotFound.into()),
             None => {
                 platters.check_parent(path)?;
-                platters.files.push(FileImage::default());
+                platters.files.push(FileImage::on(Device::of(path)));
                 let number = platters.files.len() - 1;
                 platters.rename_all(format!("create {}", path.display()), vec![(path.to_owned(), Some(Node::File(number)))])?;
                 Ok(self.file(&mut platters, number, path))
@@ -269,6 +285,7 @@ impl Disk for SimDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        Device::check_same(from, to)?;
         let mut platters = self.lock();
         let node = *platters.names.get(from).ok_or(io::ErrorKind::NotFound)?;
         let change = vec![(from.to_owned(), None), (to.to_owned(), Some(node))];
@@ -276,6 +293,7 @@ impl Disk for SimDisk {
     }
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
+        Device::check_same(one, other)?;
         let mut platters = self.lock();
         let node = |path: &Path| platters.names.get(path).copied().ok_or(io::ErrorKind::NotFound);
         let change = vec![(one.to_owned(), Some(node(other)?)), (other.to_owned(), Some(node(one)?))];
@@ -311,11 +329,12 @@ impl Disk for SimDisk {
         Ok(())
     }
 
-    fn space(&self, _: &Path) -> io::Result<DiskSpace> {
+    fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         let platters = self.lock();
         platters.check_power()?;
-        let total_bytes = platters.faults.capacity.unwrap_or(u64::MAX);
-        Ok(DiskSpace { total_bytes, usable_bytes: total_bytes.saturating_sub(platters.used_bytes()) })
+        let device = Device::of(path);
+        let total_bytes = platters.capacity(device).unwrap_or(u64::MAX);
+        Ok(DiskSpace { total_bytes, usable_bytes: total_bytes.saturating_sub(platters.used_bytes(device)) })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Any + Send + Sync>> {
@@ -511,9 +530,8 @@ impl Platters {
 
     /// Refuses what does not fit, after having written a part of it.
     fn reserve(&mut self, number: usize, change: &Change) -> io::Result<()> {
-        let Some(capacity) = self.faults.capacity else { return Ok(()) };
+        let Some(free) = self.free_bytes(self.files[number].device) else { return Ok(()) };
         let grown = change.end().saturating_sub(self.files[number].taken()) as u64;
-        let free = capacity.saturating_sub(self.used_bytes());
         if grown <= free {
             return Ok(());
         }
@@ -530,17 +548,9 @@ impl Platters {
         Err(io::ErrorKind::StorageFull.into())
     }
 
-    fn used_bytes(&self) -> u64 {
-        let named = self.names.values().filter_map(|node| match node {
-            Node::File(number) => Some(self.files[*number].taken() as u64),
-            Node::Directory => None,
-        });
-        named.sum()
-    }
-
     fn set_aside(&mut self, number: usize, length: usize) -> io::Result<()> {
         let grown = length.saturating_sub(self.files[number].taken()) as u64;
-        if self.faults.capacity.is_some_and(|capacity| grown > capacity.saturating_sub(self.used_bytes())) {
+        if self.free_bytes(self.files[number].device).is_some_and(|free| grown > free) {
             return Err(io::ErrorKind::StorageFull.into());
         }
         self.files[number].set_aside(length);

@@ -277,6 +277,8 @@ fn soak(seeds: u64, from: u64) -> ExitCode {
         let outcome = crash::run(seed, &Plan::default());
         total.recoveries += outcome.statistics.recoveries;
         total.interrupted_recoveries += outcome.statistics.interrupted_recoveries;
+        total.wal_moves += outcome.statistics.wal_moves;
+        total.wal_dir_lives += outcome.statistics.wal_dir_lives;
         total.torn_tails += outcome.statistics.torn_tails;
         total.torn_logs += outcome.statistics.torn_logs;
         total.referred += outcome.statistics.referred;
@@ -291,13 +293,15 @@ fn soak(seeds: u64, from: u64) -> ExitCode {
         }
     }
     println!(
-        "{seeds} seeds from {from}: {failures} failures; {} batches ({} waited for a segment), {} recoveries ({} interrupted), {} torn tails, {} torn references; {:.0} s",
+        "{seeds} seeds from {from}: {failures} failures; {} batches ({} waited for a segment), {} recoveries ({} interrupted), {} torn tails, {} torn references, {} lives with a wal_dir, {} moves of the log; {:.0} s",
         total.appended,
         total.referred,
         total.recoveries,
         total.interrupted_recoveries,
         total.torn_tails,
         total.torn_logs,
+        total.wal_dir_lives,
+        total.wal_moves,
         begun.elapsed().as_secs_f64(),
     );
     if failures == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -13,16 +13,18 @@ const SEEDS_TO_NOTICE: u64 = 2_000;
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_is_invented() {
-    let (mut torn_tails, mut torn_logs) = (0, 0);
+    let (mut torn_tails, mut torn_logs, mut wal_moves) = (0, 0, 0);
     for seed in 0..seeds(SEEDS_IN_GATE, SEEDS) {
         let outcome = run(seed, &Plan::default());
         torn_tails += outcome.statistics.torn_tails;
         torn_logs += outcome.statistics.torn_logs;
+        wal_moves += outcome.statistics.wal_moves;
         if let Some(failure) = outcome.failure {
             panic!("{}\n    cargo run -p chronik-sim -- replay {seed}", failure.what);
         }
     }
     assert!(torn_tails > 0 && torn_logs > 0, "the disk tears writes");
+    assert!(wal_moves > 0, "the write-ahead log moves between the disks");
 }
 
 #[test]
@@ -87,7 +89,7 @@ fn it_is_noticed_when_any_rule_of_references_is_left_out() {
         Mutation::RollBeforeReference,
         Mutation::CutBeforeSegments,
     ] {
-        assert_noticed(&Plan { mutation: Some(mutation), ..Plan::default() });
+        assert_noticed(&Plan { mutation: Some(mutation), two_disks: Some(false), ..Plan::default() });
     }
 }
 
@@ -96,10 +98,25 @@ fn it_is_noticed_when_files_are_closed_before_they_are_synced() {
     assert_noticed(&Plan { mutation: Some(Mutation::ClosedBeforeSync), ..Plan::default() });
 }
 
+/// The other rules of `wal_dir` have their tests in `wal_directory.rs`.
+#[test]
+fn it_is_noticed_when_any_rule_of_moves_and_stamps_is_left_out() {
+    for mutation in [
+        Mutation::MoveUnannounced,
+        Mutation::SwitchBeforeCopies,
+        Mutation::SwitchBeforeNames,
+        Mutation::RemovalBeforeSwitch,
+        Mutation::StampUnannounced,
+    ] {
+        assert_noticed(&Plan { mutation: Some(mutation), two_disks: Some(true), ..Plan::default() });
+    }
+}
+
 fn assert_noticed(plan: &Plan) {
     let noticed = (0..SEEDS_TO_NOTICE).find_map(|seed| noticed_in(seed, plan));
     let (seed, what) = noticed.unwrap_or_else(|| panic!("a missing rule goes unnoticed: {plan:?}"));
-    assert!(run(seed, &Plan::default()).failure.is_none(), "seed {seed} fails with all rules as well");
+    let all_rules = Plan { two_disks: plan.two_disks, ..Plan::default() };
+    assert!(run(seed, &all_rules).failure.is_none(), "seed {seed} fails with all rules as well");
     println!("{:?} noticed at seed {seed}: {what}", plan.mutation);
 }
 

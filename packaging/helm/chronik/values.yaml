@@ -70,6 +70,11 @@ persistence:
   size: 20Gi
   # Default: the storage class of the cluster.
   storageClassName: ""
+  # A second volume for the write-ahead log of each node. Kubernetes cannot add it to an existing StatefulSet, or remove it.
+  wal:
+    enabled: false
+    size: 4Gi
+    storageClassName: ""
 
 resources:
   requests:

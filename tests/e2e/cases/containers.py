@@ -93,6 +93,19 @@ def chart_is_valid(cx):
 
 @breadth
 @needs("helm")
+@case(only_chronik=True)
+def chart_gives_the_write_ahead_log_a_volume(cx):
+    release = Release("prod", "data", "persistence.wal.enabled=true", "persistence.wal.storageClassName=fast")
+    _, claim = release.set["spec"]["volumeClaimTemplates"]
+    equal(claim["spec"]["storageClassName"], "fast")
+    (container,) = release.set["spec"]["template"]["spec"]["containers"]
+    (mount,) = [mount for mount in container["volumeMounts"] if mount["name"] == claim["metadata"]["name"]]
+    file = release.named("ConfigMap", "prod")["data"]["chronik.toml"]
+    assert f'[storage]\nwal_dir = "{mount["mountPath"]}"\n' in file, file
+
+
+@breadth
+@needs("helm")
 @case(nodes=3, only_chronik=True, timeout_s=300)
 def chart_grows_and_shrinks(cx):
     installation = Installation(cx)

@@ -129,8 +129,8 @@ pub(super) fn raft_role(member: &MemberNode) -> RaftRole {
 
 /// As the node itself judges: it takes no records below its reserve.
 fn shortage(own: &Own) -> Option<Shortage> {
-    let (free_bytes, reserve_bytes) = (own.disk_free_bytes?, own.disk_reserve_bytes?);
-    (free_bytes < reserve_bytes).then_some(Shortage { free_bytes, reserve_bytes })
+    let shortage = Shortage::of_fuller_disk(own.disk_free_bytes?, own.wal_disk_free_bytes, own.disk_reserve_bytes?);
+    (shortage.free_bytes < shortage.reserve_bytes).then_some(shortage)
 }
 
 /// Records that each node's replicas lack, where both it and the leaders told.

@@ -37,6 +37,8 @@ const ASKED_TOGETHER: usize = 64;
 /// Topics and brokers, among the resources that have configs (KIP-133).
 const TOPIC: i8 = 2;
 pub(super) const BROKER: i8 = 4;
+/// The name of the free space of `wal_dir` there.
+const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 /// The name of `disk_reserve` there.
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
@@ -98,6 +100,7 @@ pub(super) struct Own {
     pub(super) disk_free_bytes: Option<u64>,
     /// Free space that its configuration reserves on that disk, if it reports it.
     pub(super) disk_reserve_bytes: Option<u64>,
+    pub(super) wal_disk_free_bytes: Option<u64>,
     /// All partitions together.
     pub(super) log_bytes: u64,
     /// None if it did not answer that question.
@@ -461,7 +464,8 @@ async fn ask_own(id: i32, cluster_id: &str, address: &str, settings: &Settings, 
         let partitions = response.results.iter().flat_map(|result| &result.topics).flat_map(|topic| &topic.partitions);
         own.log_bytes = partitions.filter_map(|partition| known(partition.partition_size)).fold(0, u64::saturating_add);
     }
-    own.disk_reserve_bytes = disk_reserve(&mut speaker, id).await;
+    own.disk_reserve_bytes = config_bytes(&mut speaker, id, DISK_RESERVE).await;
+    own.wal_disk_free_bytes = config_bytes(&mut speaker, id, WAL_DISK_FREE).await;
     own.take_ends(&mut speaker, led).await;
     own.tier_failure = super::tier_failure::ask(&mut speaker, id).await;
     own.version = versions::ask(&mut speaker, id).await;
@@ -469,11 +473,11 @@ async fn ask_own(id: i32, cluster_id: &str, address: &str, settings: &Settings, 
     Ok((speaker, own))
 }
 
-async fn disk_reserve(speaker: &mut Speaker, id: i32) -> Option<u64> {
+async fn config_bytes(speaker: &mut Speaker, id: i32, name: &'static str) -> Option<u64> {
     let resource = message!(DescribeConfigsResource {
         resource_type: BROKER,
         resource_name: id.to_string().into(),
-        configuration_keys: Some(vec![DISK_RESERVE.into()]),
+        configuration_keys: Some(vec![name.into()]),
     });
     let request = message!(DescribeConfigsRequest { resources: vec![resource] });
     let response = speaker.ask(4, &request).await.ok()?;

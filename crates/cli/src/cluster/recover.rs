@@ -23,6 +23,9 @@ pub(crate) struct RecoverArguments {
     /// Data directory of a stopped node. Repeat it for every surviving node: all other nodes count as lost
     #[arg(short, long, value_name = "DIR", required = true)]
     data_dir: Vec<PathBuf>,
+    /// The wal_dir of such a node, if it is at another path than when the node last ran. Repeat it, in any order
+    #[arg(long, value_name = "DIR")]
+    wal_dir: Vec<PathBuf>,
     /// Show the surviving copies of each partition, and stop
     #[arg(long)]
     dry_run: bool,
@@ -42,7 +45,7 @@ pub(crate) fn run(arguments: &RecoverArguments) -> Exit {
 fn recover(arguments: &RecoverArguments) -> Result<(), Failure> {
     check_owners(&arguments.data_dir)?;
     let unreadable = |error| explain(error, "repair this directory, or leave it out and give up its records");
-    let recovery = PreparedRecovery::open(&arguments.data_dir).map_err(unreadable)?;
+    let recovery = PreparedRecovery::open(&arguments.data_dir, &arguments.wal_dir).map_err(unreadable)?;
     let (output, writes) = (arguments.output.output, !arguments.dry_run);
     let asks = writes && !arguments.accept_data_loss;
     if output == Output::Table {

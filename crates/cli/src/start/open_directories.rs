@@ -1,4 +1,4 @@
-//! Names the data directory and a directory store of a starting node if they are open to all users.
+//! Names the data directory, the `wal_dir` and a directory store of a starting node if they are open to all users.
 
 use std::path::Path;
 use std::thread;
@@ -11,6 +11,7 @@ use crate::private;
 
 pub(super) fn check(config: &Config) {
     check_one(&config.data_dir);
+    config.wal_dir.iter().for_each(|directory| check_one(directory));
     if let Some(Location::Directory(store)) = config.tier.store.as_ref().map(|store| store.location.clone()) {
         // A network file system that hangs must not hold up the start.
         let _ = thread::Builder::new().name("permissions".to_owned()).spawn(move || check_one(&store));

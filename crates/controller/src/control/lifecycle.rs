@@ -194,10 +194,11 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
             .reporter
             .next_page(&control.metadata.image(), control.node_config.node_id, |log| control.replicas.report_log(log)),
         shortage: chronik_runtime::commit::disk_shortage(&control.storage, control.node_config.disk_reserve_bytes).map(
-            |Shortage { free_bytes, reserve_bytes }| DiskShortage {
+            |Shortage { free_bytes, reserve_bytes, is_wal_disk }| DiskShortage {
                 node_id: control.node_config.node_id,
                 free_bytes,
                 reserve_bytes,
+                is_wal_disk,
             },
         ),
     };
@@ -226,8 +227,9 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
     }
     if response.refusal() == Refusal::None {
         let said = response.shortages.iter();
-        let shortages = said
-            .map(|said| (said.node_id, Shortage { free_bytes: said.free_bytes, reserve_bytes: said.reserve_bytes }));
+        let shortages = said.map(|&DiskShortage { node_id, free_bytes, reserve_bytes, is_wal_disk }| {
+            (node_id, Shortage { free_bytes, reserve_bytes, is_wal_disk })
+        });
         *control.cluster.shortages.lock() = shortages.collect();
     }
     synced.ask(response.sync_offset, control.storage.appended_lsn());

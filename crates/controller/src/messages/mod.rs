@@ -338,6 +338,9 @@ pub(crate) struct DiskShortage {
     /// Free space that its configuration reserves (`disk_reserve`).
     #[prost(uint64, tag = "3")]
     pub(crate) reserve_bytes: u64,
+    /// The disk is that of `wal_dir`.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_wal_disk: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use chronik_consensus::{Payload, SavedSnapshot};
 use chronik_log::disk::RealDisk;
 use chronik_log::vote::{self, Vote};
-use chronik_log::{Identity, PartitionLog, Storage, StorageError, StorageOptions, mark};
+use chronik_log::{Identity, PartitionLog, Storage, StorageError, StorageOptions, find_wal_directory, mark};
 use chronik_metadata_raft::{Journal, Saved, check_whole, decision, offset_of};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
@@ -31,16 +31,31 @@ pub(super) struct Directory {
 }
 
 impl Directory {
-    pub(super) fn open(path: &Path) -> Result<Self, RecoverError> {
+    pub(super) fn open(path: &Path, wal_directories: &[PathBuf]) -> Result<Self, RecoverError> {
         let identity = Identity::read_any(&RealDisk, path).map_err(failed(path))?;
         let identity = identity.ok_or_else(|| RecoverError::NotFound(path.to_owned()))?;
+        let wal_directory = find_wal_directory(&RealDisk, path, wal_directories).map_err(failed(path))?;
+        let wal_directory = Some(wal_directory).filter(|found| wal_directories.contains(found));
         // Closing writes all records to their segments, so that an operator can copy an unassigned log.
-        let options = StorageOptions { must_exist: true, logs_at_stop_max: usize::MAX, ..StorageOptions::new(path) };
+        let options = StorageOptions {
+            must_exist: true,
+            wal_directory,
+            may_move_wal: false,
+            logs_at_stop_max: usize::MAX,
+            ..StorageOptions::new(path)
+        };
         let (storage, _) = match Storage::open(Arc::new(RealDisk), options, now_ms()) {
             Err(StorageError::Locked { .. }) => {
                 let why = "a node or another command runs in it, or it is given twice";
                 let fix = "stop all nodes of the cluster, and give each directory once";
                 return Err(Refusal::new(format!("{} is in use", path.display()), why, fix).into());
+            }
+            Err(StorageError::WalDirectory(error)) => {
+                let what = error.to_string().lines().next().unwrap_or_default().to_owned();
+                let why = "the node has a wal_dir, and its newest records and metadata are only in that log";
+                let fix =
+                    "give the directory with which the node last ran as --wal-dir, or leave this data directory out";
+                return Err(Refusal::new(what, why, fix).into());
             }
             opened => opened.map_err(failed(path))?,
         };

@@ -45,11 +45,13 @@ pub struct PreparedRecovery {
 
 impl PreparedRecovery {
     /// Locks and reads the directories. That replays their write-ahead logs, and changes no record and no metadata.
+    /// `wal_directories` are searched for their write-ahead logs before the paths that the nodes used last.
     ///
     /// # Errors
     /// A directory cannot be read, or a safety check fails.
-    pub fn open(paths: &[PathBuf]) -> Result<Self, RecoverError> {
-        let mut directories = paths.iter().map(|path| Directory::open(path)).collect::<Result<Vec<_>, _>>()?;
+    pub fn open(paths: &[PathBuf], wal_directories: &[PathBuf]) -> Result<Self, RecoverError> {
+        let mut directories =
+            paths.iter().map(|path| Directory::open(path, wal_directories)).collect::<Result<Vec<_>, _>>()?;
         directories.sort_by_key(|directory| directory.survivor.id);
         if let Some(begun) = directories.iter().find(|directory| directory.mark == Some(directory.snapshot.index)) {
             let (snapshot, image) = (begun.snapshot.clone(), begun.survivor.image.clone());

@@ -205,7 +205,7 @@ impl PartitionLog {
 
     /// What the write-ahead log says to do cannot have been done to this log.
     pub(super) fn contradiction(&self, entry: &ReplayedEntry, what: String) -> StorageError {
-        let path = self.shared.options.data_directory.join("wal");
+        let path = self.shared.options.wal_path();
         let log = self.directory();
         let what = format!("the entry at log position {} contradicts those before it: {what} in {}", entry.header.lsn, log.display());
         StorageError::Damaged { path, position: 0, what }

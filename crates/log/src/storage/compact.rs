@@ -8,6 +8,7 @@ use chronik_state::ids::TimestampMs;
 use super::Storage;
 use crate::disk::{Disk, OpenMode};
 use crate::errors::UpkeepError;
+use crate::wal::files::is_log_file;
 
 impl Storage {
     /// Moves every record to its segment, checkpoints that, and takes back the files of the write-ahead log that are not needed
@@ -35,13 +36,13 @@ impl Storage {
     }
 }
 
-/// Bytes of the files of the write-ahead log below `data_directory`, those that wait for their turn among them.
+/// Bytes of the files of the write-ahead log in `directory`, those that wait for their turn among them.
 ///
 /// # Errors
 /// As the system gives them.
-pub fn wal_file_bytes(disk: &dyn Disk, data_directory: &Path) -> io::Result<u64> {
-    let directory = data_directory.join("wal");
-    let lengths = disk.list(&directory)?.into_iter().map(|name| match disk.open(&directory.join(name), OpenMode::Read) {
+pub fn wal_file_bytes(disk: &dyn Disk, directory: &Path) -> io::Result<u64> {
+    let names = disk.list(directory)?.into_iter().filter(|name| is_log_file(name) || name.ends_with(".spare"));
+    let lengths = names.map(|name| match disk.open(&directory.join(name), OpenMode::Read) {
         // It was taken back, or got its name in the log, since the list was made.
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
         file => file?.length(),

@@ -25,39 +25,52 @@ use crate::partition::shared::checkpointer::Checkpointer;
 use crate::partition::{OpenFiles, PartitionLog};
 use crate::storage::frugal::FrugalDisk;
 use crate::wal::entry::EntryKind;
+use crate::wal::files::is_log_file;
 use crate::wal::recover::Opening;
 use crate::wal::{SyncClass, WalOptions};
+use crate::wal_directory::WalDirectory;
 
 impl Storage {
     /// Opens the data directory, creating what is missing, and replays what the last checkpoint does not hold.
     pub fn open(
         disk: Arc<dyn Disk>,
-        options: StorageOptions,
+        mut options: StorageOptions,
         now_ms: TimestampMs,
     ) -> Result<(Arc<Self>, Recovered), StorageError> {
         let root = options.data_directory.clone();
         let open_files = open_files(&options);
         let disk: Arc<dyn Disk> = Arc::new(FrugalDisk { disk, open_files: Arc::clone(&open_files) });
-        if options.must_exist && is_lost(disk.as_ref(), &root)? {
+        if options.must_exist && is_lost(disk.as_ref(), &root, &root.join("wal"), |name| name.ends_with(".wal"))? {
             return Err(StorageError::Lost { path: root });
         }
         make_directories(disk.as_ref(), &root)?;
         let lock = take_lock(disk.as_ref(), &root.join("lock"))?;
+        let mut wal_directory = WalDirectory::find(disk.as_ref(), &options, options.seed ^ now_ms as u64)?;
+        if options.must_exist && is_lost(disk.as_ref(), &root, &wal_directory.path(&options), is_log_file)? {
+            return Err(StorageError::Lost { path: root });
+        }
         let pool = ChunkPool::new(options.chunk_bytes, options.chunks_kept);
         let (file, loaded) = CheckpointFile::open(&disk, &root)?;
         let mut entries = Vec::new();
-        let opening = Opening {
+        let opening = |directory: &WalDirectory| Opening {
             disk: &disk,
             pool: &pool,
-            options: wal_options(&options, now_ms),
+            options: wal_options(&options, directory.path(&options), now_ms),
             replay_lsn: loaded.as_ref().map(|loaded| loaded.replay_lsn),
             durable_lsn: durable_lsn(loaded.as_ref()),
             trust_entries: options.lacks(Mutation::EntriesUnchecked),
         };
-        let (wal, replayed) = opening.open(&mut |entry| {
+        let mut moved_wal = None;
+        if wal_directory.needs_relocation(&options) {
+            opening(&wal_directory).verify().map_err(|error| with_cause(error, &wal_directory, &root))?;
+            moved_wal = wal_directory.relocate(disk.as_ref(), &options)?;
+        }
+        let opened = opening(&wal_directory).open(&mut |entry| {
             entries.push(entry);
             Ok(())
-        })?;
+        });
+        let (wal, replayed) = opened.map_err(|error| with_cause(error, &wal_directory, &root))?;
+        options.wal_directory = wal_directory.external().map(Path::to_owned);
         let is_new = loaded.is_none() && replayed.entries == 0;
         let loaded = loaded.unwrap_or_default();
         let shared = Arc::new(Shared {
@@ -100,6 +113,7 @@ impl Storage {
             torn_tail: replayed.torn_tail,
             torn_logs,
             end_lsn,
+            moved_wal,
             clean: (loaded.clean || is_new) && replayed.entries == 0,
         };
         if !recovered.clean && shared.wal.has_references() {
@@ -107,7 +121,9 @@ impl Storage {
             let large = logs.values().filter(|log| log.size_bytes() >= shared.reference_bytes_min(SyncClass::Interval));
             large.for_each(|log| shared.references.note_space(log.id()));
         }
-        let storage = Storage { shared, logs: RwLock::new(logs), _lock: lock };
+        wal_directory.stamp(shared.disk.as_ref(), &shared.options)?;
+        let storage =
+            Storage { shared, logs: RwLock::new(logs), wal_directory: Mutex::new(wal_directory), _lock: lock };
         storage.first_checkpoint(&root)?;
         storage.check_space();
         Ok((Arc::new(storage), recovered))
@@ -123,15 +139,24 @@ impl Storage {
 }
 
 /// Neither a checkpoint nor a write-ahead log. Where one of them is gone, the other tells what is missing.
-fn is_lost(disk: &dyn Disk, root: &Path) -> Result<bool, StorageError> {
-    let has = |directory: &Path, suffix: &str| match disk.list(directory) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+fn is_lost(disk: &dyn Disk, root: &Path, wal: &Path, is_log: fn(&str) -> bool) -> Result<bool, StorageError> {
+    let has = |directory: &Path, is_wanted: fn(&str) -> bool| match disk.list(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok::<_, StorageError>(false),
         names => {
             let names = names.map_err(StorageError::io("listing", directory))?;
-            Ok(names.iter().any(|name| name.ends_with(suffix)))
+            Ok(names.iter().any(|name| is_wanted(name)))
         }
     };
-    Ok(!has(root, "checkpoint")? && !has(&root.join("wal"), ".wal")?)
+    Ok(!has(root, |name| name.ends_with("checkpoint"))? && !has(wal, is_log)?)
+}
+
+/// Names the likely cause if the log in a `wal_dir` does not fit the checkpoint. Copies from one run have the same stamp.
+fn with_cause(mut error: StorageError, wal_directory: &WalDirectory, root: &Path) -> StorageError {
+    if let (StorageError::Damaged { what, .. }, Some(wal)) = (&mut error, wal_directory.external()) {
+        let (wal, root) = (wal.display(), root.display());
+        *what = format!("{what}; wal_dir {wal} may be an older or newer copy than the data directory {root}");
+    }
+    error
 }
 
 fn make_directories(disk: &dyn Disk, root: &Path) -> Result<(), StorageError> {
@@ -150,9 +175,9 @@ fn take_lock(disk: &dyn Disk, path: &Path) -> Result<Box<dyn Any + Send + Sync>,
     })
 }
 
-fn wal_options(options: &StorageOptions, now_ms: TimestampMs) -> WalOptions {
+fn wal_options(options: &StorageOptions, directory: PathBuf, now_ms: TimestampMs) -> WalOptions {
     WalOptions {
-        directory: options.data_directory.join("wal"),
+        directory,
         // Written in whole blocks.
         file_bytes: options.wal_file_bytes.next_multiple_of(disk::BLOCK_BYTES as u64),
         reserve_bytes: options.wal_reserve_bytes,

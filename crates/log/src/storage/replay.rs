@@ -112,9 +112,9 @@ fn record_torn(shared: &Shared, logs: &Logs, torn: &BTreeMap<LogId, Lsn>) -> Res
     let appended = torn.iter().try_for_each(|(id, lsn)| logs[id].discard_from(*lsn));
     match appended.and_then(|()| Ok(shared.wal.sync_all()?)) {
         Ok(_) => Ok(()),
-        Err(ReserveError::Full) => Err(StorageError::io("writing", &shared.options.data_directory.join("wal"))(
-            io::ErrorKind::StorageFull.into(),
-        )),
+        Err(ReserveError::Full) => {
+            Err(StorageError::io("writing", &shared.options.wal_path())(io::ErrorKind::StorageFull.into()))
+        }
         Err(error) => Err(StorageError::Stopped(error.to_string())),
     }
 }

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 use chronik_state::ids::{LogId, TimestampMs};
 
 use super::Storage;
-use crate::errors::{ReserveError, UpkeepError};
+use crate::errors::{Fatal, ReserveError, UpkeepError};
+use crate::mutation::Mutation;
 use crate::wal::Lsn;
 
 /// A tail is urgent, and a checkpoint, when it is so many times as large as when it is due.
@@ -116,6 +117,8 @@ impl Storage {
     /// the last checkpoint they are left to that start, which reads them in one go. A stop would need several syncs for each.
     pub fn close(&self, now_ms: TimestampMs) -> Result<(), UpkeepError> {
         self.shared.sync_all()?;
+        let stamped = self.wal_directory.lock().stamp(self.disk(), &self.shared.options);
+        stamped.map_err(|error| self.shared.wal.stop(Fatal::stamping(&error)))?;
         // A deletion that is not carried out keeps its file of the write-ahead log, which an earlier version may not know.
         while self.sweep(now_ms)? && self.shared.wal.needs_downgrade() {}
         self.release_space(Lsn::MAX);
@@ -127,10 +130,12 @@ impl Storage {
         if self.shared.wal.needs_downgrade() { Err(UpkeepError::Full) } else { Ok(()) }
     }
 
-    /// Looks whether the disk has room, and refuses or takes appends accordingly.
+    /// Looks whether both disks have room, and refuses or takes appends accordingly.
     pub(super) fn check_space(&self) {
         let shared = &self.shared;
-        let look = || shared.disk.space(&shared.options.data_directory).map_or(u64::MAX, |space| space.usable_bytes);
+        let wal_space = || self.wal_disk_space().filter(|_| !shared.options.lacks(Mutation::WalSpaceUnchecked));
+        let spaces = || self.disk_space().ok().into_iter().chain(wal_space());
+        let look = || spaces().map(|space| space.usable_bytes).min().unwrap_or(u64::MAX);
         let reserve = shared.options.disk_reserve_bytes;
         let mut free = look();
         if free < reserve && shared.removed.any() {

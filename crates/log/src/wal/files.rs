@@ -17,6 +17,9 @@ use crate::chunk::ChunkPool;
 use crate::disk::{BLOCK_BYTES, Disk, FileHandle, OpenMode, is_full, lacks_descriptors};
 use crate::errors::{Fatal, ReserveError};
 
+/// The marker in `wal` of a data directory whose log is elsewhere. Its suffix makes a version without `wal_dir` refuse the
+/// directory, as one with a damaged log.
+pub(crate) const LOCATION_FILE: &str = "location.wal";
 /// Zeros are written in pieces of this size when a file is made ready.
 const PREWRITE_BYTES: usize = 1 << 20;
 /// How many files are kept ready.
@@ -256,6 +259,11 @@ impl Preparing {
         }
         if self.written == self.spare.length { self.spare.handle.sync() } else { Ok(()) }
     }
+}
+
+/// Whether a file with this name holds entries.
+pub(crate) fn is_log_file(name: &str) -> bool {
+    name.ends_with(".wal") && name != LOCATION_FILE
 }
 
 /// The name of the file with this sequence number.

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 
 use super::commit::Writer;
 use super::entry::{BLOCK_HEADER_BYTES, COUNT_MAX, BlockHeader, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES, FileHeader};
-use super::files::{Files, Spare, WalFile, file_name, make_spare};
+use super::files::{Files, Spare, WalFile, file_name, is_log_file, make_spare};
 use super::reference::SegmentMarks;
 use super::{Lsn, Placing, Wal, WalOptions};
 use crate::batch::BatchView;
@@ -69,12 +69,12 @@ impl Opening<'_> {
             // As names: a file may be removed because a later one is there.
             self.disk.sync_directory(&directory).map_err(StorageError::io("syncing", &directory))?;
         }
-        let files = self.needed(found.files)?;
-        let mut replayed = Replayed::default();
-        let mut end_lsn = self.replay_lsn.unwrap_or(0);
-        for (index, file) in files.iter().enumerate() {
-            let next_start = files.get(index + 1).map(|next| next.header.start_lsn);
-            end_lsn = self.scan(file, next_start, replay, &mut replayed)?;
+        let mut files = found.files;
+        let first = self.first_needed(&files)?;
+        let (end_lsn, replayed) = self.scan_all(&files[first..], replay)?;
+        // After the scan: a refused log may fit an older checkpoint, which needs these files.
+        for old in files.drain(..first) {
+            self.disk.remove(&old.path).map_err(StorageError::io("removing", &old.path))?;
         }
         if let Some(last) = files.last() {
             // What was read may be in the page cache only, and is about to be built upon.
@@ -84,20 +84,34 @@ impl Opening<'_> {
         Ok((wal, replayed))
     }
 
-    /// The files from the one that holds `replay_lsn` on; older ones were only waiting to be taken back.
-    fn needed(&self, mut files: Vec<FoundFile>) -> Result<Vec<FoundFile>, StorageError> {
+    /// Checks that the log is whole and fits the checkpoint, and changes nothing.
+    pub(crate) fn verify(&self) -> Result<(), StorageError> {
+        let files = Found::list(self.disk.as_ref(), self.pool, &self.options.directory)?.files;
+        self.scan_all(&files[self.first_needed(&files)?..], &mut |_| Ok(())).map(drop)
+    }
+
+    /// Replays the files and returns the LSN at which their entries end.
+    fn scan_all(&self, files: &[FoundFile], replay: &mut Replay<'_>) -> Result<(Lsn, Replayed), StorageError> {
+        let mut replayed = Replayed::default();
+        let mut end_lsn = self.replay_lsn.unwrap_or(0);
+        for (index, file) in files.iter().enumerate() {
+            let next_start = files.get(index + 1).map(|next| next.header.start_lsn);
+            end_lsn = self.scan(file, next_start, replay, &mut replayed)?;
+        }
+        Ok((end_lsn, replayed))
+    }
+
+    /// Returns the index of the file that holds `replay_lsn`; older ones were only waiting to be taken back.
+    fn first_needed(&self, files: &[FoundFile]) -> Result<usize, StorageError> {
         let replay_lsn = self.replay_lsn.unwrap_or(0);
         let first = files.iter().rposition(|file| file.header.start_lsn <= replay_lsn);
         let Some(first) = first else {
             if files.is_empty() && self.replay_lsn.is_none() {
-                return Ok(files);
+                return Ok(0);
             }
             return Err(damaged(&self.options.directory, 0, format!("no file of the write-ahead log contains position {replay_lsn}")));
         };
-        for old in files.drain(..first) {
-            self.disk.remove(&old.path).map_err(StorageError::io("removing", &old.path))?;
-        }
-        for pair in files.windows(2) {
+        for pair in files[first..].windows(2) {
             if pair[1].header.sequence != pair[0].header.sequence + 1 {
                 return Err(damaged(&pair[0].path, 0, "the next file is missing".into()));
             }
@@ -105,7 +119,7 @@ impl Opening<'_> {
                 return Err(damaged(&pair[1].path, 0, "it begins before the previous file".into()));
             }
         }
-        Ok(files)
+        Ok(first)
     }
 
     /// Replays one file and returns the LSN at which its entries end.
@@ -265,7 +279,7 @@ impl Found {
                 let handle = disk.open(&path, OpenMode::Wal).map_err(StorageError::io("opening", &path))?;
                 let length = handle.length().map_err(StorageError::io("reading", &path))?;
                 spares.spares.push(Spare { handle, path, length });
-            } else if name.ends_with(".wal") {
+            } else if is_log_file(&name) {
                 found.files.push(open_file(disk, pool, &name, path)?);
             }
         }

@@ -563,6 +563,16 @@ pub(crate) const DISK_TOTAL: Metric = Metric {
     help: "Size of the file system of the data directory.",
     ..gauge("chronik_disk_total_bytes")
 };
+pub(crate) const WAL_DISK_FREE: Metric = Metric {
+    unit: BYTES,
+    help: "Space that this process can still use on the file system of `storage.wal_dir`; only if that is set.",
+    ..gauge("chronik_wal_disk_free_bytes")
+};
+pub(crate) const WAL_DISK_TOTAL: Metric = Metric {
+    unit: BYTES,
+    help: "Size of the file system of `storage.wal_dir`; only if that is set.",
+    ..gauge("chronik_wal_disk_total_bytes")
+};
 pub(crate) const DISK_FULL_ETA: Metric = Metric {
     unit: SECONDS,
     help: "Estimated time until the node rejects produce requests because of low disk space \
@@ -709,6 +719,8 @@ pub static METRICS: &[&Metric] = &[
     &DISK_FREE,
     &DISK_TOTAL,
     &DISK_FULL_ETA,
+    &WAL_DISK_FREE,
+    &WAL_DISK_TOTAL,
     &DAMAGED_SEGMENTS,
     &BUILD_INFO,
     &PROCESS_CPU,

@@ -180,6 +180,10 @@ fn own(text: &mut Text, exporter: &Exporter) {
         let left = space.usable_bytes.saturating_sub(exporter.config.disk_reserve_bytes);
         text.one(&DISK_FULL_ETA, exporter.metrics.disk.full_in_s(Instant::now(), left));
     }
+    if let Some(space) = exporter.storage.wal_disk_space() {
+        text.one(&WAL_DISK_FREE, space.usable_bytes as f64);
+        text.one(&WAL_DISK_TOTAL, space.total_bytes as f64);
+    }
     text.one(&DAMAGED_SEGMENTS, exporter.storage.damaged_segments().len() as f64);
     text.family(&BUILD_INFO).sample(&[env!("CARGO_PKG_VERSION")], 1.0);
     text.one(&UPTIME, exporter.metrics.began.elapsed().as_secs_f64());

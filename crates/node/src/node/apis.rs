@@ -66,6 +66,7 @@ fn families(
             listeners: Arc::clone(&kafka.listeners),
         },
         configs: ConfigApis {
+            storage: Arc::clone(&runtime.storage),
             config: Arc::clone(&runtime.config),
             live: Arc::clone(&runtime.live),
             metadata: Arc::clone(&controller.metadata),

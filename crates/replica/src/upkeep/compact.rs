@@ -42,9 +42,10 @@ pub(super) fn compact(storage: &Storage, config: &Config) -> Result<Compaction, 
     Ok(Compaction { node_id: config.node_id, before, after, topics: None, duration: began.elapsed() })
 }
 
-/// Returns the size of the write-ahead log in `data_dir`.
+/// Returns the size of the write-ahead log of the node in `data_dir`.
 pub fn wal_use(storage: &Storage, data_dir: &Path) -> WalUse {
     // Numbers to be told: a disk that does not tell them says so where it matters.
-    let file_bytes = wal_file_bytes(storage.disk(), data_dir).unwrap_or(0);
+    let directory = storage.wal_directory().map_or_else(|| data_dir.join("wal"), Path::to_owned);
+    let file_bytes = wal_file_bytes(storage.disk(), &directory).unwrap_or(0);
     WalUse { file_bytes, replay_bytes: storage.replay_bytes() }
 }

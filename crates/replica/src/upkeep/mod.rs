@@ -297,12 +297,19 @@ impl Schedule {
 
 /// Why records are not taken: a disk of which much is free may have less than is to be kept.
 fn reason(upkeep: &LogMaintenance) -> String {
+    let wal_dir = upkeep.storage.wal_directory();
+    let directory = |is_wal_disk| match wal_dir {
+        Some(path) if is_wal_disk => format!("wal_dir {}", path.display()),
+        _ => "the data directory".to_owned(),
+    };
     match chronik_runtime::commit::disk_shortage(&upkeep.storage, upkeep.config.disk_reserve_bytes) {
-        Some(Shortage { free_bytes, reserve_bytes }) if free_bytes < reserve_bytes => format!(
-            "the disk of the data directory has {} MiB of free space, less than `disk_reserve` ({} MiB)",
+        Some(Shortage { free_bytes, reserve_bytes, is_wal_disk }) if free_bytes < reserve_bytes => format!(
+            "the disk of {} has {} MiB of free space, less than `disk_reserve` ({} MiB)",
+            directory(is_wal_disk),
             free_bytes >> 20,
             reserve_bytes >> 20
         ),
+        Some(Shortage { is_wal_disk, .. }) if wal_dir.is_some() => format!("the disk of {} is full", directory(is_wal_disk)),
         _ => "the disk is full".to_owned(),
     }
 }

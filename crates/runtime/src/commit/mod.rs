@@ -119,9 +119,10 @@ impl GroupCommit {
     }
 }
 
-/// Returns the free space of the disk, if it is too little to take records.
+/// Returns the free space of the fuller disk, if it is too little to take records.
 pub fn disk_shortage(storage: &Storage, reserve_bytes: u64) -> Option<Shortage> {
     // A file system that does not report its space is full because a write failed.
     let free_bytes = || storage.disk_space().map_or(0, |space| space.usable_bytes);
-    storage.is_full().then(|| Shortage { free_bytes: free_bytes(), reserve_bytes })
+    let wal_free_bytes = || storage.wal_disk_space().map(|space| space.usable_bytes);
+    storage.is_full().then(|| Shortage::of_fuller_disk(free_bytes(), wal_free_bytes(), reserve_bytes))
 }

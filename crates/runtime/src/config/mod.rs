@@ -23,6 +23,8 @@ pub struct Config {
     pub node_id_is_chosen: bool,
     /// The directory of the log, the metadata and the identity of this node. Created when absent.
     pub data_dir: PathBuf,
+    /// The directory of the write-ahead log, if that is not `wal` in `data_dir`.
+    pub wal_dir: Option<PathBuf>,
     /// The addresses to listen on for Kafka clients; port 0 lets the system choose.
     pub listen: Vec<SocketAddr>,
     /// The address that clients get in metadata responses.
@@ -333,6 +335,7 @@ impl Default for Config {
             node_id: 1,
             node_id_is_chosen: true,
             data_dir: PathBuf::from("./data"),
+            wal_dir: None,
             listen: vec![(Ipv6Addr::UNSPECIFIED, 9092).into()],
             advertise: Advertise::FollowConnection,
             security: SecurityConfig::default(),

@@ -9,6 +9,7 @@ use chronik_log::{Lsn, Storage, StorageError, StorageOptions};
 use chronik_state::ids::LogId;
 
 use super::model::{LogView, Model, Reached};
+use super::placement::Placement;
 use super::workload::{Stopped, Workload, read_all};
 use crate::disk::{Faults, Lies, SimDisk, Stop};
 use crate::random::Random;
@@ -22,6 +23,8 @@ pub struct Plan {
     pub mutation: Option<chronik_log::Mutation>,
     /// The power fails at this operation of the first life, instead of one chosen by the seed.
     pub cut_at: Option<u64>,
+    /// Whether `wal_dir` is set and changed between the lives; by default the seed decides.
+    pub two_disks: Option<bool>,
 }
 
 /// What a seed showed.
@@ -49,6 +52,10 @@ pub struct Statistics {
     pub recoveries: u64,
     /// Starts that were themselves cut off.
     pub interrupted_recoveries: u64,
+    /// Starts that moved the write-ahead log.
+    pub wal_moves: u64,
+    /// Lives with the write-ahead log in a `wal_dir`.
+    pub wal_dir_lives: u64,
     /// Starts that found a torn tail.
     pub torn_tails: u64,
     /// Logs that a start ended at a torn reference.
@@ -81,6 +88,7 @@ struct Run<'a> {
     random: Random,
     disk: SimDisk,
     options: StorageOptions,
+    placement: Placement,
     model: Model,
     now_ms: i64,
     /// What has been called durable, and must never be lost.
@@ -106,6 +114,7 @@ impl<'a> Run<'a> {
             random,
             disk,
             options,
+            placement: Placement::new(seed, plan.two_disks),
             model: Model::default(),
             now_ms: 1_000_000,
             durable: Reached::default(),
@@ -126,15 +135,19 @@ impl<'a> Run<'a> {
 
     /// Starts, checks what is there, works, and stops in some way.
     fn life(&mut self, life: u64) -> Result<(), String> {
+        self.change_wal_directory(life)?;
         let storage = self.recover()?;
-        let faults = self.choose_faults(life);
+        self.statistics.wal_dir_lives += u64::from(storage.wal_directory().is_some());
+        let mut faults = self.choose_faults(life);
+        self.placement.spread_capacity(&mut faults);
+        let may_be_full = faults.capacity.or(faults.second_capacity).is_some();
         self.disk.set_faults(faults);
         let steps = 20 + self.random.below(180);
         let mut random = self.random.fork();
         let before = self.disk.operations();
         storage.allow_references(self.random.chance(90));
         let mut workload = Workload::new(Arc::clone(&storage), &mut self.model, &mut random, &mut self.now_ms);
-        workload.may_be_full = faults.capacity.is_some();
+        workload.may_be_full = may_be_full;
         workload.trace = self.traced.then_some(&mut self.trace);
         let ended = workload.run(steps);
         self.durable = workload.durable;
@@ -147,7 +160,7 @@ impl<'a> Run<'a> {
                 return Err(format!("life {life}: the storage stopped on a working disk: {:?}", storage.commit()));
             }
             Err(Stopped::Fatal) => self.check_stays_stopped(&storage)?,
-            Ok(()) if faults.capacity.is_some() => self.check_full_passes(&storage)?,
+            Ok(()) if may_be_full => self.check_full_passes(&storage)?,
             Ok(()) => {}
         }
         self.written = Reached::default();
@@ -155,6 +168,24 @@ impl<'a> Run<'a> {
             self.written.note(&storage, false);
         }
         self.stop(&storage);
+        Ok(())
+    }
+
+    /// Changes `wal_dir` in the seeds that have one, and interrupts the starts that move the log.
+    fn change_wal_directory(&mut self, life: u64) -> Result<(), String> {
+        let before = self.options.wal_directory.clone();
+        self.placement.reconfigure(&mut self.options.wal_directory, if life == 0 { 100 } else { 50 });
+        let mut needs_space = self.options.wal_directory != before;
+        while let Some(faults) = self.placement.start_fault(self.disk.operations()) {
+            self.trace.push(format!("--- wal_dir {:?}, {faults:?}", self.options.wal_directory));
+            self.interrupt_recovery(faults)?;
+            self.placement.reconfigure(&mut self.options.wal_directory, 25);
+            needs_space = true;
+        }
+        if needs_space {
+            self.trace.push(format!("--- wal_dir {:?}", self.options.wal_directory));
+            self.disk.set_faults(Faults::default());
+        }
         Ok(())
     }
 
@@ -190,6 +221,10 @@ impl<'a> Run<'a> {
         let stop = if self.random.chance(70) { Stop::PowerCut } else { Stop::Kill };
         if stop == Stop::PowerCut || !self.disk.is_powered() {
             self.written = Reached::default();
+            if let Some(device) = self.placement.surviving_device() {
+                self.trace.push(format!("--- the {device:?} disk keeps its unsynced writes"));
+                self.disk.write_back(device);
+            }
         }
         stop
     }
@@ -228,7 +263,8 @@ impl<'a> Run<'a> {
     /// Opens the storage, now and then with the power failing meanwhile, and checks what it finds.
     fn recover(&mut self) -> Result<Arc<Storage>, String> {
         while self.random.chance(25) {
-            self.interrupt_recovery()?;
+            let cut_at = self.disk.operations() + 1 + self.random.below(24);
+            self.interrupt_recovery(Faults { cut_at: Some(cut_at), ..Faults::default() })?;
         }
         let twin = self.disk.duplicate();
         if self.traced {
@@ -236,6 +272,7 @@ impl<'a> Run<'a> {
         }
         let (storage, recovered) = self.open(&self.disk).map_err(|error| format!("opening: {error}"))?;
         self.statistics.recoveries += 1;
+        self.statistics.wal_moves += u64::from(recovered.moved_wal.is_some());
         self.statistics.torn_tails += u64::from(recovered.torn_tail);
         self.statistics.torn_logs += recovered.torn_logs as u64;
         let end = recovered.end_lsn;
@@ -251,9 +288,8 @@ impl<'a> Run<'a> {
         Ok(storage)
     }
 
-    fn interrupt_recovery(&mut self) -> Result<(), String> {
-        let cut_at = self.disk.operations() + 1 + self.random.below(24);
-        self.disk.set_faults(Faults { cut_at: Some(cut_at), ..Faults::default() });
+    fn interrupt_recovery(&mut self, faults: Faults) -> Result<(), String> {
+        self.disk.set_faults(faults);
         if self.traced {
             self.disk.start_trace();
         }
@@ -263,6 +299,9 @@ impl<'a> Run<'a> {
         match opened {
             Ok((storage, recovered)) => {
                 // It was open before the power failed: what it found counts as durable from then on.
+                self.statistics.wal_moves += u64::from(recovered.moved_wal.is_some());
+                // Reads write indexes, and only a power cut is to interrupt them.
+                self.disk.set_faults(Faults { cut_at: faults.cut_at, ..Faults::default() });
                 let views = self.check(&storage, recovered.end_lsn);
                 if self.disk.is_powered() || views.is_ok() {
                     self.model.restart(views?);
@@ -270,7 +309,7 @@ impl<'a> Run<'a> {
                 // If the check was cut off, the model does not know which logs ended at a torn reference.
                 self.recovered_lsn = storage.durable_lsn();
             }
-            Err(StorageError::Damaged { .. }) if self.disk.is_powered() => {
+            Err(StorageError::Damaged { .. } | StorageError::WalDirectory(_)) if self.disk.is_powered() => {
                 return Err(format!("opening: {}", opened.err().expect("just matched")));
             }
             Err(_) => {}

@@ -10,7 +10,8 @@ impl Platters {
             self.lose_content();
         }
         self.powered = true;
-        self.faults = super::Faults { capacity: self.faults.capacity, ..super::Faults::default() };
+        let super::Faults { capacity, second_capacity, .. } = self.faults;
+        self.faults = super::Faults { capacity, second_capacity, ..super::Faults::default() };
         self.locked.clear();
     }
 

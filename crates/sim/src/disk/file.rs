@@ -1,5 +1,6 @@
 //! One file: what a reader sees, what would survive, and what lies between.
 
+use super::Device;
 use crate::random::Random;
 
 /// What a disk writes at once or not at all.
@@ -54,6 +55,7 @@ impl Change {
 /// See the module.
 #[derive(Debug, Clone, Default)]
 pub(super) struct FileImage {
+    pub(super) device: Device,
     current: Vec<u8>,
     durable: Vec<u8>,
     pending: Vec<Change>,
@@ -68,6 +70,10 @@ pub(super) struct FileImage {
 }
 
 impl FileImage {
+    pub(super) fn on(device: Device) -> Self {
+        FileImage { device, ..FileImage::default() }
+    }
+
     pub(super) fn current(&self) -> &[u8] {
         &self.current
     }

@@ -86,6 +86,17 @@ pub struct Shortage {
     pub free_bytes: u64,
     /// Bytes that the node's configuration reserves (`disk_reserve`).
     pub reserve_bytes: u64,
+    /// The disk is that of `wal_dir`, not that of the data directory.
+    pub is_wal_disk: bool,
+}
+
+impl Shortage {
+    /// Returns the shortage of the disk with less free space. `wal_free_bytes` is that of `wal_dir`, if the node has one.
+    pub fn of_fuller_disk(data_free_bytes: u64, wal_free_bytes: Option<u64>, reserve_bytes: u64) -> Self {
+        let wal_free_bytes = wal_free_bytes.filter(|free_bytes| *free_bytes < data_free_bytes);
+        let free_bytes = wal_free_bytes.unwrap_or(data_free_bytes);
+        Shortage { free_bytes, reserve_bytes, is_wal_disk: wal_free_bytes.is_some() }
+    }
 }
 
 impl NodeFacts {

@@ -293,17 +293,19 @@ pub(super) fn copy_obstacle(examination: &Examination, ids: &BTreeSet<BrokerId>)
 
 /// Producers are refused by each leader on the node, followers there fall behind.
 fn disk_full(node: &NodeHealth) -> Option<Problem> {
-    let Shortage { free_bytes, reserve_bytes } = node.shortage?;
+    let Shortage { free_bytes, reserve_bytes, is_wal_disk } = node.shortage?;
+    let directory = if is_wal_disk { "`wal_dir`" } else { "data directory" };
     let id = node.id;
     let is_reserved = free_bytes < reserve_bytes;
     let space = match is_reserved {
         true => format!(
-            "the disk of its data directory has {} free, less than `disk_reserve` ({})",
+            "the disk of its {directory} has {} free, less than `disk_reserve` ({})",
             bytes_text(free_bytes),
             bytes_text(reserve_bytes)
         ),
-        false => "the disk of its data directory is full".to_string(),
+        false => format!("the disk of its {directory} is full"),
     };
+    let shrink = if is_wal_disk { " or enlarge it" } else { ", delete topics or shorten their retention" };
     let lower = if is_reserved { ", or restart the node with a lower `disk_reserve` in [storage]" } else { "" };
     Some(Problem {
         severity: if node.leaders > 0 { Severity::Unavailable } else { Severity::Degraded },
@@ -313,7 +315,7 @@ fn disk_full(node: &NodeHealth) -> Option<Problem> {
             leaders => format!("node {id} rejects produce requests for {}: {space}", some_partitions(leaders).unwrap_or_default()),
         },
         fix: format!(
-            "free space on that disk, delete topics or shorten their retention{lower}; node {id} recovers by itself once there is enough space"
+            "free space on that disk{shrink}{lower}; node {id} recovers by itself once there is enough space"
         ),
         count: 1,
         examples: Vec::from([format!("node {id}")]),

@@ -196,7 +196,7 @@ fn a_leader_that_was_not_meant_to_lead_is_worth_a_note() {
 /// Nodes of which node 3 has less space than it is to keep, 40 GiB of 100.
 fn with_a_full_disk() -> Vec<NodeFacts> {
     let mut facts = nodes(&[Up, Up, Up]);
-    facts[2].shortage = Some(Shortage { free_bytes: 40 << 30, reserve_bytes: 100 << 30 });
+    facts[2].shortage = Some(Shortage { free_bytes: 40 << 30, reserve_bytes: 100 << 30, is_wal_disk: false });
     facts
 }
 
@@ -211,6 +211,16 @@ fn producers_that_are_refused_for_lack_of_space_are_not_well_served() {
         health.problems[0].title,
         "node 3 rejects produce requests for 1 partition: the disk of its data directory has 40 GiB free, less than `disk_reserve` (100 GiB)"
     );
+}
+
+#[test]
+fn the_fuller_of_two_disks_is_named() {
+    for (wal_free_bytes, words) in [(1 << 30, "its `wal_dir` has 1 GiB free"), (40 << 30, "its data directory has 40 GiB free")] {
+        let mut facts = nodes(&[Up, Up, Up]);
+        facts[2].shortage = Some(Shortage::of_fuller_disk(40 << 30, Some(wal_free_bytes), 100 << 30));
+        let title = &Examination::new(Some(1), facts).finish().problems[0].title;
+        assert!(title.contains(words), "{title}");
+    }
 }
 
 #[test]

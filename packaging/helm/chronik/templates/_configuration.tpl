@@ -3,6 +3,11 @@
 {{- $root := first . -}}
 data_dir = "/var/lib/chronik"
 {{- include "chronik.security" $root }}
+{{- if ($root.Values.persistence.wal).enabled }}
+
+[storage]
+wal_dir = "/var/lib/chronik-wal"
+{{- end }}
 {{- if eq (include "chronik.mode" $root) "cluster" }}
 
 # The IP addresses of pods change. DNS returns the current ones.

@@ -33,9 +33,11 @@ mode. Pods that `kubectl scale` has added count as nodes. Without an installed r
 {{- fail (printf "replicas is %d, but the volume %s shows that an earlier release had more nodes. Install with its number of replicas, or delete that volume if its node was removed." $after $next) -}}
 {{- end -}}
 {{- range $ordinal := untilStep $before $after 1 -}}
-{{- $claim := printf "data-%s-%d" $.Release.Name $ordinal -}}
+{{- range $volume := list "data" "wal" -}}
+{{- $claim := printf "%s-%s-%d" $volume $.Release.Name $ordinal -}}
 {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim -}}
 {{- fail (printf "node %d needs an empty volume, but the volume of an earlier pod still exists. If `chronik-server cluster list-nodes` does not list that node, delete the volume: kubectl delete pvc --namespace %s %s" (add1 $ordinal) $.Release.Namespace $claim) -}}
+{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

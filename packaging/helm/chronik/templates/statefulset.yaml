@@ -118,6 +118,9 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/chronik}
+            {{- if (.Values.persistence.wal).enabled }}
+            - {name: wal, mountPath: /var/lib/chronik-wal}
+            {{- end }}
             - {name: configuration, mountPath: /etc/chronik, readOnly: true}
             {{- if $secrets }}
             - {name: secrets, mountPath: /etc/chronik-secrets, readOnly: true}
@@ -139,3 +142,15 @@ spec:
         resources:
           requests:
             storage: {{ .Values.persistence.size }}
+    {{- if (.Values.persistence.wal).enabled }}
+    - metadata:
+        name: wal
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.wal.storageClassName }}
+        storageClassName: {{ . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.persistence.wal.size }}
+    {{- end }}

@@ -2,7 +2,8 @@
 //!
 //! A topic is described with all configs a topic can have; this broker, by its number, with all it knows; all brokers (the
 //! empty name) with what was set for all of them while they run. Only the names asked for, if any; a name that does not
-//! exist is left out. `chronik.disk.reserve.bytes` of a broker, which `cluster status` needs, is told only if it is named.
+//! exist is left out. `chronik.disk.reserve.bytes` and `chronik.wal.disk.free.bytes` of a broker, which `cluster status` needs, are
+//! returned only if they are named.
 //! Synonyms (KIP-226) say where else a value could have come from; types and documentation from
 //! version 3 on (KIP-569).
 //!
@@ -10,6 +11,7 @@
 //! number, loggers, a group or subscription without a name). A kind that does not exist makes the
 //! whole request INVALID_REQUEST.
 
+use chronik_log::Storage;
 use chronik_runtime::config::Config;
 use chronik_runtime::turn::Turns;
 use chronik_state::metadata::configs::{
@@ -52,6 +54,7 @@ async fn handle(request: Request<'_, ConfigApis>) -> Result<Reply, BadRequest> {
             results.push(match allowed.and_then(|()| configs(request.apis, &image, resource)) {
                 Ok(mut configs) => {
                     configs.extend(disk_reserve(&request.apis.config, resource));
+                    configs.extend(wal_disk_free(&request.apis.storage, resource));
                     configs.extend(super::describe_open_ports::configs(request.apis, resource));
                     configs.extend(super::describe_tier_failure::config(&request.apis.tier, resource));
                     let mut result = described(&body, request.version(), resource, configs);
@@ -138,15 +141,31 @@ const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
 
 /// The `disk_reserve` of the node's file, described only where a client asks for it by name: it is no config of Kafka's, and cannot be set as one.
 fn disk_reserve(config: &Config, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
+    let documentation = "Minimum free space on the disk of the data directory. With less, the node rejects produce requests.";
+    bytes_by_name(asked, DISK_RESERVE, documentation, || Some(config.disk_reserve_bytes))
+}
+
+/// The free space of `wal_dir`, which is no log directory in the sense of DescribeLogDirs.
+fn wal_disk_free(storage: &Storage, asked: &DescribeConfigsResource) -> Option<ConfigDescription> {
+    let documentation = "Free space on the disk of the write-ahead log, if the node has a wal_dir.";
+    bytes_by_name(asked, "chronik.wal.disk.free.bytes", documentation, || Some(storage.wal_disk_space()?.usable_bytes))
+}
+
+fn bytes_by_name(
+    asked: &DescribeConfigsResource,
+    name: &'static str,
+    documentation: &'static str,
+    bytes: impl FnOnce() -> Option<u64>,
+) -> Option<ConfigDescription> {
     let names = asked.configuration_keys.as_deref()?;
-    let is_asked = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty() && names.iter().any(|name| **name == *DISK_RESERVE);
-    is_asked.then(|| ConfigDescription {
-        name: DISK_RESERVE,
-        value: Some(config.disk_reserve_bytes.to_string()),
+    let is_asked = asked.resource_type == resource::BROKER && !asked.resource_name.is_empty() && names.iter().any(|asked| **asked == *name);
+    is_asked.then(bytes).flatten().map(|bytes| ConfigDescription {
+        name,
+        value: Some(bytes.to_string()),
         source: ConfigSource::StaticBroker,
         synonyms: Vec::new(),
         config_type: ConfigType::Long,
-        documentation: "Minimum free space on the disk of the data directory. With less, the node rejects produce requests.",
+        documentation,
         read_only: true,
         sensitive: false,
     })

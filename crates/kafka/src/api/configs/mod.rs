@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use chronik_controller::metadata::Metadata;
 use chronik_coordinator::group_config::GroupConfigManager;
+use chronik_log::Storage;
 use chronik_replica::tier::TierManager;
 use chronik_runtime::config::Config;
 use chronik_runtime::live::LiveConfig;
@@ -28,6 +29,8 @@ pub struct ConfigApis {
     pub config: Arc<Config>,
     /// The settings that a reload of the configuration changes.
     pub live: Arc<LiveConfig>,
+    /// Reports the free space of `wal_dir`.
+    pub storage: Arc<Storage>,
     /// The metadata of the cluster.
     pub metadata: Arc<Metadata>,
     /// Looks up offsets in the object store.

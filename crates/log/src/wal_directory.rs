@@ -1,0 +1,236 @@
+//! Finds the directory of the write-ahead log, and refuses one that does not belong to the data directory (ADR 0049).
+//!
+//! A start calls [`WalDirectory::find`], then [`WalDirectory::relocate`] if the log is to move, and
+//! [`WalDirectory::stamp`] once the log is recovered. A start that is refused thus changes no marker, and the next one
+//! succeeds with the right volume.
+
+use std::any::Any;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::disk::{Disk, is_full, lacks_descriptors};
+use crate::errors::{StorageError, WalDirectoryError};
+use crate::mutation::Mutation;
+use crate::options::StorageOptions;
+
+mod marker;
+mod relocate;
+
+use marker::{Location, Owner, Place, Stamp};
+pub use relocate::WalMove;
+
+const LOCK_FILE: &str = "lock";
+
+type Lock = Box<dyn Any + Send + Sync>;
+
+/// The directory that holds the log, locked if it is a `wal_dir`.
+pub(crate) struct WalDirectory {
+    /// Its `log` has the path at which the log was found, and its `stamp` is the one that was found there.
+    location: Location,
+    /// The data directory has a marker.
+    has_marker: bool,
+    /// That marker names another path.
+    has_new_path: bool,
+    /// A write of the marker in the `wal_dir` has failed.
+    is_stamp_unknown: bool,
+    /// The source of ids and nonces.
+    seed: u64,
+    _lock: Option<Lock>,
+}
+
+/// Returns the directory with the write-ahead log of a stopped node: the one of `candidates` that belongs to
+/// `data_directory`, or else the one that the node used last.
+///
+/// # Errors
+/// A marker cannot be read.
+pub fn find_wal_directory(
+    disk: &dyn Disk,
+    data_directory: &Path,
+    candidates: &[PathBuf],
+) -> Result<PathBuf, StorageError> {
+    let log = Location::read(disk, data_directory)?.map_or(Place::Internal, |location| location.log);
+    if let Place::External { id, .. } = log {
+        for candidate in candidates {
+            if has_id(disk, candidate, id)? {
+                return Ok(candidate.clone());
+            }
+        }
+    }
+    Ok(log.directory(data_directory))
+}
+
+impl WalDirectory {
+    /// Finds the log of the data directory, which the caller has locked.
+    pub(crate) fn find(disk: &dyn Disk, options: &StorageOptions, seed: u64) -> Result<Self, StorageError> {
+        let root = &options.data_directory;
+        let marker = Location::read(disk, root)?;
+        let has_marker = marker.is_some();
+        let location = marker.unwrap_or(Location::at(Place::Internal, Stamp::default()));
+        let mut found =
+            WalDirectory { location, has_marker, has_new_path: false, is_stamp_unknown: false, seed, _lock: None };
+        if let Place::External { id, path } = found.location.log.clone() {
+            found.attach(disk, options, id, path)?;
+        }
+        if has_marker && !options.lacks(Mutation::MarkersUnsynced) {
+            // A killed process may have left a marker whose name is in the page cache only.
+            sync_directory(disk, &root.join("wal"))?;
+            found.external().map_or(Ok(()), |path| sync_directory(disk, path))?;
+        }
+        Ok(found)
+    }
+
+    /// Returns the directory that holds the log.
+    pub(crate) fn path(&self, options: &StorageOptions) -> PathBuf {
+        self.location.log.directory(&options.data_directory)
+    }
+
+    /// Returns that directory if it is a `wal_dir`.
+    pub(crate) fn external(&self) -> Option<&Path> {
+        match &self.location.log {
+            Place::Internal => None,
+            Place::External { path, .. } => Some(path),
+        }
+    }
+
+    /// Gives both markers a new stamp, after which earlier copies of either directory are refused. A full disk or a
+    /// lack of descriptors leaves the stamp as it is: neither must keep a node from starting or stopping.
+    pub(crate) fn stamp(&mut self, disk: &dyn Disk, options: &StorageOptions) -> Result<(), StorageError> {
+        match self.write_stamp(disk, options) {
+            // Under the old path there may be a copy with the same stamp.
+            Err(StorageError::Io { source, .. })
+                if (is_full(&source) || lacks_descriptors(&source)) && !self.has_new_path =>
+            {
+                Ok(())
+            }
+            written => written,
+        }
+    }
+
+    fn write_stamp(&mut self, disk: &dyn Disk, options: &StorageOptions) -> Result<(), StorageError> {
+        let Place::External { id, path } = self.location.log.clone() else { return Ok(()) };
+        if self.is_stamp_unknown {
+            return Ok(());
+        }
+        let root = &options.data_directory;
+        let stamp = Stamp { generation: self.location.stamp.generation.saturating_add(1), nonce: self.draw(&path) };
+        if !options.lacks(Mutation::StampUnannounced) {
+            Location { next_stamp: Some(stamp), ..self.location.clone() }.write(disk, root)?;
+        }
+        self.has_new_path = false;
+        if let Err(error) = (Owner { id, stamp, data_directory: absolute(root) }).write(disk, &path) {
+            // The file has either stamp, and only a start finds out which.
+            self.is_stamp_unknown = true;
+            return Err(error);
+        }
+        self.location.stamp = stamp;
+        self.location.write(disk, root)
+    }
+
+    /// Locks the `wal_dir` with this id, at the configured path or else at the recorded one, and checks its stamp.
+    fn attach(
+        &mut self,
+        disk: &dyn Disk,
+        options: &StorageOptions,
+        id: u64,
+        recorded: PathBuf,
+    ) -> Result<(), StorageError> {
+        let data_directory = absolute(&options.data_directory);
+        let configured = configured(options);
+        let path = match &configured {
+            Some(path) if has_id(disk, path, id)? => path.clone(),
+            _ => recorded.clone(),
+        };
+        let is_configured = configured.as_ref() == Some(&path);
+        // The lock is a file, and must not appear in the mount point of a missing volume.
+        let lock = Owner::read(disk, &path)?.map(|_| lock(disk, &path)).transpose()?;
+        let owner = Owner::read(disk, &path)?;
+        let owner = match owner {
+            Some(owner) if owner.id == id || options.lacks(Mutation::WalIdUnchecked) => owner,
+            Some(owner) if is_configured => {
+                return Err(WalDirectoryError::Exchanged { path, data_directory, owner: owner.data_directory }.into());
+            }
+            _ => {
+                let cause = if owner.is_some() { "holds another log" } else { describe_missing(disk, &path)? };
+                return Err(match is_configured {
+                    true => WalDirectoryError::Missing { path, data_directory, cause },
+                    false => WalDirectoryError::LeftBehind { path, data_directory, cause },
+                }
+                .into());
+            }
+        };
+        let Location { stamp, next_stamp, .. } = self.location;
+        if owner.stamp != stamp && Some(owner.stamp) != next_stamp && !options.lacks(Mutation::WalStampUnchecked) {
+            let relation = match owner.stamp.generation.cmp(&stamp.generation) {
+                std::cmp::Ordering::Less => "is older than",
+                std::cmp::Ordering::Equal => "was last used with another copy of",
+                std::cmp::Ordering::Greater => "is newer than",
+            };
+            return Err(WalDirectoryError::OtherTime { path, data_directory, relation }.into());
+        }
+        if !is_configured && owner.data_directory != data_directory && is_original(disk, &owner) {
+            return Err(WalDirectoryError::Copied { path, data_directory, owner: owner.data_directory }.into());
+        }
+        self.has_new_path = path != recorded;
+        self.location.log = Place::External { id, path };
+        (self.location.stamp, self.location.next_stamp) = (owner.stamp, None);
+        self._lock = lock;
+        Ok(())
+    }
+
+    /// Returns a number that is random if the seed is.
+    fn draw(&mut self, path: &Path) -> u64 {
+        let mut hasher = DefaultHasher::new();
+        (self.seed, self.location.stamp.nonce, path).hash(&mut hasher);
+        self.seed = hasher.finish();
+        self.seed
+    }
+}
+
+/// Returns the absolute `wal_dir`, unless it is the default.
+fn configured(options: &StorageOptions) -> Option<PathBuf> {
+    let path = absolute(options.wal_directory.as_ref()?);
+    (path != absolute(&options.data_directory).join("wal")).then_some(path)
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    std::path::absolute(path).unwrap_or_else(|_| path.to_owned())
+}
+
+fn has_id(disk: &dyn Disk, directory: &Path, id: u64) -> Result<bool, StorageError> {
+    Ok(Owner::read(disk, directory)?.is_some_and(|owner| owner.id == id))
+}
+
+/// Whether the data directory that `owner` names still uses this log, and is not the caller's under another name: the
+/// caller holds the lock of its own.
+fn is_original(disk: &dyn Disk, owner: &Owner) -> bool {
+    let log = Location::read(disk, &owner.data_directory).ok().flatten().map(|location| location.log);
+    matches!(log, Some(Place::External { id, .. }) if id == owner.id)
+        && disk.lock(&owner.data_directory.join(LOCK_FILE)).is_ok()
+}
+
+fn describe_missing(disk: &dyn Disk, directory: &Path) -> Result<&'static str, StorageError> {
+    match disk.list(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok("does not exist"),
+        Err(error) => Err(StorageError::io("listing", directory)(error)),
+        Ok(names) if names.iter().all(|name| is_ignored(name)) => Ok("is empty"),
+        Ok(_) => Ok("has no file `wal.properties`"),
+    }
+}
+
+/// Whether a directory with this entry still counts as empty. File systems add hidden entries such as `.snapshot`.
+fn is_ignored(name: &str) -> bool {
+    name.starts_with('.') || ["lost+found", LOCK_FILE, marker::TEMPORARY_FILE].contains(&name)
+}
+
+fn lock(disk: &dyn Disk, directory: &Path) -> Result<Lock, StorageError> {
+    let path = directory.join(LOCK_FILE);
+    disk.lock(&path).map_err(|error| match error.kind() {
+        io::ErrorKind::WouldBlock => WalDirectoryError::InUse { path: directory.to_owned() }.into(),
+        _ => StorageError::io("locking", &path)(error),
+    })
+}
+
+fn sync_directory(disk: &dyn Disk, directory: &Path) -> Result<(), StorageError> {
+    disk.sync_directory(directory).map_err(StorageError::io("syncing", directory))
+}
