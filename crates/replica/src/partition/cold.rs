@@ -56,8 +56,8 @@ struct ReaderState {
     used_at: Instant,
     /// A read is queued or running.
     is_wanted: bool,
-    /// A read has ended since the last delivery.
-    is_undelivered: bool,
+    /// The offset of a read that has ended since the last delivery.
+    undelivered: Option<Offset>,
     is_sequential: bool,
     reads_ahead: bool,
     /// Reading ahead has reached the end of the files, or damage.
@@ -108,7 +108,8 @@ impl Partition {
         let (partition, reader) = (Arc::clone(self), self.used.get_or_init(Box::default).cold.track(class, offset));
         let mut state = reader.state.lock();
         state.is_at_end = false;
-        let (is_duplicate, is_repeated) = (std::mem::replace(&mut state.is_wanted, true), state.is_undelivered);
+        let (is_duplicate, is_repeated) =
+            (std::mem::replace(&mut state.is_wanted, true), state.undelivered == Some(offset));
         drop(state);
         let task = tokio::spawn(async move {
             let reading = Arc::clone(&reader.reading).lock_owned().await;
@@ -116,7 +117,7 @@ impl Partition {
                 let (_reading, result) = (reading, read(&partition));
                 let mut state = reader.state.lock();
                 state.is_wanted &= is_duplicate;
-                state.is_undelivered |= offset == *state.offsets.end();
+                state.undelivered = Some(offset);
                 state.used_at = Instant::now();
                 result
             };
@@ -157,7 +158,7 @@ impl Partition {
         drop(readers);
         let mut state = reader.state.lock();
         state.offsets = offset..=next_offset.max(*state.offsets.end());
-        (state.used_at, state.is_undelivered) = (Instant::now(), false);
+        (state.used_at, state.undelivered) = (Instant::now(), None);
         state.steps.retain(|end| *end > next_offset);
         if state.reads_ahead {
             reader.advanced.notify_one();
@@ -205,7 +206,7 @@ impl Reader {
             offsets: offset..=offset,
             used_at: Instant::now(),
             is_wanted: false,
-            is_undelivered: false,
+            undelivered: None,
             is_sequential: false,
             reads_ahead: false,
             is_at_end: false,
