@@ -289,6 +289,16 @@ impl BlockWriter {
         self.writer.take_counted(length, &self.outstanding)
     }
 
+    /// Copies the bytes behind `first`, the block's first range, to the same places in `out`, once they are all filled.
+    pub(crate) fn copy_behind(&self, first: &ChunkRange, out: &mut [u8]) {
+        let is_first = Arc::ptr_eq(&first.ticket.0, &self.outstanding) && first.start == self.start;
+        assert!(is_first, "the range is the first of this block");
+        await_filled(&self.outstanding, 1);
+        let (start, length) = (self.start + first.length, self.length() - first.length);
+        let filled = ChunkSlice { chunk: Arc::clone(&self.writer.chunk), start, length };
+        out[first.length..self.length()].copy_from_slice(&filled);
+    }
+
     /// Ends the block, padded with zeros to whole disk blocks; the rest of the chunk is for the next one.
     pub(crate) fn seal(mut self) -> (SealedBlock, ChunkWriter) {
         let padding = self.length().next_multiple_of(BLOCK_BYTES) - self.length();
@@ -321,12 +331,17 @@ impl SealedBlock {
 
     /// The whole block, once everyone has filled his range: those are copies in memory, so it spins.
     pub(crate) fn wait(self) -> ChunkSlice {
-        let mut turns = 0_u32;
-        while self.outstanding.load(Ordering::Acquire) != 0 {
-            turns += 1;
-            if turns < 64 { std::hint::spin_loop() } else { std::thread::yield_now() }
-        }
+        await_filled(&self.outstanding, 0);
         ChunkSlice { chunk: self.chunk, start: self.start, length: self.length }
+    }
+}
+
+/// Spins until only `left` ranges are outstanding.
+fn await_filled(outstanding: &AtomicU32, left: u32) {
+    let mut turns = 0_u32;
+    while outstanding.load(Ordering::Acquire) != left {
+        turns += 1;
+        if turns < 64 { std::hint::spin_loop() } else { std::thread::yield_now() }
     }
 }
 

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use crate::disk::{BLOCK_BYTES, DiskFile};
 use crate::chunk::ChunkPool;
 
-/// Writes from this size on are made of whole blocks.
+/// A write that has enough whole blocks to go past the page cache.
+#[cfg(test)]
 pub(crate) const LARGE_WRITE_BYTES: usize = 128 << 10;
 /// Buffers in one write.
 const RUNS_MAX: usize = 512;

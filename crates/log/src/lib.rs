@@ -43,7 +43,7 @@ pub use partition::{Compact, CompactError, Compacted, Inspected, RepairTerms, Se
 #[cfg(feature = "mutations")]
 pub use mutation::Mutation;
 pub use storage::{Pressure, Recovered, Storage, wal_file_bytes};
-pub use wal::commit::Commit;
+pub use wal::commit::{Begun, Commit, OpenCommit};
 pub use wal::{Lsn, SyncClass};
 pub use wal_directory::{WalMove, find_wal_directory};
 pub use identity::{Identity, IdentityError};

@@ -34,6 +34,20 @@ pub enum Mutation {
     CutBeforeSegments,
     /// Old segments are removed while recovery would still verify batches in them.
     PruneBeforeMark,
+    /// A commit counts as durable although an earlier one is still in flight.
+    DurableOutOfOrder,
+    /// Entries in the page cache count as written although an earlier write is still in flight.
+    WrittenBehindGap,
+    /// A sync counts for entries that were written after it began.
+    SyncCoversLaterWrites,
+    /// A durable write counts for the entries before it that are only in the page cache.
+    DurableWriteAfterCached,
+    /// A block is written again, with more entries, after it counts as durable.
+    BlockExtendedAfterSync,
+    /// The write-ahead log goes on in the next file while a write to the previous one is in flight.
+    NextFileDuringWrite,
+    /// A round counts its references as synced when only the first of its segments is.
+    RoundBeforeAllSegments,
     /// The files of a log are not compared with its checkpoint, so that only a reader finds one missing.
     FilesUninspected,
     /// A move of the write-ahead log writes to its target before the data directory names that target.

@@ -2,7 +2,6 @@
 
 use std::path::PathBuf;
 
-use crate::gather::LARGE_WRITE_BYTES;
 use crate::mutation::Mutation;
 
 /// How the storage is laid out. The defaults are right for a server; tests make everything small.
@@ -30,13 +29,17 @@ pub struct StorageOptions {
     pub tail_bytes_max: u64,
     /// Appends are refused when the file system has less left.
     pub disk_reserve_bytes: u64,
-    /// Batches from this size on are written to their segment only, where that is allowed.
+    /// After an entry that waits for no sync, so many commits use the page cache: the next such entry would wait behind a
+    /// durable write.
+    pub cached_commits: u32,
+    /// Batches from this size on are written to their segment only, where that is allowed. A busy disk lowers it.
     pub reference_bytes_min: u64,
     /// One round writes about so many bytes of such batches before it syncs and acknowledges them.
     pub round_bytes: u64,
     /// At most so much space is reserved for such batches behind the end of a segment.
     pub segment_space_bytes: u64,
-    /// Writes to a segment from this size on are made of whole blocks, which need no page cache.
+    /// Writes to a segment from this size on are made of whole blocks, which need no page cache. Their incomplete first and
+    /// last blocks take an operation each, and a network disk allows few.
     pub direct_write_bytes: usize,
     /// A segment's index gets an entry about every so many bytes.
     pub index_interval_bytes: u64,
@@ -76,10 +79,11 @@ impl StorageOptions {
             step_bytes_min: 256 << 10,
             tail_bytes_max: 64 << 20,
             disk_reserve_bytes: 64 << 20,
+            cached_commits: 64,
             reference_bytes_min: 256 << 10,
             round_bytes: 8 << 20,
             segment_space_bytes: 64 << 20,
-            direct_write_bytes: LARGE_WRITE_BYTES,
+            direct_write_bytes: 512 << 10,
             index_interval_bytes: 4096,
             aligned_batch_bytes: 32 << 10,
             chunk_bytes: 2 << 20,

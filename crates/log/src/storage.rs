@@ -18,7 +18,7 @@ use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::partition::shared::Shared;
 use crate::partition::{LogConfig, PartitionLog};
 use crate::wal::Lsn;
-use crate::wal::commit::Commit;
+use crate::wal::commit::{Begun, Commit};
 use crate::wal_directory::{WalDirectory, WalMove};
 
 mod checkpointer;
@@ -111,8 +111,29 @@ impl Storage {
         self.shared.wal.commit()
     }
 
-    /// Has `waker` called whenever upkeep has committed or synced: a [`Storage::commit`] that was `Busy` meanwhile is to be
-    /// tried again. Set once; it must not call back.
+    /// Takes the first step of a commit. Without `may_wait` it only writes entries to the page cache, and never returns
+    /// [`Begun::Open`].
+    pub fn begin_commit(&self, may_wait: bool) -> Result<Begun<'_>, Fatal> {
+        self.shared.wal.begin_commit(may_wait)
+    }
+
+    /// Whether an entry waits for a commit that no round will make.
+    pub fn has_awaited_entries(&self) -> bool {
+        self.shared.wal.has_awaited_entries()
+    }
+
+    /// Lets the next commit make the entries before `lsn` durable, also those that did not ask for it.
+    pub fn ask_for_sync(&self, lsn: Lsn) {
+        self.shared.wal.ask_for_sync(lsn);
+    }
+
+    /// Returns whether the next commit is likely to be shorter than a hand-off to another thread is worth.
+    pub fn is_commit_short(&self) -> bool {
+        self.shared.wal.is_direct() && self.shared.disk.scheduler().is_none_or(|scheduler| scheduler.is_commit_short())
+    }
+
+    /// Has `waker` called whenever a position has advanced, or a [`Storage::commit`] that was `Busy` should be tried again.
+    /// Set once; it must not call back.
     pub fn wake_committers_with(&self, waker: impl Fn() + Send + Sync + 'static) {
         self.shared.wal.wake_committers_with(waker);
     }
@@ -120,13 +141,8 @@ impl Storage {
     /// Makes durable what was written without a sync: the timer of [`SyncClass::Interval`](crate::SyncClass).
     pub fn sync_written(&self) -> Result<Lsn, Fatal> {
         self.shared.sync_referred()?;
-        self.sync_entries()?;
+        self.shared.wal.sync_all()?;
         Ok(self.durable_lsn())
-    }
-
-    /// The same for the write-ahead log alone.
-    pub fn sync_entries(&self) -> Result<(), Fatal> {
-        self.shared.wal.sync_written().map(drop)
     }
 
     /// Bytes that were appended to the write-ahead log and not yet written.

@@ -10,16 +10,18 @@
 //! An entry's bytes are copied once, into the chunk from which they are written to disk and from which
 //! consumers at the tail are served. Positions: `durable ≤ written ≤ appended`.
 
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use chronik_state::ids::{LogId, TimestampMs};
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use crate::chunk::{BlockWriter, ChunkPool, ChunkRange, ChunkSlice, ChunkWriter, SealedBlock};
 use crate::disk::{BLOCK_BYTES, Disk, DiskCalls};
 use crate::errors::{Fatal, ReserveError};
+use crate::mutation::Mutation;
 use entry::{BLOCK_HEADER_BYTES, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES};
 use files::{Spare, WalFile};
 use reference::SegmentMarks;
@@ -27,6 +29,7 @@ use reference::SegmentMarks;
 pub(crate) mod commit;
 pub(crate) mod entry;
 pub(crate) mod files;
+mod outgoing;
 pub(crate) mod recover;
 pub(crate) mod reference;
 
@@ -52,6 +55,15 @@ pub(crate) struct WalOptions {
     pub(crate) reserve_bytes: u64,
     /// Mixed into each file's salt. None only to see what happens when all have the same.
     pub(crate) seed: Option<u64>,
+    /// See [`StorageOptions::cached_commits`](crate::StorageOptions::cached_commits).
+    pub(crate) cached_commits: u32,
+    pub(crate) mutation: Option<Mutation>,
+}
+
+impl WalOptions {
+    fn lacks(&self, mutation: Mutation) -> bool {
+        cfg!(feature = "mutations") && self.mutation == Some(mutation)
+    }
 }
 
 /// See the module.
@@ -77,9 +89,15 @@ pub(crate) struct Wal {
     /// The current file is so far used that the next one should be ready, and is not.
     wants_spare: AtomicBool,
     fatal: OnceLock<Fatal>,
-    /// The writes and syncs of the writer: one at a time.
+    /// The calls under the writer's lock, and the number of the oldest commit outside of it; 0 if none is open.
     disk_calls: DiskCalls,
-    /// Wakes those whose [`Wal::commit`] found upkeep at it.
+    oldest_commit: AtomicU64,
+    /// Counts the commits that have ended, for threads that wait for one.
+    finished: Mutex<u64>,
+    has_finished: Condvar,
+    /// A thread has found the writer's lock taken, and waits to be woken.
+    is_contended: AtomicBool,
+    /// Wakes the threads that wait for a commit.
     waker: OnceLock<Waker>,
 }
 
@@ -98,6 +116,14 @@ struct Placing {
     chunk: Option<ChunkWriter>,
     open: Option<OpenBlock>,
     sealed: Vec<PlacedBlock>,
+    /// Files that have been begun, until the writer has gone over to them.
+    unentered: VecDeque<Arc<WalFile>>,
+    /// The entries before this wait for a sync.
+    wanted_lsn: Lsn,
+    /// The same without references, which their round commits.
+    awaited_lsn: Lsn,
+    /// An entry that waits for no sync has come since the last commit.
+    has_interval_entries: bool,
 }
 
 /// A block that still takes entries.
@@ -106,7 +132,8 @@ struct OpenBlock {
     header: ChunkRange,
     lsn: Lsn,
     entries: u32,
-    class: SyncClass,
+    /// A commit has written a copy, and the next one writes the same page again.
+    is_written: bool,
 }
 
 /// A block with its place on disk, waiting for a commit.
@@ -118,7 +145,6 @@ struct PlacedBlock {
     lsn: Lsn,
     payload_bytes: u32,
     entries: u32,
-    class: SyncClass,
 }
 
 /// A place for one entry, to be filled outside the lock.
@@ -258,9 +284,14 @@ impl Wal {
         if !placing.fits_open(entry, tail) {
             placing.seal_open();
             let (bytes, _) = entry.bytes_at(BLOCK_HEADER_BYTES);
-            if !placing.fits_file(entry, BLOCK_HEADER_BYTES + bytes, tail)
-                && !placing.begin_file(entry.kind, BLOCK_HEADER_BYTES + bytes, tail, self)
-            {
+            let fits = placing.fits_file(entry, BLOCK_HEADER_BYTES + bytes, tail);
+            if !fits {
+                // It has been written from end to end.
+                placing.file.is_prewritten.store(true, Ordering::Relaxed);
+            }
+            let wants_file = !fits || placing.has_faster_spare();
+            let has_begun = wants_file && placing.begin_file(entry.kind, BLOCK_HEADER_BYTES + bytes, tail, self);
+            if !fits && !has_begun {
                 return None;
             }
             placing.open_block(BLOCK_HEADER_BYTES + bytes, &self.pool);
@@ -269,7 +300,8 @@ impl Wal {
         if entry.kind == EntryKind::Reference {
             self.segment_marks.add(reserved.lsn, reserved.end_lsn());
         }
-        if placing.spares.is_empty() && placing.position > self.options.file_bytes / 8 {
+        let used_part = if placing.file.is_prewritten.load(Ordering::Relaxed) { 8 } else { 64 };
+        if placing.spares.is_empty() && placing.position > self.options.file_bytes / used_part {
             self.wants_spare.store(true, Ordering::Relaxed);
         }
         let open = placing.open.as_ref().map_or(0, |open| open.memory.length());
@@ -287,12 +319,19 @@ impl Placing {
         }
         let (bytes, _) = entry.bytes_at(open.memory.length());
         let on_disk = (open.memory.length() + bytes).next_multiple_of(BLOCK_BYTES) as u64;
-        open.memory.remaining() >= bytes && self.position + on_disk + tail <= self.file.length
+        let is_in_page = !open.is_written || on_disk == BLOCK_BYTES as u64;
+        is_in_page && open.memory.remaining() >= bytes && self.position + on_disk + tail <= self.file.length
     }
 
     fn fits_file(&self, entry: &NewEntry, block_bytes: usize, tail: u64) -> bool {
         let on_disk = block_bytes.next_multiple_of(BLOCK_BYTES) as u64 + tail;
         self.file.takes(entry.kind) && self.position + on_disk <= self.file.length
+    }
+
+    /// A durable write to a file without zeros also commits the file system's journal, and takes three times as long on a
+    /// network disk. Such a file is left as soon as a better one is ready.
+    fn has_faster_spare(&self) -> bool {
+        !self.file.is_prewritten.load(Ordering::Relaxed) && self.spares.first().is_some_and(|spare| spare.is_prewritten)
     }
 
     /// Ends the open block and gives it its place in the file.
@@ -312,7 +351,6 @@ impl Placing {
             lsn: open.lsn,
             payload_bytes,
             entries: open.entries,
-            class: open.class,
         });
     }
 
@@ -324,6 +362,7 @@ impl Placing {
         let mut file = WalFile::after(&self.file, spare, self.next_lsn, &wal.options);
         file.has_references = kind.needs_references() || (self.file.has_references && wal.allows_references());
         self.file = Arc::new(file);
+        self.unentered.push_back(Arc::clone(&self.file));
         self.position = FILE_HEADER_BYTES as u64;
         true
     }
@@ -333,7 +372,7 @@ impl Placing {
         let chunk = chunk.unwrap_or_else(|| pool.take(bytes));
         let mut memory = chunk.open_block();
         let header = memory.take(BLOCK_HEADER_BYTES);
-        self.open = Some(OpenBlock { memory, header, lsn: self.next_lsn, entries: 0, class: SyncClass::Interval });
+        self.open = Some(OpenBlock { memory, header, lsn: self.next_lsn, entries: 0, is_written: false });
     }
 
     fn take(&mut self, entry: &NewEntry) -> Reserved {
@@ -341,11 +380,13 @@ impl Placing {
         let (bytes, gap_bytes) = entry.bytes_at(open.memory.length());
         let range = open.memory.take(bytes);
         open.entries += 1;
-        if entry.class == SyncClass::Commit {
-            open.class = SyncClass::Commit;
-        }
         let lsn = self.next_lsn;
         self.next_lsn += bytes as u64;
+        match entry.class {
+            SyncClass::Commit if entry.kind == EntryKind::Reference => self.wanted_lsn = self.next_lsn,
+            SyncClass::Commit => (self.wanted_lsn, self.awaited_lsn) = (self.next_lsn, self.next_lsn),
+            SyncClass::Interval => self.has_interval_entries = true,
+        }
         Reserved { range, lsn, salt: self.file.salt, gap_bytes }
     }
 }

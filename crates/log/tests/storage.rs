@@ -54,7 +54,7 @@ fn a_follower_holds_the_bytes_of_its_leader() {
     // Its own rules for time do not touch what a leader wrote.
     let config = LogConfig { log_append_time: true, ..LogConfig::default() };
     let log = storage.create(LOG, config).unwrap();
-    let replicate = Replicate { now_ms: 77, sync: SyncClass::Commit, privileged: false };
+    let replicate = Replicate { now_ms: 77, sync: SyncClass::Commit, privileged: false, catches_up: false };
     let copies = batch::batches(&bytes).map(|batch| log.append_replica(batch.unwrap().verify().unwrap(), replicate).unwrap());
     let last = copies.last().unwrap().lsn;
     assert_eq!(storage.commit().unwrap(), Commit::Done { durable_lsn: last });
@@ -99,7 +99,7 @@ fn the_first_batch_behind_a_reset_may_begin_before_it() {
         log.append(batch(&["a", "b", "c"]).as_valid(), at(1)).unwrap();
         all_bytes(&log)
     };
-    let replicate = Replicate { now_ms: 77, sync: SyncClass::Commit, privileged: false };
+    let replicate = Replicate { now_ms: 77, sync: SyncClass::Commit, privileged: false, catches_up: false };
     for with_files in [false, true] {
         let (storage, _) = open(follower.path());
         let log = storage.create(LOG, LogConfig::default()).unwrap();

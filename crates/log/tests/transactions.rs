@@ -97,7 +97,7 @@ fn replay_and_followers_reach_the_state_of_the_leader() {
     leader.end(2, 1, false);
     let request = ReadRequest { offset: 0, max_bytes: 1 << 20, end_offset: 5, at_least_one: true, now_ms: 1 };
     for batch in batch::batches(&leader.log.read(request).unwrap().to_vec().unwrap()) {
-        let replicate = Replicate { now_ms: 1, sync: SyncClass::Commit, privileged: false };
+        let replicate = Replicate { now_ms: 1, sync: SyncClass::Commit, privileged: false, catches_up: false };
         follower.log.append_replica(batch.unwrap().verify().unwrap(), replicate).unwrap();
     }
     let live = leader.log.with_producers(Clone::clone);

@@ -130,7 +130,7 @@ const INTERRUPTED: &str = "the node stopped immediately, because it received a s
 async fn close(
     node: &Arc<Node>,
     threads: Vec<JoinHandle<()>>,
-    committers: [JoinHandle<()>; 3],
+    committers: Vec<JoinHandle<()>>,
 ) -> Result<bool, RunError> {
     let node = Arc::clone(node);
     let (tell, told) = oneshot::channel();
@@ -139,7 +139,7 @@ async fn close(
         let failed = threads.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0;
         // Only now: reactors end when nobody waits for a commit any more.
         node.runtime.commit.stop_writers();
-        let failed = committers.map(JoinHandle::join).iter().any(Result::is_err) || failed;
+        let failed = committers.into_iter().map(JoinHandle::join).filter(Result::is_err).count() > 0 || failed;
         if !failed && !node.runtime.shutdown.has_failed() {
             node.controller.metadata.snapshot_if_due(&node.runtime.metrics.snapshots);
             // Nobody appends any more: what is left goes to segments, so that the next start replays nothing.

@@ -426,6 +426,10 @@ impl DiskFile for SimFile {
         Ok(())
     }
 
+    fn takes_overlapping_writes(&self) -> bool {
+        true
+    }
+
     fn allocate(&self, length: u64) -> io::Result<()> {
         let length = length.max(self.length()?);
         self.change("allocate", Change::Length(length as usize))

@@ -15,6 +15,11 @@ impl DiskCalls {
         done
     }
 
+    /// Notes that the disk has answered a part of the open call, which gets a new number.
+    pub fn note_progress(&self) {
+        self.0.fetch_add(2, Ordering::Relaxed);
+    }
+
     /// The number of the open call; none if the disk has answered all of them.
     pub fn open(&self) -> Option<u64> {
         let count = self.0.load(Ordering::Relaxed);

@@ -39,6 +39,8 @@ pub struct Replicate {
     pub sync: SyncClass,
     /// It may use the space that is kept for the node's metadata when the disk is full.
     pub privileged: bool,
+    /// The replica is behind the high watermark, so no producer waits for it. Its batches are written once.
+    pub catches_up: bool,
 }
 
 /// What of a batch is given to it as it is appended.
@@ -46,6 +48,7 @@ struct Assigned {
     base_offset: Offset,
     leader_epoch: LeaderEpoch,
     times: Times,
+    catches_up: bool,
 }
 
 /// The clock that a batch's times come from: its producer's or the broker's.
@@ -119,7 +122,12 @@ impl PartitionLog {
         } else {
             Times::AsWritten
         };
-        let assigned = Assigned { base_offset: self.log_end_offset(), leader_epoch: append.leader_epoch, times };
+        let assigned = Assigned {
+            base_offset: self.log_end_offset(),
+            leader_epoch: append.leader_epoch,
+            times,
+            catches_up: false,
+        };
         self.append_new(&mut state, batch, producer, append, assigned)
     }
 
@@ -138,16 +146,16 @@ impl PartitionLog {
         let follows = base_offset >= end || (start == end && last_offset >= end);
         assert!(follows, "offsets {base_offset} to {last_offset} do not follow a log from {start} to {end}");
         self.refuse_if_full(replicate.privileged)?;
-        let Replicate { now_ms, sync, privileged } = replicate;
+        let Replicate { now_ms, sync, privileged, catches_up } = replicate;
         let leader_epoch = batch.leader_epoch();
         let append = Append { leader_epoch, now_ms, sync, privileged };
         if base_offset > end {
             let epoch = state.epochs.epoch_at(end - 1).unwrap_or(leader_epoch);
             let filler = filler(BatchBounds { base_offset: end, last_offset: base_offset - 1, epoch });
-            let assigned = Assigned { base_offset: end, leader_epoch: epoch, times: Times::AsWritten };
+            let assigned = Assigned { base_offset: end, leader_epoch: epoch, times: Times::AsWritten, catches_up };
             self.append_new(&mut state, filler.as_valid(), None, append, assigned)?;
         }
-        let assigned = Assigned { base_offset, leader_epoch, times: Times::AsWritten };
+        let assigned = Assigned { base_offset, leader_epoch, times: Times::AsWritten, catches_up };
         let producer = ProducerEntry::of(&batch);
         self.append_new(&mut state, batch, producer, append, assigned)
     }
@@ -167,7 +175,7 @@ impl PartitionLog {
         append: Append,
         assigned: Assigned,
     ) -> Result<Appended, AppendError> {
-        let Assigned { base_offset, leader_epoch, times } = assigned;
+        let Assigned { base_offset, leader_epoch, times, catches_up } = assigned;
         let assign = |bytes: &mut [u8]| {
             batch::assign(bytes, base_offset, leader_epoch);
             match times {
@@ -182,7 +190,7 @@ impl PartitionLog {
             Times::AsWritten => batch.max_timestamp(),
             Times::Created(timestamp) | Times::Appended(timestamp) => timestamp,
         };
-        let incoming = Incoming { bytes: batch.bytes().len() as u64, last_offset, max_timestamp };
+        let incoming = Incoming { bytes: batch.bytes().len() as u64, last_offset, max_timestamp, catches_up };
         // Replay needs the record of a marker, and a reference has only the header.
         let segment = if batch.is_control() { None } else { self.segment_for(state, &incoming, &append) };
         let overtakes = self.shared.options.lacks(Mutation::SmallBeforeLarge);

@@ -11,7 +11,7 @@ use super::mend::is_damage;
 use super::segment::Segment;
 use super::{PartitionLog, State, TailBatch};
 use crate::checkpoint::ActiveRow;
-use crate::disk::is_full;
+use crate::disk::{is_full, total_bytes};
 use crate::errors::{ReadError, UpkeepError};
 use crate::gather::write_gathered;
 use crate::mutation::Mutation;
@@ -27,6 +27,9 @@ pub(crate) struct Progress {
 const WRITE_BYTES: u64 = 4 << 20;
 /// The most batches that are written at once.
 const WRITE_BATCHES: usize = 1024;
+/// Writes that went to the page cache are given to the disk when a segment has so much of them, and not all at once by the
+/// next checkpoint. Less would cost an operation for a few bytes.
+const WRITEBACK_BYTES: u64 = 128 << 10;
 /// Positions in the index have 32 bits.
 const POSITION_MAX: u64 = u32::MAX as u64;
 
@@ -36,6 +39,8 @@ struct Move {
     active: ActiveRow,
     index: IndexBuilder,
     batches: Vec<TailBatch>,
+    /// They go to the page cache, however many they are.
+    is_cached: bool,
 }
 
 impl PartitionLog {
@@ -52,8 +57,12 @@ impl PartitionLog {
         bytes_max: u64,
         now_ms: TimestampMs,
     ) -> Result<Progress, UpkeepError> {
-        let _writer = self.segments_writer.lock();
-        self.move_tail(until, bytes_max, now_ms, true)
+        let writer = self.segments_writer.lock();
+        let progress = self.move_tail(until, bytes_max, now_ms, true)?;
+        drop(writer);
+        let segments = self.state.lock().unsynced.clone();
+        segments.iter().for_each(|segment| segment.start_writeback(WRITEBACK_BYTES));
+        Ok(progress)
     }
 
     /// Moves the batches before `until`, and no others. The caller holds the segments' lock.
@@ -136,7 +145,13 @@ impl PartitionLog {
             batches.push(batch.clone());
         }
         let index = state.index.expect("set with the active segment");
-        Ok(Some(Move { segment, active, index, batches }))
+        Ok(Some(Move {
+            segment,
+            active,
+            index,
+            batches,
+            is_cached: state.referring.is_cached && state.tail[0].end_lsn <= state.referring.last_lsn,
+        }))
     }
 
     fn write(&self, step: &mut Move) -> Result<Vec<u8>, UpkeepError> {
@@ -145,9 +160,9 @@ impl PartitionLog {
         let buffers: Vec<IoSlice<'_>> = step.batches.iter().map(|batch| IoSlice::new(&batch.bytes)).collect();
         let files = step.segment.write(disk).map_err(failed)?;
         let options = &self.shared.options;
-        let written = match buffers.iter().map(|buffer| buffer.len()).sum::<usize>() >= options.direct_write_bytes {
+        let written = match !step.is_cached && total_bytes(&buffers) >= options.direct_write_bytes as u64 {
             true => write_gathered(files.data.as_ref(), &self.shared.pool, &buffers, step.active.length),
-            false => files.data.write_at(&buffers, step.active.length),
+            false => files.data.write_cached(&buffers, step.active.length),
         };
         written.map_err(failed)?;
         let mut entries = Vec::new();

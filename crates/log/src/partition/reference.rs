@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  append     offset, memory, and a reference that says where in the active segment the batch will end
-//!  round      tail → segment, sync, commit of the write-ahead log                    (`storage/references.rs`)
+//!  round      tail → segment, sync, commit of the write-ahead log                    (`shared/rounds.rs`)
 //!  recovery   verifies references that no block vouches for; a torn one ends its log (`partition/adopt.rs`)
 //! ```
 //!
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use chronik_state::ids::{LogId, Offset, TimestampMs};
 
 use super::append::Append;
-use super::materialise::is_late;
+use super::materialise::{Progress, is_late};
 use super::{PartitionLog, Segment, State, sync_captured};
 use crate::batch::ValidBatch;
 use crate::disk::OpenMode;
@@ -27,16 +27,16 @@ use crate::wal::entry::{EntryKind, offset_payload};
 use crate::wal::reference::{Place, REFERENCE_BYTES, Reference};
 use crate::wal::{Lsn, NewEntry, SyncClass, Written};
 
-/// Batches below this part of `reference_bytes_min` never get a reference, however many of them arrive.
-const SMALLEST_SHARE: u64 = 64;
 /// Space is reserved for so many times the bytes that wait to be written.
 const AHEAD_FACTOR: u64 = 4;
 /// One reservation takes at most this part of the free space beyond `disk_reserve_bytes`.
 const FREE_SHARE: u64 = 16;
 /// A log that got no space does not ask again for so long.
 const REFUSED_FOR_MS: i64 = 1_000;
-/// The most that a round gives the disk at once, a single batch apart: a sync of small records waits for it.
-const WRITE_BYTES: u64 = 1 << 20;
+/// A reservation that is used up sooner is followed by one of twice the size, and one that lasts four times as long by half.
+const RESERVED_FOR_MS: i64 = 2_000;
+/// The usual distance between the syncs of `interval`.
+const INTERVAL_MS: i64 = 1_000;
 
 /// The part of a log's state that concerns references.
 #[derive(Default)]
@@ -45,8 +45,18 @@ pub(super) struct Referring {
     pub(super) last_lsn: Lsn,
     /// The log does not ask for space before this time.
     asks_from_ms: TimestampMs,
-    /// The last round wrote much of this log: its smaller batches go the same way.
-    is_streaming: bool,
+    /// The time and the size of the last reservation.
+    reserved_ms: TimestampMs,
+    ahead_bytes: u32,
+    /// The log's bytes in a round, as a moving average. With `interval`, its bytes since `counted_from_ms`.
+    stream_bytes: u32,
+    counted_from_ms: TimestampMs,
+    /// The second before that had enough bytes to be written once.
+    was_filled: bool,
+    /// A batch found no place in the active segment.
+    has_overflowed: bool,
+    /// The last reference waits for no sync, so no write of the tail may wait for the disk.
+    pub(super) is_cached: bool,
     /// Cuts and deletions under way: no batch gets a reference meanwhile.
     suspensions: u8,
 }
@@ -56,6 +66,7 @@ pub(super) struct Incoming {
     pub(super) bytes: u64,
     pub(super) last_offset: Offset,
     pub(super) max_timestamp: TimestampMs,
+    pub(super) catches_up: bool,
 }
 
 /// While it lives, the log takes no new references, and the batches of its earlier ones are durable.
@@ -104,14 +115,20 @@ impl PartitionLog {
 
     /// The segment that a batch is to be written to directly. None if its entry is to hold it whole.
     pub(super) fn segment_for(&self, state: &mut State, batch: &Incoming, append: &Append) -> Option<Arc<Segment>> {
-        if !self.is_worth_reference(state, batch.bytes, append.sync) {
+        if !self.is_worth_reference(state, batch, append) {
             return None;
         }
         let segment = state.segment_with_space(batch, append.now_ms);
         // Smaller segments would roll, and be synced, for every few batches.
         let lasts =
             state.config.segment_bytes / AHEAD_FACTOR >= batch.bytes.max(self.shared.options.reference_bytes_min);
-        if segment.is_none() && lasts && append.now_ms >= state.referring.asks_from_ms {
+        let is_short = |segment: &Arc<Segment>| {
+            let wanted_end = state.tail_end() + batch.bytes + u64::from(state.referring.ahead_bytes / 2);
+            segment.space_end() < wanted_end.min(state.segment_bytes_max())
+        };
+        let wants_space = segment.as_ref().is_none_or(is_short);
+        state.referring.has_overflowed |= segment.is_none();
+        if wants_space && lasts && append.now_ms >= state.referring.asks_from_ms {
             state.referring.asks_from_ms = TimestampMs::MAX;
             self.shared.references.ask_for_space(self.id);
         }
@@ -145,39 +162,36 @@ impl PartitionLog {
             lies_at: None,
         };
         let log = self.this.upgrade().expect("its owner calls this");
-        let referred = Referred { log, segment, end_offset: incoming.last_offset + 1, bytes: incoming.bytes };
+        let (end_offset, catches_up) = (incoming.last_offset + 1, incoming.catches_up);
+        let referred = Referred { log, segment, end_offset, bytes: incoming.bytes, catches_up };
         let reserved = self.shared.reserve_reference(&entry, referred)?;
         let end_lsn = wal.write(reserved, &entry, &reference.encode(), |_| {}).end_lsn;
         state.referring.last_lsn = end_lsn;
+        state.referring.is_cached = append.sync == SyncClass::Interval;
         Ok(Written { payload: memory.freeze(), end_lsn })
     }
 
-    /// Moves the tail to the segment up to `until`, and keeps space reserved for the batches that follow.
+    /// Moves about `bytes_max` of the tail before `until` to the segment. Without `may_wait` it returns none if another
+    /// thread is writing the log's segments.
     pub(crate) fn write_referred(
         &self,
         until: Offset,
-        class: SyncClass,
+        bytes_max: u64,
         now_ms: TimestampMs,
-    ) -> Result<(), UpkeepError> {
-        let _writer = self.segments_writer.lock();
-        let mut bytes = 0;
-        loop {
-            let progress = self.move_tail(until, WRITE_BYTES, now_ms, false)?;
-            bytes += progress.bytes;
-            if progress.is_done {
-                break;
-            }
+        may_wait: bool,
+    ) -> Result<Option<Progress>, UpkeepError> {
+        // The thread that has moved them may hold the lock for long, to sync a new segment.
+        if self.state.lock().tail.front().is_none_or(|first| first.base_offset >= until) {
+            return Ok(Some(Progress { bytes: 0, is_done: true }));
         }
-        let mut state = self.state.lock();
-        state.referring.is_streaming = bytes >= self.shared.reference_bytes_min(class);
-        let segment = state.active_segment().filter(|segment| segment.space_end() > 0).cloned();
-        drop(state);
-        if let Some(segment) = segment
-            && let Some(end) = self.allocate_ahead(&segment, bytes)
-        {
-            segment.set_space_end(end);
-        }
-        Ok(())
+        let writer = if may_wait { Some(self.segments_writer.lock()) } else { self.segments_writer.try_lock() };
+        writer.map(|_writer| self.move_tail(until, bytes_max, now_ms, false)).transpose()
+    }
+
+    /// Notes that a round has synced so many bytes of this log.
+    pub(crate) fn note_round(&self, bytes: u64) {
+        let referring = &mut self.state.lock().referring;
+        referring.stream_bytes = ((3 * u64::from(referring.stream_bytes) + bytes) / 4).try_into().unwrap_or(u32::MAX);
     }
 
     /// Makes the active segment ready for references. Without space or descriptors, batches go on being written twice.
@@ -224,36 +238,42 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Whether one commit holds so much of this log that a second write would cost more than a sync of its segment.
-    fn is_worth_reference(&self, state: &State, bytes: u64, class: SyncClass) -> bool {
-        let wal = &self.shared.wal;
-        if bytes < self.shared.options.reference_bytes_min / SMALLEST_SHARE
-            || !wal.allows_references()
+    /// Whether one sync covers so much of this log that a second write would cost more than a sync of its segment.
+    fn is_worth_reference(&self, state: &mut State, batch: &Incoming, append: &Append) -> bool {
+        let (shared, bytes) = (&self.shared, batch.bytes);
+        if bytes < shared.reference_bytes_floor(append.sync)
+            || !shared.wal.allows_references()
             || state.referring.suspensions > 0
             || self.id == LogId::METADATA
         {
             return false;
         }
-        let bytes_min = self.shared.reference_bytes_min(class);
-        if !self.shared.takes_reference(bytes) {
-            return false;
-        }
-        if bytes >= bytes_min || state.referring.is_streaming {
+        let bytes_min = shared.reference_bytes_min(append.sync);
+        if batch.catches_up || bytes >= bytes_min.max(shared.reference_bytes_min(SyncClass::Interval)) {
             return true;
         }
-        // Twice as much to begin as to go on, so that a load near the limit keeps to one way.
-        let written_lsn = wal.written_lsn();
-        let first = state.tail.get(state.tail.partition_point(|batch| batch.end_lsn <= written_lsn));
-        first.is_some_and(|first| (state.next_position() - first.position + bytes) / 2 >= bytes_min)
+        let is_streaming = match append.sync {
+            SyncClass::Commit => bytes >= bytes_min || state.fills_commit(bytes, bytes_min, shared.wal.written_lsn()),
+            SyncClass::Interval => state.referring.fills_interval(bytes, bytes_min, append.now_ms),
+        };
+        // More open segments than descriptors would be synced one by one, to be closed.
+        is_streaming && shared.takes_reference(bytes) && !shared.open_files.are_too_many()
     }
 
     fn try_reserve_space(&self, now_ms: TimestampMs) -> Result<bool, UpkeepError> {
-        let moved = self.move_tail(self.log_end_offset(), u64::MAX, now_ms, false)?;
-        let state = self.state.lock();
+        let mut moved_bytes = 0;
+        let mut state = self.state.lock();
+        // The tail of a segment that takes references belongs to the rounds, unless it begins the next segment.
+        if state.active_segment().is_none_or(|segment| segment.space_end() == 0) || state.referring.has_overflowed {
+            state.referring.has_overflowed = false;
+            drop(state);
+            moved_bytes = self.move_tail(self.log_end_offset(), u64::MAX, now_ms, false)?.bytes;
+            state = self.state.lock();
+        }
         let Some(segment) = state.active_segment().filter(|_| !state.deleted).cloned() else { return Ok(false) };
         let unsynced = self.unsynced(&state);
         drop(state);
-        let Some(end) = self.allocate_ahead(&segment, moved.bytes) else { return Ok(false) };
+        let Some(end) = self.allocate_ahead(&segment, moved_bytes, now_ms) else { return Ok(false) };
         if segment.space_end() == 0 && !self.shared.options.lacks(Mutation::ReferenceToNewSegment) {
             sync_captured(std::iter::once(&unsynced), &self.shared)?;
             self.settle(&unsynced);
@@ -262,27 +282,62 @@ impl PartitionLog {
         Ok(true)
     }
 
-    /// Reserves space behind the tail if little is left there, and returns where it ends. None if the disk gives none.
-    fn allocate_ahead(&self, segment: &Segment, written_bytes: u64) -> Option<u64> {
+    /// Reserves space behind the tail, in proportion to the log's load, and returns where it ends. None if the disk gives none.
+    fn allocate_ahead(&self, segment: &Segment, written_bytes: u64, now_ms: TimestampMs) -> Option<u64> {
         let (options, disk) = (&self.shared.options, self.shared.disk.as_ref());
         let state = self.state.lock();
         let (tail_end, length_max) = (state.tail_end(), state.segment_bytes_max());
-        let ahead = (AHEAD_FACTOR * (written_bytes + state.tail_bytes)).max(tail_end).min(options.segment_space_bytes);
+        let before = u64::from(state.referring.ahead_bytes);
+        let wanted = match (now_ms - state.referring.reserved_ms) / RESERVED_FOR_MS {
+            ..1 => 2 * before,
+            1..4 => before,
+            4.. => before / 2,
+        };
+        let needed = (AHEAD_FACTOR * (written_bytes + state.tail_bytes)).max(options.reference_bytes_min);
         drop(state);
-        if segment.space_end() >= (tail_end + ahead / 2).min(length_max) {
-            return Some(segment.space_end());
-        }
         let free = disk.space(&options.data_directory).ok()?.usable_bytes.saturating_sub(options.disk_reserve_bytes);
-        if ahead > free / FREE_SHARE {
+        let allowed = (free / FREE_SHARE).min(u32::MAX.into());
+        let ahead = wanted.min(allowed).max(needed).min(options.segment_space_bytes);
+        if ahead > allowed {
             return None;
         }
-        let end = (tail_end + ahead).min(length_max);
+        let end = (tail_end + ahead).min(length_max).max(segment.space_end());
         self.shared.references.note_space(self.id);
-        segment.data(disk).and_then(|file| file.reserve(end)).ok().map(|()| end)
+        segment.data(disk).and_then(|file| file.reserve(end)).ok()?;
+        let referring = &mut self.state.lock().referring;
+        (referring.ahead_bytes, referring.reserved_ms) = (ahead as u32, now_ms);
+        Some(end)
+    }
+}
+
+impl Referring {
+    /// Counts a batch of `interval`, and returns whether the log has had `bytes_min` in this second or in the last one.
+    fn fills_interval(&mut self, bytes: u64, bytes_min: u64, now_ms: TimestampMs) -> bool {
+        let age = now_ms.saturating_sub(self.counted_from_ms) / INTERVAL_MS;
+        if age != 0 {
+            self.was_filled = age == 1 && u64::from(self.stream_bytes) >= bytes_min;
+            (self.stream_bytes, self.counted_from_ms) = (0, now_ms);
+        }
+        self.stream_bytes = self.stream_bytes.saturating_add(bytes as u32);
+        self.was_filled || u64::from(self.stream_bytes) >= bytes_min
     }
 }
 
 impl State {
+    /// Whether recent rounds have held `bytes_min` of this log, or the next commit holds twice as much: a load near the limit
+    /// keeps to one way.
+    fn fills_commit(&mut self, bytes: u64, bytes_min: u64, written_lsn: Lsn) -> bool {
+        if u64::from(self.referring.stream_bytes) < bytes_min {
+            let first = self.tail.get(self.tail.partition_point(|batch| batch.end_lsn <= written_lsn));
+            let waiting = first.map_or(0, |first| self.next_position() - first.position + bytes);
+            if waiting / 2 < bytes_min {
+                return false;
+            }
+            self.referring.stream_bytes = waiting.try_into().unwrap_or(u32::MAX);
+        }
+        true
+    }
+
     /// The active segment, if the tail and then `batch` belong there and fit into its reserved space.
     fn segment_with_space(&self, batch: &Incoming, now_ms: TimestampMs) -> Option<Arc<Segment>> {
         let (segment, active, first_timestamp) = (self.active_segment()?, self.active?, self.first_timestamp?);

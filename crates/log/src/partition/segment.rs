@@ -232,6 +232,18 @@ impl Segment {
         self.files.sync(disk, false)
     }
 
+    /// Gives the disk the records that are in the page cache only, if they are `bytes_min` at least.
+    pub(crate) fn start_writeback(&self, bytes_min: u64) {
+        if let Some(file) = self.open_data().filter(|file| file.dirty_bytes() >= bytes_min) {
+            file.start_writeback(u64::MAX);
+        }
+    }
+
+    /// Returns the file of the records if it is open, as it is while a write has not been synced.
+    pub(crate) fn open_data(&self) -> Option<FileHandle> {
+        self.files.open_data()
+    }
+
     /// Removes both files.
     pub(crate) fn remove(&self, disk: &dyn Disk) -> io::Result<()> {
         self.files.remove(disk)

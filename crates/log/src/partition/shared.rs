@@ -7,6 +7,7 @@ pub(crate) mod ease;
 pub(crate) mod references;
 pub(crate) mod release;
 pub(crate) mod remove;
+pub(crate) mod rounds;
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -54,8 +55,6 @@ pub(crate) struct Shared {
     pub(crate) checkpoint_at: AtomicU64,
     /// The next move of the tails is due when they hold so much memory.
     pub(crate) pass_bytes: AtomicU64,
-    /// How far the write-ahead log was written at the last early sync.
-    pub(crate) flushed_lsn: AtomicU64,
     pub(crate) removed: Removed,
     /// What the start found in the write-ahead log.
     pub(crate) replayed: u64,

@@ -1,12 +1,12 @@
-//! Upkeep in small steps. A sync of the write-ahead log waits for everything that the disk has been given before, so that
-//! a tail written in one go holds up all producers for as long as the disk takes for it: twenty milliseconds for eight
-//! megabytes are nothing rare. In steps of a quarter of one, some milliseconds apart, each holds them up for one.
+//! Upkeep in small steps, between which its thread does its other work and rounds get a log's segments. The disk's scheduler
+//! decides how fast the steps follow each other (ADR 0022).
 
 use std::sync::atomic::Ordering;
 
 use chronik_state::ids::{LogId, Offset, TimestampMs};
 
 use super::Storage;
+use crate::disk::{IoClass, as_class};
 use crate::errors::UpkeepError;
 use crate::partition::shared::ease::{Ease, Pass, is_fast};
 
@@ -20,8 +20,8 @@ const DRAINED_SHARE: u64 = 8;
 const DRAIN_PASSES_MAX: u32 = 4;
 
 impl Storage {
-    /// Writes one small step of the records that are due for their segments. Returns whether another step should follow
-    /// some milliseconds later. With `drain`, tails are moved however small they are, so that little is left for a
+    /// Writes one small step of the records that are due for their segments. Returns whether another step should follow.
+    /// With `drain`, tails are moved however small they are, so that little is left for a
     /// checkpoint ([`Storage::upkeep`]) once it returns false.
     ///
     /// # Errors
@@ -49,7 +49,7 @@ impl Storage {
         // A checkpoint does not wait for it, nor for the space below.
         let has_removed = self.sweep_deleted()? && !drain;
         self.limit_memory(now_ms);
-        let has_released = shared.release_some() && !drain;
+        let has_released = as_class(IoClass::Release, || shared.release_some()) && !drain;
         Ok(more || !is_prepared || has_removed || has_released)
     }
 

@@ -78,7 +78,6 @@ impl Storage {
             moved_at: AtomicU64::new(0),
             checkpoint_at: AtomicU64::new(0),
             pass_bytes: AtomicU64::new(options.materialise_bytes),
-            flushed_lsn: AtomicU64::new(0),
             removed: Default::default(),
             replayed: replayed.bytes,
             open_files,
@@ -118,7 +117,8 @@ impl Storage {
         };
         if !recovered.clean && shared.wal.has_references() {
             // The last run may have left reserved space behind any segment that got a large batch.
-            let large = logs.values().filter(|log| log.size_bytes() >= shared.reference_bytes_min(SyncClass::Interval));
+            let large =
+                logs.values().filter(|log| log.size_bytes() >= shared.reference_bytes_floor(SyncClass::Interval));
             large.for_each(|log| shared.references.note_space(log.id()));
         }
         wal_directory.stamp(shared.disk.as_ref(), &shared.options)?;
@@ -182,6 +182,11 @@ fn wal_options(options: &StorageOptions, directory: PathBuf, now_ms: TimestampMs
         file_bytes: options.wal_file_bytes.next_multiple_of(disk::BLOCK_BYTES as u64),
         reserve_bytes: options.wal_reserve_bytes,
         seed: (!options.lacks(Mutation::OneSalt)).then_some(options.seed ^ (now_ms as u64).rotate_left(32)),
+        cached_commits: options.cached_commits,
+        #[cfg(feature = "mutations")]
+        mutation: options.mutation,
+        #[cfg(not(feature = "mutations"))]
+        mutation: None,
     }
 }
 

@@ -1,14 +1,15 @@
-//! The entry points of the rounds that write and sync referred batches (`partition/shared/references.rs`).
+//! The entry points of the rounds that write and sync referred batches (`partition/shared/rounds.rs`).
 
+use std::io;
 use std::sync::atomic::Ordering;
 
 use chronik_state::ids::TimestampMs;
 
 use super::Storage;
-use crate::errors::UpkeepError;
-use crate::partition::shared::references::Pending;
+use crate::disk::{IoClass, as_class};
+use crate::errors::{Fatal, UpkeepError};
+use crate::wal::Lsn;
 use crate::wal::commit::Commit;
-use crate::wal::{Lsn, SyncClass};
 
 impl Storage {
     /// Whether large batches may be written once. Versions before 0.4 cannot read the write-ahead log then; they can
@@ -17,40 +18,61 @@ impl Storage {
         self.shared.wal.allow_references(are_allowed);
     }
 
-    /// Whether [`Storage::commit_segments`] has something to write or to prepare. Takes no lock.
-    pub fn has_segment_work(&self) -> bool {
-        let references = &self.shared.references;
-        references.unwritten_bytes() > 0 || references.wants_space.load(Ordering::Relaxed)
+    /// Whether [`Storage::write_round`] has batches to write. Takes no lock.
+    pub fn has_unwritten_batches(&self) -> bool {
+        self.shared.references.unwritten_bytes() > 0
     }
 
-    /// Whether a round would now write less than `bytes_max`, without a sync and without waiting for another round.
-    pub fn is_round_short(&self, bytes_max: u64) -> bool {
-        let references = &self.shared.references;
-        let is_unsynced = |pending: &Pending| pending.class == SyncClass::Interval;
-        references.unwritten_bytes() < bytes_max
-            && !references.wants_space.load(Ordering::Relaxed)
-            && !references.writing.is_locked()
-            && !self.shared.is_sync_due()
-            && references.queue.lock().unwritten.iter().all(is_unsynced)
+    /// Whether [`Storage::reserve_space`] has something to do. Takes no lock.
+    pub fn wants_space(&self) -> bool {
+        self.shared.references.wants_space.load(Ordering::Relaxed)
+    }
+
+    /// Copies the waiting batches to the page cache of their segments, if they are few and wait for no sync. Returns false
+    /// if a round has to write them. It waits neither for the disk nor for another thread.
+    ///
+    /// # Errors
+    /// As those of [`Storage::write_round`].
+    pub fn write_short_round(&self, now_ms: TimestampMs) -> Result<bool, UpkeepError> {
+        let is_written = self.shared.write_short_round()?;
+        self.limit_memory(now_ms);
+        Ok(is_written)
     }
 
     /// One round: writes the oldest large batches to their segments, syncs them if one of them or `sync` asks for it, and
-    /// commits the write-ahead log. Then it reserves space for one log that wants some.
+    /// commits the write-ahead log.
     ///
     /// # Errors
     /// `NoDescriptor` passes: call again in a while.
-    pub fn commit_segments(&self, sync: bool, now_ms: TimestampMs) -> Result<Commit, UpkeepError> {
-        let shared = &self.shared;
-        shared.write_referred(shared.options.round_bytes)?;
-        if sync || shared.is_sync_due() {
-            shared.sync_referred()?;
-        }
-        let commit = shared.wal.commit_in_turn(sync)?;
-        if let Some(log) = shared.references.next_wanting_space().and_then(|id| self.log(id)) {
-            let _writing = shared.references.writing.lock();
-            shared.references.write_calls.during(|| log.reserve_space(now_ms))?;
-        }
+    pub fn write_round(&self, sync: bool, now_ms: TimestampMs) -> Result<Commit, UpkeepError> {
+        let commit = self.shared.write_round(sync)?;
         self.limit_memory(now_ms);
+        Ok(commit)
+    }
+
+    /// Reserves space in the segments that need some for references. It waits for the disk, and no round waits for it.
+    ///
+    /// # Errors
+    /// The storage has stopped.
+    pub fn reserve_space(&self, now_ms: TimestampMs) -> Result<(), Fatal> {
+        let shared = &self.shared;
+        let logs = self.log_list(shared.references.take_wanting_space());
+        let reserve = |index: usize| logs[index].reserve_space(now_ms).map_err(io::Error::other);
+        // On a busy disk, producers wait for the second write of each batch until then.
+        let is_busy = shared.disk.scheduler().is_some_and(|scheduler| scheduler.write_once_bytes() < u64::MAX);
+        let class = if is_busy { IoClass::Commit } else { IoClass::SegmentWrite };
+        // A failure has stopped the storage.
+        let _ = as_class(class, || shared.disk.for_each(logs.len(), &reserve));
+        shared.wal.check()
+    }
+
+    /// [`Storage::write_round`] and [`Storage::reserve_space`], for a caller with one thread.
+    ///
+    /// # Errors
+    /// As those of [`Storage::write_round`].
+    pub fn commit_segments(&self, sync: bool, now_ms: TimestampMs) -> Result<Commit, UpkeepError> {
+        let commit = self.write_round(sync, now_ms)?;
+        self.reserve_space(now_ms)?;
         Ok(commit)
     }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use chronik_state::ids::{LogId, TimestampMs};
 
 use super::Storage;
+use crate::disk::{IoClass, as_class};
 use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::mutation::Mutation;
 use crate::wal::Lsn;
@@ -30,10 +31,10 @@ impl Storage {
     /// Whether `bytes` more may be appended: false while memory and write-ahead log are taken by what upkeep has not
     /// moved yet. Nobody is to wait for a full disk: true then, and the append is refused. Takes no lock.
     pub fn has_room(&self, bytes: usize) -> bool {
-        !self.shared.needs_round_for(bytes as u64) && !self.needs_upkeep_for(bytes)
+        !self.shared.needs_round_for(bytes as u64) && !self.needs_flush_for(bytes) && !self.needs_upkeep_for(bytes)
     }
 
-    /// Whether [`Storage::upkeep`] has to make room for `bytes`. If room is lacking otherwise, [`Storage::commit_segments`] makes it.
+    /// Whether [`Storage::upkeep`] has to make room for `bytes`. Otherwise [`Storage::flush`] or a round makes it.
     pub fn needs_upkeep_for(&self, bytes: usize) -> bool {
         let (shared, options) = (&self.shared, &self.shared.options);
         let (tail, _) = shared.since_start();
@@ -172,12 +173,12 @@ impl Storage {
         }
         self.sweep(now_ms)?;
         if shared.checkpoint_distance() >= shared.options.checkpoint_distance_bytes || (force && self.is_unsettled()) {
-            self.checkpoint(now_ms, false)?;
+            as_class(IoClass::Checkpoint, || self.checkpoint(now_ms, false))?;
         } else {
             self.materialise(now_ms)?;
         }
         self.limit_memory(now_ms);
-        shared.release_some();
+        as_class(IoClass::Release, || shared.release_some());
         if force {
             shared.open_files.close_unused();
             let forced_ms = shared.forced_ms.swap(now_ms, Ordering::Relaxed);

@@ -1,18 +1,35 @@
-//! Group commit: everything that waits goes out in one write and one sync.
+//! Group commit: everything that waits goes out in one write, and no lock is held while the disk works.
+//!
+//! | entries | way | at a time |
+//! |---|---|---|
+//! | all wait for a sync | one durable write past the page cache | several writes, acknowledged in their order |
+//! | some wait for none (`interval`) | a write to the page cache, then a sync if an entry asks for one | one sync, beside any writes |
+//!
+//! A failed writeback is reported to one caller only, so no other durable call runs beside a sync.
 
+use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{Ordering, fence};
 
-use super::entry::{BlockHeader, EntryKind, FILE_HEADER_BYTES, Lsn};
+use chronik_state::disk::commits::OVERLAPPING_COMMITS_MAX;
+use parking_lot::MutexGuard;
+
+use super::entry::{EntryKind, FILE_HEADER_BYTES, Lsn};
 use super::files::WalFile;
-use super::{PlacedBlock, SyncClass, Wal};
-use crate::chunk::ChunkSlice;
+use super::outgoing::{Outgoing, Page};
+use super::{Placing, Wal};
+use crate::disk::{IoClass, as_class};
 use crate::errors::{Fatal, ReserveError};
+use crate::mutation::Mutation;
 
-/// Bytes of one write, a single block apart. All its blocks are written at once, so none can say of another that it was durable; those of the next
-/// write do, and recovery looks for them no further than twice this (`PROOF_SEARCH_BYTES` in `recover.rs`).
+/// Bytes of one write, a single block apart. All its blocks are written at once, so none can say of another that it was
+/// durable; those of later writes do, and recovery looks for them no further than `PROOF_SEARCH_BYTES` (`recover.rs`).
 const GROUP_BYTES_MAX: u64 = 8 << 20;
+/// No write begins beside a larger one, so that such a block lies within that distance.
+const OVERLAPPED_BYTES_MAX: u64 = 2 << 20;
+/// A thread that serves connections copies no more to the page cache.
+const INLINE_BYTES_MAX: u64 = 512 << 10;
 
 /// What a call of [`Wal::commit`] did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,53 +38,154 @@ pub enum Commit {
     Idle,
     /// Another thread is committing; what waits now may not be in what it writes, so look again when it is done.
     Busy,
-    /// Everything that waited has been written, and what asked for it synced.
+    /// Entries were written, and synced if they asked for it. Those that are left wait for another thread's commit.
     Done {
         /// What is durable now.
         durable_lsn: Lsn,
     },
 }
 
-/// The one who writes: whoever holds it commits for everybody.
-pub(crate) struct Writer {
-    pub(super) file: Arc<WalFile>,
-    /// Something was written to `file` without a sync.
-    pub(super) unsynced: bool,
+/// The outcome of the first step of a commit.
+pub enum Begun<'a> {
+    /// Nothing was waiting.
+    Idle,
+    /// Other commits have to end first. The storage wakes the committers then.
+    Busy,
+    /// Entries went to the page cache, and this commit has nothing more to do.
+    Written,
+    /// The rest has to wait for the disk, which the caller has ruled out.
+    NeedsDisk,
+    /// The disk has to do the rest.
+    Open(OpenCommit<'a>),
 }
 
-/// A block ready to be written.
-struct Outgoing {
-    bytes: ChunkSlice,
+/// The durable write or the sync of a commit. Dropping it unfinished stops the storage.
+pub struct OpenCommit<'a> {
+    wal: &'a Wal,
     file: Arc<WalFile>,
-    position: u64,
+    number: u64,
+    /// None for a sync.
+    write: Option<Outgoing>,
+    /// None until the disk has answered.
+    result: Option<io::Result<()>>,
+}
+
+/// The state of the commits. Its lock is held to take blocks, to copy them to the page cache, and to change the file.
+pub(crate) struct Writer {
+    file: Arc<WalFile>,
+    /// The end of the entries that have been given to a write, and the mark of references in the last of their blocks.
+    taken_lsn: Lsn,
+    taken_mark: Lsn,
+    /// The end of the entries in the page cache, and of those that open commits make durable.
+    cached_lsn: Lsn,
+    promised_lsn: Lsn,
+    /// In the order in which they began: durable writes, or one sync.
+    open: VecDeque<Promise>,
+    commits: u64,
+    cached_commits_left: u32,
+    page: Box<Page>,
+}
+
+/// The entries that an open commit makes durable.
+struct Promise {
+    number: u64,
     end_lsn: Lsn,
-    segments_lsn: Lsn,
-    class: SyncClass,
+    mark: Lsn,
+    bytes: u64,
+    is_kept: bool,
+}
+
+impl Writer {
+    /// A writer for a log that is durable up to `end_lsn`.
+    pub(super) fn new(file: Arc<WalFile>, end_lsn: Lsn) -> Self {
+        Writer {
+            file,
+            taken_lsn: end_lsn,
+            taken_mark: 0,
+            cached_lsn: end_lsn,
+            promised_lsn: end_lsn,
+            open: VecDeque::new(),
+            commits: 0,
+            cached_commits_left: 0,
+            page: Box::default(),
+        }
+    }
 }
 
 impl Wal {
-    /// Writes and syncs everything that has been appended, unless someone else is at it.
+    /// Writes all entries that have been appended and syncs those that ask for it, as far as other commits allow.
     pub(crate) fn commit(&self) -> Result<Commit, Fatal> {
-        match self.writer.try_lock() {
-            Some(mut writer) => self.commit_as(&mut writer, false),
-            None => match self.fatal() {
-                Some(fatal) => Err(fatal.clone()),
-                None => Ok(Commit::Busy),
-            },
+        let end_lsn = self.appended_lsn();
+        let mut commit = Commit::Idle;
+        loop {
+            match self.begin_commit(true)? {
+                Begun::Busy if commit == Commit::Idle => return Ok(Commit::Busy),
+                Begun::Idle | Begun::Busy | Begun::NeedsDisk => return Ok(commit),
+                Begun::Written => {}
+                Begun::Open(open) => open.finish()?,
+            }
+            commit = Commit::Done { durable_lsn: self.durable_lsn() };
+            if self.written_lsn() >= end_lsn {
+                return Ok(commit);
+            }
         }
     }
 
-    /// Makes everything appended so far durable, waiting for whoever is committing, and returns what is.
+    /// Takes the first step of a commit, and never waits for another thread. Without `may_wait` it does not wait for the disk either.
+    pub(crate) fn begin_commit(&self, may_wait: bool) -> Result<Begun<'_>, Fatal> {
+        self.check()?;
+        let writer = self.writer.try_lock().or_else(|| {
+            // Set before the second try: the holder reads it after it has let go.
+            self.is_contended.store(true, Ordering::SeqCst);
+            fence(Ordering::SeqCst);
+            self.writer.try_lock()
+        });
+        writer.map_or(Ok(Begun::Busy), |writer| self.with_writer(writer, |writer| self.begin(writer, may_wait)))
+    }
+
+    /// Whether the next commit is a single durable write: it has no backlog to sync, and no file to begin.
+    pub(crate) fn is_direct(&self) -> bool {
+        self.written_lsn() == self.durable_lsn() && self.placing.lock().unentered.is_empty()
+    }
+
+    /// Whether an entry other than a reference waits for its sync.
+    pub(crate) fn has_awaited_entries(&self) -> bool {
+        self.placing.lock().awaited_lsn > self.durable_lsn()
+    }
+
+    /// Lets the next commit make the entries before `lsn` durable, also those that did not ask for it.
+    pub(crate) fn ask_for_sync(&self, lsn: Lsn) {
+        let mut placing = self.placing.lock();
+        placing.wanted_lsn = placing.wanted_lsn.max(lsn.min(placing.next_lsn));
+    }
+
+    /// Makes everything appended so far durable, waiting for other commits, and returns what is.
     pub(crate) fn sync_all(&self) -> Result<Lsn, Fatal> {
         self.commit_in_turn(true)?;
         Ok(self.durable_lsn())
     }
 
-    /// Commits after the thread that commits now. With `sync` also entries that do not ask for it become durable.
+    /// Commits everything appended so far, waiting for other commits. With `sync` also entries that do not ask for it become durable.
     pub(crate) fn commit_in_turn(&self, sync: bool) -> Result<Commit, Fatal> {
-        let done = self.commit_as(&mut self.writer.lock(), sync);
-        self.wake_committers();
-        done
+        let end_lsn = self.appended_lsn();
+        if sync {
+            self.ask_for_sync(end_lsn);
+        }
+        let wanted_lsn = self.placing.lock().wanted_lsn;
+        let mut commit = Commit::Idle;
+        loop {
+            let finished = *self.finished.lock();
+            self.check()?;
+            if self.written_lsn() >= end_lsn && self.durable_lsn() >= wanted_lsn {
+                return Ok(commit);
+            }
+            match self.with_writer(self.writer.lock(), |writer| self.begin(writer, true))? {
+                Begun::Open(open) => open.finish()?,
+                Begun::Busy => self.await_finish(finished),
+                Begun::Idle | Begun::Written | Begun::NeedsDisk => {}
+            }
+            commit = Commit::Done { durable_lsn: self.durable_lsn() };
+        }
     }
 
     /// Goes on in a file that earlier versions can read, if references are not allowed any more. The next checkpoint takes back
@@ -81,68 +199,35 @@ impl Wal {
             Err(ReserveError::Full) => self.new_spare(FILE_HEADER_BYTES as u64)?,
             spare => spare?,
         };
-        let mut writer = self.writer.lock();
-        let (blocks, file) = {
-            let mut placing = self.placing.lock();
-            placing.spares.push(spare);
-            placing.seal_open();
-            placing.begin_file(EntryKind::Batch, 0, 0, self);
-            (std::mem::take(&mut placing.sealed), Arc::clone(&placing.file))
-        };
-        // The new file may stay without a block, so no commit would enter it.
-        let done = self
-            .check()
-            .and_then(|()| self.write_blocks(&mut writer, blocks, true))
-            .and_then(|_| self.enter(&mut writer, &file));
-        drop(writer);
-        self.wake_committers();
-        Ok(done?)
+        let mut placing = self.placing.lock();
+        placing.spares.push(spare);
+        placing.seal_open();
+        placing.begin_file(EntryKind::Batch, 0, 0, self);
+        let file = Arc::clone(&placing.file);
+        drop(placing);
+        // The new file may stay without a block, so no other commit would enter it.
+        loop {
+            let finished = *self.finished.lock();
+            if self.files.lock().live.back().is_some_and(|last| last.sequence >= file.sequence) {
+                return Ok(());
+            }
+            match self.with_writer(self.writer.lock(), |writer| self.begin(writer, true))? {
+                Begun::Open(open) => open.finish()?,
+                Begun::Busy => self.await_finish(finished),
+                Begun::Idle | Begun::Written | Begun::NeedsDisk => {}
+            }
+        }
     }
 
-    /// Makes everything written so far durable: the timer of those who do not wait for a sync.
-    pub(crate) fn sync_written(&self) -> Result<Lsn, Fatal> {
-        let mut writer = self.writer.lock();
-        let done = self.check().and_then(|()| self.sync_writer(&mut writer));
-        drop(writer);
-        self.wake_committers();
-        done?;
-        Ok(self.durable_lsn())
-    }
-
-    /// Has `waker` called whenever upkeep, and not [`Wal::commit`], has had the writer. Set once.
+    /// Has `waker` called whenever entries were written or became durable, and after a [`Begun::Busy`]. Set once.
     pub(crate) fn wake_committers_with(&self, waker: impl Fn() + Send + Sync + 'static) {
         let _ = self.waker.set(Box::new(waker));
     }
 
-    fn wake_committers(&self) {
+    pub(crate) fn wake_committers(&self) {
         if let Some(waker) = self.waker.get() {
             waker();
         }
-    }
-
-    fn commit_as(&self, writer: &mut Writer, sync: bool) -> Result<Commit, Fatal> {
-        self.check()?;
-        self.write_blocks(writer, self.take_blocks(), sync)
-    }
-
-    fn write_blocks(&self, writer: &mut Writer, mut blocks: Vec<PlacedBlock>, sync: bool) -> Result<Commit, Fatal> {
-        if blocks.is_empty() && !(sync && writer.unsynced) {
-            return Ok(Commit::Idle);
-        }
-        while !blocks.is_empty() {
-            let outgoing = self.finish(take_front(&mut blocks));
-            let mut rest = outgoing.as_slice();
-            while let Some(first) = rest.first() {
-                let count = rest.iter().take_while(|block| Arc::ptr_eq(&block.file, &first.file)).count();
-                let (group, later) = rest.split_at(count);
-                self.write_group(writer, group, sync)?;
-                rest = later;
-            }
-        }
-        if sync {
-            self.sync_writer(writer)?;
-        }
-        Ok(Commit::Done { durable_lsn: self.durable_lsn() })
     }
 
     /// Fails if the log has stopped for good.
@@ -150,131 +235,216 @@ impl Wal {
         self.fatal().map_or(Ok(()), |fatal| Err(fatal.clone()))
     }
 
-    fn take_blocks(&self) -> Vec<PlacedBlock> {
+    /// The number of the oldest write or sync that the disk has not answered yet; none if there is none.
+    pub(crate) fn open_disk_call(&self) -> Option<u64> {
+        // Even numbers, while those of `disk_calls` are odd.
+        Some(2 * self.oldest_commit.load(Ordering::Relaxed)).filter(|number| *number > 0).or(self.disk_calls.open())
+    }
+
+    fn await_finish(&self, finished: u64) {
+        self.has_finished.wait_while(&mut self.finished.lock(), |count| *count == finished);
+    }
+
+    /// Runs `work` under the writer's lock, and then wakes the committers that have a reason to look again.
+    fn with_writer<T>(&self, mut writer: MutexGuard<'_, Writer>, work: impl FnOnce(&mut Writer) -> T) -> T {
+        let positions = || (self.written_lsn(), self.durable_lsn());
+        let before = positions();
+        let done = work(&mut writer);
+        let has_advanced = positions() != before;
+        drop(writer);
+        fence(Ordering::SeqCst);
+        let was_contended = self.is_contended.load(Ordering::SeqCst) && self.is_contended.swap(false, Ordering::SeqCst);
+        if has_advanced || was_contended {
+            self.wake_committers();
+        }
+        done
+    }
+
+    fn begin(&self, writer: &mut Writer, may_wait: bool) -> Result<Begun<'_>, Fatal> {
+        self.check()?;
         let mut placing = self.placing.lock();
-        placing.seal_open();
-        std::mem::take(&mut placing.sealed)
-    }
-
-    /// Lets the writer go over to `file`, unless it has done so.
-    fn enter(&self, writer: &mut Writer, file: &Arc<WalFile>) -> Result<(), Fatal> {
-        if writer.file.sequence < file.sequence {
-            self.disk_calls
-                .during(|| writer.enter(self, file))
-                .map_err(|error| self.stop(Fatal::io("opening", &file.path, &error)))?;
-            self.durable.store(self.written_lsn(), Ordering::Release);
+        while let Some(file) = placing.next_file(writer.file.sequence) {
+            drop(placing);
+            if !writer.open.is_empty() && !self.options.lacks(Mutation::NextFileDuringWrite) {
+                return Ok(Begun::Busy);
+            }
+            if !may_wait {
+                return Ok(Begun::NeedsDisk);
+            }
+            self.enter(writer, file)?;
+            placing = self.placing.lock();
         }
-        Ok(())
-    }
-
-    /// Writes the headers and waits until every entry has been copied to its place.
-    fn finish(&self, blocks: Vec<PlacedBlock>) -> Vec<Outgoing> {
-        let (synced_lsn, segments_lsn) = (self.durable_lsn(), self.segment_marks.for_block());
-        blocks.into_iter().map(|block| block.finish(synced_lsn, segments_lsn)).collect()
-    }
-
-    /// One write for blocks that lie one after another in one file.
-    fn write_group(&self, writer: &mut Writer, group: &[Outgoing], sync: bool) -> Result<(), Fatal> {
-        let file = &group[0].file;
-        self.enter(writer, file)?;
-        let durable = sync || group.iter().any(|block| block.class == SyncClass::Commit);
-        let joined = join(group);
-        let buffers: Vec<IoSlice<'_>> = joined.iter().map(|bytes| IoSlice::new(bytes)).collect();
-        let result = self.disk_calls.during(|| self.write_buffers(writer, &buffers, group[0].position, durable));
-        result.map_err(|error| self.stop(Fatal::io("writing", &file.path, &error)))?;
-        let Outgoing { end_lsn, segments_lsn, .. } = group[group.len() - 1];
-        self.written.store(end_lsn, Ordering::Release);
-        if durable {
-            self.segment_marks.record(segments_lsn.min(end_lsn));
-            self.durable.store(end_lsn, Ordering::Release);
+        let wants_sync = placing.wanted_lsn > writer.promised_lsn;
+        if placing.next_lsn == writer.taken_lsn && !wants_sync {
+            return Ok(if writer.open.is_empty() { Begun::Idle } else { Begun::Busy });
         }
-        Ok(())
+        if std::mem::take(&mut placing.has_interval_entries) {
+            writer.cached_commits_left = self.options.cached_commits;
+        }
+        let is_unsynced = writer.cached_lsn > self.durable_lsn()
+            && !(self.options.lacks(Mutation::DurableWriteAfterCached) && placing.next_lsn > writer.taken_lsn);
+        if !wants_sync || is_unsynced || writer.cached_commits_left > 0 {
+            return self.begin_cached(writer, placing, wants_sync, may_wait);
+        }
+        if !self.may_overlap(writer) {
+            return Ok(Begun::Busy);
+        }
+        if !may_wait {
+            return Ok(Begun::NeedsDisk);
+        }
+        let write = self.take(writer, placing, true);
+        Ok(self.open(writer, write))
     }
 
-    /// A durable write vouches for its own bytes only: if earlier ones wait for a sync, all get one.
-    fn write_buffers(
+    fn begin_cached(
         &self,
         writer: &mut Writer,
-        buffers: &[IoSlice<'_>],
-        position: u64,
-        durable: bool,
-    ) -> io::Result<()> {
-        if durable && !writer.unsynced {
-            return writer.file.handle.write_durable(buffers, position);
+        placing: MutexGuard<'_, Placing>,
+        wants_sync: bool,
+        may_wait: bool,
+    ) -> Result<Begun<'_>, Fatal> {
+        let end_lsn = placing.next_lsn;
+        if !may_wait && end_lsn - writer.taken_lsn >= INLINE_BYTES_MAX {
+            return Ok(Begun::NeedsDisk);
         }
-        writer.unsynced = true;
-        writer.file.handle.write_at(buffers, position)?;
-        if durable {
-            writer.file.handle.sync()?;
-            writer.unsynced = false;
+        // A block is extended by writing it again, which a power cut may tear: never after it counts as durable.
+        let seals = wants_sync && !self.options.lacks(Mutation::BlockExtendedAfterSync);
+        let write = self.take(writer, placing, seals);
+        if let Some(write) = &write {
+            let written = self
+                .disk_calls
+                .during(|| writer.file.handle.write_cached(&write.buffers(&writer.page), write.position));
+            written.map_err(|error| self.stop(Fatal::io("writing", &writer.file.path, &error)))?;
+            writer.cached_lsn = writer.taken_lsn;
+            self.note_written(writer);
         }
+        Ok(match (wants_sync && writer.open.is_empty(), may_wait) {
+            (true, true) => self.open(writer, None),
+            (true, false) => Begun::NeedsDisk,
+            (false, false) if writer.taken_lsn < end_lsn => Begun::NeedsDisk,
+            (false, _) if write.is_some() => Begun::Written,
+            (false, _) => Begun::Busy,
+        })
+    }
+
+    /// Entries count as written only behind all open writes: after a kill, the log ends at the first gap.
+    fn note_written(&self, writer: &Writer) {
+        let has_gap = writer.open.iter().any(|promise| promise.bytes > 0);
+        if !has_gap || self.options.lacks(Mutation::WrittenBehindGap) {
+            self.written.store(writer.taken_lsn, Ordering::Release);
+        }
+    }
+
+    fn may_overlap(&self, writer: &Writer) -> bool {
+        let depth = || self.disk.scheduler().map_or(OVERLAPPING_COMMITS_MAX, |scheduler| scheduler.commit_depth());
+        writer.open.is_empty()
+            || writer.file.handle.takes_overlapping_writes()
+                && writer.open.len() < depth()
+                && writer.open.iter().map(|promise| promise.bytes).sum::<u64>() <= OVERLAPPED_BYTES_MAX
+    }
+
+    /// Takes the blocks of one write. Without `seals`, a last block of less than a page stays open for further entries.
+    fn take(&self, writer: &mut Writer, placing: MutexGuard<'_, Placing>, seals: bool) -> Option<Outgoing> {
+        let marks = (self.durable_lsn(), &self.segment_marks);
+        let limits = (writer.taken_lsn, GROUP_BYTES_MAX);
+        let write = Outgoing::take(placing, &writer.file, &mut writer.page, seals, limits, marks)?;
+        (writer.taken_lsn, writer.taken_mark) = (write.end_lsn, write.mark.min(write.end_lsn));
+        Some(write)
+    }
+
+    fn open(&self, writer: &mut Writer, write: Option<Outgoing>) -> Begun<'_> {
+        writer.commits += 1;
+        writer.cached_commits_left = writer.cached_commits_left.saturating_sub(1);
+        writer.promised_lsn = writer.taken_lsn;
+        let (number, bytes) = (writer.commits, write.as_ref().map_or(0, |write| write.bytes));
+        if writer.open.is_empty() {
+            self.oldest_commit.store(number, Ordering::Relaxed);
+        }
+        writer.open.push_back(Promise {
+            number,
+            end_lsn: writer.taken_lsn,
+            mark: writer.taken_mark,
+            bytes,
+            is_kept: false,
+        });
+        Begun::Open(OpenCommit { wal: self, file: Arc::clone(&writer.file), number, write, result: None })
+    }
+
+    /// Notes that the disk has answered a commit. Its entries count as durable when those of all earlier commits do.
+    fn keep(&self, writer: &mut Writer, number: u64) {
+        let in_any_order = self.options.lacks(Mutation::DurableOutOfOrder);
+        for promise in &mut writer.open {
+            promise.is_kept |= promise.number == number || in_any_order && promise.number < number;
+        }
+        while let Some(promise) = writer.open.pop_front_if(|promise| promise.is_kept) {
+            let covers_later = promise.bytes == 0 && self.options.lacks(Mutation::SyncCoversLaterWrites);
+            let end_lsn = if covers_later { writer.taken_lsn } else { promise.end_lsn };
+            self.segment_marks.record(promise.mark);
+            self.written.fetch_max(end_lsn, Ordering::Release);
+            self.durable.fetch_max(end_lsn, Ordering::Release);
+        }
+        self.note_written(writer);
+        self.oldest_commit.store(writer.open.front().map_or(0, |promise| promise.number), Ordering::Relaxed);
+    }
+
+    /// Goes over to `file`, after everything in the file before it is durable.
+    fn enter(&self, writer: &mut Writer, file: Arc<WalFile>) -> Result<(), Fatal> {
+        let is_unsynced = writer.cached_lsn > self.durable_lsn();
+        let enter = || {
+            if is_unsynced {
+                writer.file.handle.sync()?;
+            }
+            file.activate(self.disk.as_ref(), &self.options.directory, &self.pool)
+        };
+        // All commits wait for this, whichever thread does it.
+        let entered = self.disk_calls.during(|| as_class(IoClass::Commit, enter));
+        entered.map_err(|error| self.stop(Fatal::io("opening", &file.path, &error)))?;
+        self.files.lock().live.push_back(Arc::clone(&file));
+        (writer.file, writer.promised_lsn) = (file, writer.taken_lsn);
+        self.durable.store(self.written_lsn(), Ordering::Release);
         Ok(())
     }
+}
 
-    fn sync_writer(&self, writer: &mut Writer) -> Result<(), Fatal> {
-        if writer.unsynced {
-            let written = self.written_lsn();
-            self.disk_calls
-                .during(|| writer.file.handle.sync())
-                .map_err(|error| self.stop(Fatal::io("syncing", &writer.file.path, &error)))?;
-            writer.unsynced = false;
-            self.durable.store(written, Ordering::Release);
+impl OpenCommit<'_> {
+    /// Waits for the disk, unless it has answered already. Nothing counts as durable before [`OpenCommit::finish`].
+    pub fn run(&mut self) {
+        if self.result.is_none() && self.wal.fatal().is_none() {
+            self.result = Some(match &self.write {
+                Some(write) => {
+                    let buffers: Vec<_> = write.blocks.iter().map(|bytes| IoSlice::new(bytes)).collect();
+                    self.file.handle.write_durable(&buffers, write.position)
+                }
+                None => self.file.handle.sync(),
+            });
         }
-        Ok(())
     }
 
-    /// The number of the write or sync that the disk has not answered yet; none if there is none.
-    pub(crate) fn open_disk_call(&self) -> Option<u64> {
-        self.disk_calls.open()
+    /// Waits for the disk, and lets the entries count as durable.
+    ///
+    /// # Errors
+    /// This commit or another one has failed, and the storage has stopped.
+    pub fn finish(mut self) -> Result<(), Fatal> {
+        self.run();
+        let wal = self.wal;
+        drop(self);
+        wal.check()
     }
 }
 
-impl PlacedBlock {
-    fn finish(self, synced_lsn: Lsn, segments_lsn: Lsn) -> Outgoing {
-        let mut header = self.header;
-        header.fill_zero();
-        BlockHeader {
-            salt: self.file.salt,
-            lsn: self.lsn,
-            payload_bytes: self.payload_bytes,
-            entries: self.entries,
-            synced_lsn,
-            segments_lsn,
+impl Drop for OpenCommit<'_> {
+    fn drop(&mut self) {
+        let wal = self.wal;
+        match self.result.take().unwrap_or_else(|| Err(io::Error::other("the commit was abandoned"))) {
+            Ok(()) if wal.fatal().is_some() => {}
+            Ok(()) => wal.with_writer(wal.writer.lock(), |writer| wal.keep(writer, self.number)),
+            Err(error) => {
+                let doing = if self.write.is_some() { "writing" } else { "syncing" };
+                wal.stop(Fatal::io(doing, &self.file.path, &error));
+                wal.oldest_commit.store(0, Ordering::Relaxed);
+            }
         }
-        .write(header.bytes_mut());
-        drop(header);
-        Outgoing {
-            bytes: self.memory.wait(),
-            file: self.file,
-            position: self.position,
-            end_lsn: self.lsn + u64::from(self.payload_bytes),
-            segments_lsn,
-            class: self.class,
-        }
+        *wal.finished.lock() += 1;
+        wal.has_finished.notify_all();
     }
-}
-
-/// The first blocks, as many as one write takes.
-fn take_front(blocks: &mut Vec<PlacedBlock>) -> Vec<PlacedBlock> {
-    let mut bytes = 0;
-    let fits = |block: &&PlacedBlock| {
-        let is_first = bytes == 0;
-        bytes += u64::from(block.payload_bytes);
-        is_first || bytes <= GROUP_BYTES_MAX
-    };
-    let count = blocks.iter().take_while(fits).count();
-    let later = blocks.split_off(count);
-    std::mem::replace(blocks, later)
-}
-
-/// Blocks that lie one after another in memory too are written as one buffer.
-fn join(group: &[Outgoing]) -> Vec<ChunkSlice> {
-    let mut joined: Vec<ChunkSlice> = Vec::with_capacity(group.len());
-    for block in group {
-        match joined.last().and_then(|last| last.join(&block.bytes)) {
-            Some(both) => *joined.last_mut().expect("there is a last one") = both,
-            None => joined.push(block.bytes.clone()),
-        }
-    }
-    joined
 }

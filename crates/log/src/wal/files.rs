@@ -8,9 +8,8 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::commit::Writer;
 use super::entry::{EntryKind, FILE_HEADER_BYTES, FileHeader, Lsn};
 use super::{NewEntry, Wal, WalOptions};
 use crate::chunk::ChunkPool;
@@ -30,6 +29,8 @@ pub(crate) struct Spare {
     pub(crate) handle: FileHandle,
     pub(crate) path: PathBuf,
     pub(crate) length: u64,
+    /// All its blocks have been written, with zeros or in an earlier life.
+    pub(crate) is_prewritten: bool,
 }
 
 /// A file of the log.
@@ -43,6 +44,7 @@ pub(crate) struct WalFile {
     pub(crate) start_lsn: Lsn,
     pub(crate) length: u64,
     pub(crate) has_references: bool,
+    pub(crate) is_prewritten: AtomicBool,
 }
 
 /// All files that may still be needed, and the number of the next spare one.
@@ -69,6 +71,7 @@ impl WalFile {
             start_lsn,
             length: spare.length,
             has_references: false,
+            is_prewritten: spare.is_prewritten.into(),
         }
     }
 
@@ -113,7 +116,7 @@ impl Wal {
                 *preparing = Some(half);
                 return Ok(false);
             }
-            self.placing.lock().spares.push(half.spare);
+            self.placing.lock().spares.push(Spare { is_prewritten: true, ..half.spare });
         }
         self.wants_spare.store(false, Ordering::Relaxed);
         Ok(true)
@@ -148,15 +151,6 @@ impl Wal {
         }
     }
 
-    /// Syncs the current file beside the writer, and promises nothing by that. It uses a descriptor of its own, because the system
-    /// reports a failed write once to each descriptor, and the writer must not miss it.
-    pub(crate) fn flush(&self) -> Result<(), Fatal> {
-        self.check()?;
-        let Some(current) = self.files.lock().live.back().cloned() else { return Ok(()) };
-        let Ok(file) = self.disk.open(&current.path, OpenMode::Existing) else { return Ok(()) };
-        file.sync().map_err(|error| self.stop(Fatal::io("syncing", &current.path, &error)))
-    }
-
     /// Removes the files that are ready for the time after the current one.
     pub(crate) fn remove_spares(&self) -> io::Result<()> {
         let mut spares = std::mem::take(&mut self.placing.lock().spares);
@@ -174,7 +168,7 @@ impl Wal {
     }
 
     fn take_back(&self, file: &WalFile) -> io::Result<()> {
-        let usual = file.length == self.options.file_bytes;
+        let usual = file.length == self.options.file_bytes && file.is_prewritten.load(Ordering::Relaxed);
         if !usual || self.placing.lock().spares.len() >= SPARES_MAX {
             return self.disk.remove(&file.path);
         }
@@ -182,7 +176,7 @@ impl Wal {
         self.disk.rename(&file.path, &path)?;
         self.disk.sync_directory(&self.options.directory)?;
         let handle = Arc::clone(&file.handle);
-        self.placing.lock().spares.push(Spare { handle, path, length: file.length });
+        self.placing.lock().spares.push(Spare { handle, path, length: file.length, is_prewritten: true });
         Ok(())
     }
 
@@ -210,20 +204,6 @@ impl Wal {
     }
 }
 
-impl Writer {
-    /// Goes over to `file`, after everything in the file before it is durable.
-    pub(super) fn enter(&mut self, wal: &Wal, file: &Arc<WalFile>) -> io::Result<()> {
-        if self.unsynced {
-            self.file.handle.sync()?;
-            self.unsynced = false;
-        }
-        file.activate(wal.disk.as_ref(), &wal.options.directory, &wal.pool)?;
-        wal.files.lock().live.push_back(Arc::clone(file));
-        self.file = Arc::clone(file);
-        Ok(())
-    }
-}
-
 /// Makes a file of `length` bytes that are its own.
 pub(super) fn make_spare(disk: &dyn Disk, path: &Path, length: u64) -> io::Result<Spare> {
     let handle = disk.open(path, OpenMode::Wal)?;
@@ -233,7 +213,7 @@ pub(super) fn make_spare(disk: &dyn Disk, path: &Path, length: u64) -> io::Resul
         disk.remove(path)?;
         return Err(error);
     }
-    Ok(Spare { handle, path: path.to_owned(), length })
+    Ok(Spare { handle, path: path.to_owned(), length, is_prewritten: false })
 }
 
 /// A spare file that is being written with zeros: writing over them later changes nothing but the data.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 use super::commit::Writer;
 use super::entry::{BLOCK_HEADER_BYTES, COUNT_MAX, BlockHeader, ENTRY_HEADER_BYTES, EntryHeader, EntryKind, FILE_HEADER_BYTES, FileHeader};
@@ -198,8 +198,12 @@ impl Opening<'_> {
                 chunk: None,
                 open: None,
                 sealed: Vec::new(),
+                unentered: Default::default(),
+                wanted_lsn: end_lsn,
+                awaited_lsn: end_lsn,
+                has_interval_entries: false,
             }),
-            writer: Mutex::new(Writer { file, unsynced: false }),
+            writer: Mutex::new(Writer::new(file, end_lsn)),
             files: Mutex::new(Files { live, next_spare: next_number }),
             appended: AtomicU64::new(end_lsn),
             written: AtomicU64::new(end_lsn),
@@ -212,6 +216,10 @@ impl Opening<'_> {
             wants_spare: AtomicBool::new(false),
             fatal: OnceLock::new(),
             disk_calls: DiskCalls::default(),
+            oldest_commit: AtomicU64::new(0),
+            finished: Mutex::new(0),
+            has_finished: Condvar::new(),
+            is_contended: AtomicBool::new(false),
             waker: OnceLock::new(),
         })
     }
@@ -222,7 +230,7 @@ impl Opening<'_> {
         match make_spare(self.disk.as_ref(), path, self.options.file_bytes) {
             Err(error) if is_full(&error) => {
                 let handle = self.disk.open(path, OpenMode::Wal).map_err(StorageError::io("creating", path))?;
-                Ok(Spare { handle, path: path.to_owned(), length: FILE_HEADER_BYTES as u64 })
+                Ok(Spare { handle, path: path.to_owned(), length: FILE_HEADER_BYTES as u64, is_prewritten: false })
             }
             other => other.map_err(StorageError::io("creating", path)),
         }
@@ -261,6 +269,7 @@ impl FoundFile {
             start_lsn: self.header.start_lsn,
             length: self.length,
             has_references: self.header.has_references,
+            is_prewritten: true.into(),
         })
     }
 }
@@ -278,7 +287,7 @@ impl Found {
                 spares.next_number = spares.next_number.max(number.unwrap_or(0));
                 let handle = disk.open(&path, OpenMode::Wal).map_err(StorageError::io("opening", &path))?;
                 let length = handle.length().map_err(StorageError::io("reading", &path))?;
-                spares.spares.push(Spare { handle, path, length });
+                spares.spares.push(Spare { handle, path, length, is_prewritten: true });
             } else if is_log_file(&name) {
                 found.files.push(open_file(disk, pool, &name, path)?);
             }

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use chronik_controller::client::ClusterClient;
 use chronik_controller::metadata::Metadata;
 use chronik_log::Storage;
+use chronik_log::disk::{IoClass, as_class};
 use chronik_runtime::config::Config;
 use chronik_runtime::dynamic::DynamicBrokerConfig;
 use chronik_runtime::maintenance::MaintenanceWaker;
@@ -204,7 +205,9 @@ impl Rounds {
     ) -> std::io::Result<()> {
         cleaner.is_running.store(true, Ordering::Release);
         self.thread = Some(std::thread::Builder::new().name("cleaner".to_owned()).spawn(move || {
-            match catch_unwind(AssertUnwindSafe(|| round::run(&cleaner, partitions, !commands.is_empty()))) {
+            match catch_unwind(AssertUnwindSafe(|| {
+                as_class(IoClass::Compaction, || round::run(&cleaner, partitions, !commands.is_empty()))
+            })) {
                 Ok(done) => commands.into_iter().for_each(|command| _ = command.send(done)),
                 // It may have been in the middle of a swap, which the next start completes.
                 Err(_) => {

@@ -106,7 +106,7 @@ impl Round<'_> {
         }
         let began = Instant::now();
         let bytes_per_second_max = self.cleaner.dynamic.load().cleaner_bytes_per_second_max;
-        let mut pace = Pace { bytes_per_second_max, allowed_at: began, lsn: self.cleaner.storage.entries_lsn(false) };
+        let mut pace = Pace { bytes_per_second_max, allowed_at: began };
         // A replica that is added meanwhile may copy a value whose tombstone this pass removes.
         let mut throttle = |bytes| self.throttle(partition, bytes, &mut pace) && replicas() == asked;
         let compacted = partition.log.compact(&compact, &mut throttle)?;
@@ -133,7 +133,7 @@ impl Round<'_> {
     fn throttle(&self, partition: &Partition, bytes: u64, pace: &mut Pace) -> bool {
         // Upkeep frees the space of replaced segments.
         self.cleaner.maintenance.wake_if_needed(&self.cleaner.storage);
-        pace.after_step(bytes, self.cleaner.storage.entries_lsn(false), Instant::now());
+        pace.after_step(bytes, Instant::now());
         while self.may_compact(partition) {
             pace.set_rate(self.cleaner.dynamic.load().cleaner_bytes_per_second_max, Instant::now());
             let Some(left) = pace.allowed_at.checked_duration_since(Instant::now()) else { return true };

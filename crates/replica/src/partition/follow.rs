@@ -324,7 +324,9 @@ impl Partition {
         let mut ready = effects.ask.is_some();
         effects.ask.into_iter().for_each(|ask| following.asks(ask));
         let batches = &batches[..effects.append];
-        followed.appended = match self.note_copy_source(following, frame, batches).and_then(|()| self.append_all(batches)) {
+        // The high watermark never passes a replica that producers wait for.
+        let catches_up = frame.high_watermark > self.log.log_end_offset();
+        followed.appended = match self.note_copy_source(following, frame, batches).and_then(|()| self.append_all(batches, catches_up)) {
             Ok(appended) => appended,
             Err(AppendError::Fatal(fatal)) => return Err(fatal.into()),
             Err(error) => {
@@ -353,7 +355,7 @@ impl Partition {
         Ok(followed)
     }
 
-    pub(super) fn append_all(&self, batches: &[ValidBatch<'_>]) -> Result<Option<(Position, Offset)>, AppendError> {
+    pub(super) fn append_all(&self, batches: &[ValidBatch<'_>], catches_up: bool) -> Result<Option<(Position, Offset)>, AppendError> {
         let durable = self.settings().confirms() == SyncPolicy::Commit;
         let sync = if durable { SyncClass::Commit } else { SyncClass::Interval };
         let now_ms = now_ms();
@@ -370,7 +372,7 @@ impl Partition {
                     _ => AppendError::Full,
                 })?;
             }
-            let last = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged })?;
+            let last = self.log.append_replica(*batch, AppendReplica { now_ms, sync, privileged, catches_up })?;
             appended = Some((Position::of(&last, durable), batch.last_offset() + 1));
         }
         Ok(appended)

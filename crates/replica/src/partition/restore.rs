@@ -53,7 +53,7 @@ impl Partition {
         })?;
         // A repetition does not wait for the disk. The command checks the high watermark before it ends the restore.
         let mut position = Position { lsn: 0, durable: true, needs_segments: false };
-        let replicate = Replicate { now_ms, sync: SyncClass::Commit, privileged: false };
+        let replicate = Replicate { now_ms, sync: SyncClass::Commit, privileged: false, catches_up: false };
         let result = batches[present..].iter().try_for_each(|batch| {
             let appended = self.log.append_replica(restored_in_epoch(batch, leader_epoch).as_valid(), replicate);
             appended.map(|appended| position = position.and(Position::of(&appended, true)))

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use chronik_controller::metadata::Metadata;
+use chronik_log::disk::{IoClass, as_class};
 use chronik_log::{Storage, UpkeepError};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::commit::GroupCommit;
@@ -29,8 +30,6 @@ use compact::Compaction;
 
 /// After this long without a checkpoint, what is new since the last is checkpointed, however little it is.
 const CHECKPOINT_AGE: Duration = Duration::from_secs(10);
-/// How long the disk is left to the write-ahead log between two steps of work that has time.
-const STEP_PAUSE: Duration = Duration::from_millis(5);
 /// So many deleted partitions with files to be removed are worth a line in the log.
 const LEAVING_TOLD: usize = 1_000;
 /// How long upkeep rests after the disk refused something.
@@ -83,7 +82,7 @@ impl LogMaintenance {
     /// producers would wait for ever.
     pub fn spawn(self: &Arc<Self>) -> std::io::Result<std::thread::JoinHandle<()>> {
         let upkeep = Arc::clone(self);
-        chronik_runtime::thread::spawn("upkeep".to_owned(), "the maintenance thread", &self.shutdown, Box::new(move || run(&upkeep)))
+        chronik_runtime::thread::spawn("upkeep".to_owned(), "the maintenance thread", &self.shutdown, Box::new(move || as_class(IoClass::SegmentWrite, || run(&upkeep))))
     }
 
     /// Asks the thread to empty the write-ahead log. The receiver gets the result, unless the node stops before.
@@ -211,6 +210,7 @@ impl Schedule {
         let room_wanted = upkeep.maintenance.take_room_wanted();
         let is_old = now >= self.checkpoint;
         if pressure.urgent || room_wanted || self.retry.is_some() {
+            upkeep.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
             // What little there is may be in the way of a very large request.
             self.store(upkeep, now, is_old || room_wanted && !pressure.urgent);
         } else if pressure.due || is_old || self.step.is_some() {
@@ -230,12 +230,9 @@ impl Schedule {
     }
 
     fn step(&mut self, upkeep: &LogMaintenance, now: Instant, is_old: bool) {
-        if self.step.is_some_and(|step| now < step) {
-            return;
-        }
         let checkpoint = is_old || upkeep.storage.wants_checkpoint();
         match upkeep.storage.flush_step(now_ms(), checkpoint) {
-            Ok(true) => self.step = Some(Instant::now() + STEP_PAUSE),
+            Ok(true) => self.step = Some(now),
             Ok(false) if checkpoint => self.store(upkeep, now, is_old),
             Ok(false) => self.step = None,
             Err(error) => self.failed(upkeep, now, &error),

@@ -19,7 +19,7 @@ use crate::shutdown::Shutdown;
 
 pub use self::signal::Signal;
 
-/// Coordinates the commits of all reactors of a node: wakes them after a commit, and writes large groups on threads of its own.
+/// Coordinates the commits of all reactors of a node: wakes them after a commit, and has threads that wait for the disk in their place.
 pub struct GroupCommit {
     pub(crate) storage: Arc<Storage>,
     pub(crate) shutdown: Arc<Shutdown>,
@@ -27,10 +27,12 @@ pub struct GroupCommit {
     maintenance: Arc<MaintenanceWaker>,
     /// One for each reactor, by its index.
     signals: Box<[Signal]>,
-    /// Writes large groups in a reactor's place.
+    /// Commit in a reactor's place.
     pub(crate) committer: WriterThread,
     /// Writes large batches to their segments.
     pub(crate) segment_writer: WriterThread,
+    /// Reserves space in segments for them.
+    reserver: WriterThread,
     /// Syncs early the records that wait for no sync.
     flusher: WriterThread,
     /// Notified whenever the storage may have room again.
@@ -53,26 +55,27 @@ impl GroupCommit {
             maintenance,
             committer: WriterThread::default(),
             segment_writer: WriterThread::default(),
+            reserver: WriterThread::default(),
             flusher: WriterThread::default(),
             room: Notify::new(),
         });
         let weak = Arc::downgrade(&commit);
         commit.storage.wake_committers_with(move || {
             if let Some(commit) = weak.upgrade() {
-                commit.wake_reactors(None);
+                commit.wake_reactors();
             }
         });
         commit
     }
 
     /// Starts the writer threads. Without them, the reactors write everything themselves.
-    pub fn spawn_writers(self: &Arc<Self>) -> io::Result<[JoinHandle<()>; 3]> {
+    pub fn spawn_writers(self: &Arc<Self>) -> io::Result<Vec<JoinHandle<()>>> {
         writer::spawn_all(self)
     }
 
     /// Lets the writer threads end. Call it only when no reactor waits for a commit.
     pub fn stop_writers(&self) {
-        [&self.committer, &self.segment_writer, &self.flusher].into_iter().for_each(WriterThread::stop);
+        [&self.committer, &self.segment_writer, &self.reserver, &self.flusher].into_iter().for_each(WriterThread::stop);
     }
 
     /// Returns the signals of the reactors, by their indexes.
@@ -95,7 +98,12 @@ impl GroupCommit {
     pub async fn wait_for_room(&self, bytes: usize) {
         while !self.storage.has_room(bytes) {
             let room = self.room.notified();
-            if self.storage.needs_upkeep_for(bytes) || !self.segment_writer.ask(false) {
+            // Room that was made before this task began to listen is not announced again.
+            if self.storage.has_room(bytes) {
+                return;
+            }
+            let writer = if self.storage.needs_flush_for(bytes) { &self.flusher } else { &self.segment_writer };
+            if self.storage.needs_upkeep_for(bytes) || !writer.ask(false) {
                 self.maintenance.ask_for_room();
             }
             room.await;
@@ -107,15 +115,11 @@ impl GroupCommit {
         self.room.notify_waiters();
     }
 
-    /// Wakes the reactors that wait for a commit, except the one that did it.
-    pub(crate) fn wake_reactors(&self, committed: Option<usize>) {
+    /// Wakes the reactors that wait for a commit.
+    fn wake_reactors(&self) {
         // Between giving up the commit lock and reading their flags (see `Signal`).
         fence(Ordering::SeqCst);
-        for (index, signal) in self.signals.iter().enumerate() {
-            if Some(index) != committed {
-                signal.wake_if_waiting();
-            }
-        }
+        self.signals.iter().for_each(Signal::wake_if_waiting);
     }
 }
 

@@ -1,11 +1,13 @@
-//! Threads that write for the reactors, so that these can read on meanwhile: one commits large groups of the write-ahead log, one
-//! writes large batches to their segments (ADR 0026), and one syncs records early that do not wait for a sync.
+//! Threads that wait for the disk in the place of the reactors, so that these can serve their connections meanwhile.
 //!
-//! A reactor commits inline: a hand-off costs more than what a small write makes others wait for. A group of half a megabyte is the
-//! other way round. Its write takes several times as long as the hand-off, and the peer that sends so fast fills the socket meanwhile and has to stop.
+//! | thread | work |
+//! |---|---|
+//! | `commit`, as many as commits may overlap | commits of the write-ahead log that are large, or slow (ADR 0007) |
+//! | `segments` | rounds of batches that are written once (ADR 0026) |
+//! | `reserve` | space in segments for such batches |
+//! | `flush` | early syncs of records that do not wait for one |
 //!
-//! Each of the first two is to a reactor what another reactor is that holds the commit lock: it wakes all who wait when it is done (see
-//! `signal.rs`).
+//! The storage wakes the reactors whenever a position has advanced (see `signal.rs`).
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -13,18 +15,20 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use chronik_log::{Commit, Fatal, UpkeepError};
+use chronik_state::disk::commits::OVERLAPPING_COMMITS_MAX;
 use parking_lot::{Condvar, Mutex};
 
 use super::GroupCommit;
 use crate::clock::now_ms;
 
-/// Groups of at least so many bytes are handed over.
+/// Groups of at least so many bytes are handed over, however fast the disk is: the client that sends them would fill its
+/// socket meanwhile.
 pub(crate) const LARGE_GROUP_BYTES: u64 = 512 << 10;
 
 /// How long the segment writer waits for a file descriptor before it tries again.
 const DESCRIPTOR_PAUSE: Duration = Duration::from_millis(50);
 
-/// The way to one of the threads.
+/// The way to the threads of one kind.
 #[derive(Default)]
 pub(crate) struct WriterThread {
     state: Mutex<State>,
@@ -33,8 +37,8 @@ pub(crate) struct WriterThread {
 
 #[derive(Default)]
 struct State {
-    /// The thread is there and listens.
-    runs: bool,
+    /// The threads that are there and listen.
+    threads: usize,
     /// Somebody waits for a commit.
     asked: bool,
     /// Somebody waits for a sync of what was written before.
@@ -43,22 +47,24 @@ struct State {
 }
 
 impl WriterThread {
-    /// Asks the thread for a commit, with `sync` for a durable one. False if it does not run.
+    /// Asks a thread for a commit, with `sync` for a durable one. False if none runs.
     pub(crate) fn ask(&self, sync: bool) -> bool {
         let mut state = self.state.lock();
-        if !state.runs {
+        if state.threads == 0 {
             return false;
         }
-        state.asked = true;
         state.sync_asked |= sync;
-        self.changed.notify_one();
+        if !std::mem::replace(&mut state.asked, true) {
+            drop(state);
+            self.changed.notify_one();
+        }
         true
     }
 
-    /// Ends the thread, once it has done what it was asked for. Nobody may wait for a commit any more.
+    /// Ends the threads, once they have done what they were asked for. Nobody may wait for a commit any more.
     pub(crate) fn stop(&self) {
         self.state.lock().stops = true;
-        self.changed.notify_one();
+        self.changed.notify_all();
     }
 
     /// Waits until somebody asks, and says whether for a sync as well; none if it is to end.
@@ -72,27 +78,45 @@ impl WriterThread {
     }
 }
 
-/// Starts the threads for large groups, for large batches and for early syncs.
-pub(super) fn spawn_all(commit: &Arc<GroupCommit>) -> std::io::Result<[JoinHandle<()>; 3]> {
-    Ok([
-        spawn_thread(commit, "commit", |commit| &commit.committer, commit_groups)?,
+/// Starts the threads of all kinds.
+pub(super) fn spawn_all(commit: &Arc<GroupCommit>) -> std::io::Result<Vec<JoinHandle<()>>> {
+    let mut threads = vec![
         spawn_thread(commit, "segments", |commit| &commit.segment_writer, write_segments)?,
+        spawn_thread(commit, "reserve", |commit| &commit.reserver, reserve_space)?,
         spawn_thread(commit, "flush", |commit| &commit.flusher, flush)?,
-    ])
+    ];
+    for _ in 0..OVERLAPPING_COMMITS_MAX {
+        threads.push(spawn_thread(commit, "commit", |commit| &commit.committer, commit_groups)?);
+    }
+    Ok(threads)
 }
 
 /// Wakes the background threads for which a commit has left work.
-pub(crate) fn after_commit(commit: &GroupCommit) {
+pub(crate) fn after_commit(commit: &GroupCommit) -> Result<(), Fatal> {
+    if commit.storage.wants_space() && !commit.reserver.ask(false) {
+        commit.storage.reserve_space(now_ms())?;
+    }
     if commit.storage.wants_flush() {
         commit.flusher.ask(true);
     }
     commit.maintenance.wake_if_needed(&commit.storage);
+    Ok(())
+}
+
+/// One commit of the write-ahead log. The storage wakes the reactors that wait for it.
+pub(crate) fn commit_entries(commit: &GroupCommit) -> Result<Commit, Fatal> {
+    let began = Instant::now();
+    let committed = commit.storage.commit()?;
+    if matches!(committed, Commit::Done { .. }) {
+        commit.metrics.wal_sync.observe(began.elapsed());
+    }
+    Ok(committed)
 }
 
 /// One round of large batches. The storage wakes the reactors that wait for it.
 pub(crate) fn commit_segments(commit: &GroupCommit, sync: bool) -> Result<(), Fatal> {
     let began = Instant::now();
-    match commit.storage.commit_segments(sync, now_ms()) {
+    match commit.storage.write_round(sync, now_ms()) {
         Ok(Commit::Done { .. }) => commit.metrics.wal_sync.observe(began.elapsed()),
         Ok(Commit::Idle | Commit::Busy) => {}
         Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
@@ -103,8 +127,7 @@ pub(crate) fn commit_segments(commit: &GroupCommit, sync: bool) -> Result<(), Fa
         }
     }
     commit.room.notify_waiters();
-    after_commit(commit);
-    Ok(())
+    after_commit(commit)
 }
 
 fn spawn_thread(
@@ -113,7 +136,7 @@ fn spawn_thread(
     of: fn(&GroupCommit) -> &WriterThread,
     run: fn(&GroupCommit) -> Result<(), Fatal>,
 ) -> std::io::Result<JoinHandle<()>> {
-    of(commit).state.lock().runs = true;
+    of(commit).state.lock().threads += 1;
     let shared = Arc::clone(commit);
     let spawned = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
         let commit = shared;
@@ -124,10 +147,10 @@ fn spawn_thread(
                 .shutdown
                 .fail(&format_args!("the thread `{name}` panicked; this is a bug, and the lines above show where")),
         }
-        of(&commit).state.lock().runs = false;
+        of(&commit).state.lock().threads -= 1;
     });
     if spawned.is_err() {
-        of(commit).state.lock().runs = false;
+        of(commit).state.lock().threads -= 1;
     }
     spawned
 }
@@ -135,9 +158,16 @@ fn spawn_thread(
 fn write_segments(commit: &GroupCommit) -> Result<(), Fatal> {
     while let Some(sync) = commit.segment_writer.asked() {
         commit_segments(commit, sync)?;
-        if commit.storage.has_segment_work() && !commit.shutdown.has_failed() {
+        if commit.storage.has_unwritten_batches() && !commit.shutdown.has_failed() {
             commit.segment_writer.ask(false);
         }
+    }
+    Ok(())
+}
+
+fn reserve_space(commit: &GroupCommit) -> Result<(), Fatal> {
+    while commit.reserver.asked().is_some() {
+        commit.storage.reserve_space(now_ms())?;
     }
     Ok(())
 }
@@ -145,25 +175,23 @@ fn write_segments(commit: &GroupCommit) -> Result<(), Fatal> {
 fn flush(commit: &GroupCommit) -> Result<(), Fatal> {
     while commit.flusher.asked().is_some() {
         commit.storage.flush()?;
+        commit.room.notify_waiters();
+        if commit.storage.wants_flush() && !commit.shutdown.has_failed() {
+            commit.flusher.ask(true);
+        }
     }
     Ok(())
 }
 
 fn commit_groups(commit: &GroupCommit) -> Result<(), Fatal> {
-    while let Some(sync) = commit.committer.asked() {
-        // A reactor that commits at this moment wakes those that wait itself, and they ask again.
-        let began = Instant::now();
-        let committed = commit.storage.commit()?;
-        if matches!(committed, Commit::Done { .. }) {
-            commit.metrics.wal_sync.observe(began.elapsed());
-        }
-        if committed != Commit::Busy {
-            if sync {
-                commit.storage.sync_entries()?;
+    while commit.committer.asked().is_some() {
+        // Entries that came meanwhile do not wait until their reactor has been woken and has asked again.
+        while matches!(commit_entries(commit)?, Commit::Done { .. }) {
+            after_commit(commit)?;
+            if !commit.storage.has_awaited_entries() {
+                break;
             }
-            commit.wake_reactors(None);
         }
-        after_commit(commit);
     }
     Ok(())
 }

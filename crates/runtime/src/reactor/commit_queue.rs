@@ -9,11 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use chronik_log::{Commit, Fatal, Lsn};
+use chronik_log::{Begun, Fatal, Lsn, UpkeepError};
 use tokio::task::JoinHandle;
 
 use super::waiting::Waiting;
 use super::{Position, Reactor};
+use crate::clock::now_ms;
 use crate::commit::GroupCommit;
 use crate::commit::writer::{self, LARGE_GROUP_BYTES};
 use crate::task::{catch_panic, spawn_local};
@@ -49,7 +50,7 @@ impl<P> Deref for CommitQueue<P> {
 impl<P: Confirm> CommitQueue<P> {
     /// Creates the reactor with this index on the current thread. No commit happens before [`CommitQueue::spawn_commit_task`].
     pub fn new(commit: Arc<GroupCommit>, index: usize) -> Rc<Self> {
-        let reactor = Reactor { commit, index, waiters: Waiting::default(), rests: Cell::new(false) };
+        let reactor = Reactor { commit, index, waiters: Waiting::default(), has_looked: Cell::new(false) };
         Rc::new(CommitQueue { reactor: Rc::new(reactor), partitions: Waiting::default() })
     }
 
@@ -84,38 +85,52 @@ impl<P: Confirm> CommitQueue<P> {
             let signal = self.signal();
             signal.wake.notified().await;
             signal.answer();
-            match self.commit() {
-                Ok(()) => {}
-                Err(fatal) => return self.commit.shutdown.fail(&fatal),
+            if let Err(fatal) = self.commit() {
+                return self.commit.shutdown.fail(&fatal);
             }
-            writer::after_commit(&self.commit);
         }
     }
 
-    /// Commits once, and releases the appends that the log covers then. The commit task calls this.
+    /// Commits once, or hands that over, and releases the appends that the log covers then. The commit task calls this.
     pub fn commit(&self) -> Result<(), Fatal> {
         // Before the hand-over: what it leaves is still said to wait, and so is woken.
         self.release();
-        let needs_round = self.waits(true) || self.commit.storage.has_segment_work();
-        if needs_round {
-            self.commit_segments()?;
+        let storage = &self.commit.storage;
+        // Such an append may not have asked for a sync: its topic has changed, it is a retry's original, or it shares a
+        // request with records that are synced.
+        if let Some(lsn) = self.first_durable(false) {
+            storage.ask_for_sync(lsn);
         }
         // A round commits the write-ahead log too.
-        if !needs_round || self.waits(false) {
+        let has_round = self.commit_segments()?;
+        if self.waits(false) || !has_round && storage.unwritten_bytes() > 0 {
             self.commit_entries()?;
         }
-        self.rests.set(!self.waits(false) && self.waits(true));
-        Ok(())
+        self.release();
+        self.has_looked.set(true);
+        writer::after_commit(&self.commit)
     }
 
-    /// A short round is cheaper here than a hand-off. Either way, its end wakes this thread.
-    fn commit_segments(&self) -> Result<(), Fatal> {
-        let sync = self.first_durable(true).is_some();
-        let is_short = !sync && self.commit.storage.is_round_short(LARGE_GROUP_BYTES);
-        if !is_short && self.commit.segment_writer.ask(sync) {
-            return Ok(());
+    /// Writes the batches of references, or hands them over. Returns whether a round has done or will do that.
+    fn commit_segments(&self) -> Result<bool, Fatal> {
+        let (storage, sync) = (&self.commit.storage, self.first_durable(true).is_some());
+        if !sync && !storage.has_unwritten_batches() {
+            return Ok(false);
         }
-        self.at_disk(|| writer::commit_segments(&self.commit, sync))
+        if !sync {
+            match self.at_disk(|| storage.write_short_round(now_ms())) {
+                Ok(true) => {
+                    self.commit.announce_room();
+                    return Ok(false);
+                }
+                Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
+                Ok(false) | Err(UpkeepError::Full | UpkeepError::NoDescriptor) => {}
+            }
+        }
+        if !self.commit.segment_writer.ask(sync) {
+            self.at_disk(|| writer::commit_segments(&self.commit, sync))?;
+        }
+        Ok(true)
     }
 
     fn at_disk<T>(&self, call: impl FnOnce() -> T) -> T {
@@ -126,37 +141,23 @@ impl<P: Confirm> CommitQueue<P> {
         done
     }
 
+    /// Writes to the page cache here. It waits for the disk only if that is measured to be shorter than a hand-off is worth.
     fn commit_entries(&self) -> Result<(), Fatal> {
-        if self.commit.storage.unwritten_bytes() >= LARGE_GROUP_BYTES
-            && self.commit.committer.ask(self.waits_for_sync())
-        {
-            return Ok(());
-        }
-        let began = Instant::now();
-        match self.at_disk(|| self.commit.storage.commit())? {
-            Commit::Busy => {
-                self.release();
+        let (storage, began) = (&self.commit.storage, Instant::now());
+        match self.at_disk(|| storage.begin_commit(false))? {
+            Begun::NeedsDisk => {}
+            Begun::Written => {
+                self.commit.metrics.wal_sync.observe(began.elapsed());
                 return Ok(());
             }
-            Commit::Done { .. } => self.commit.metrics.wal_sync.observe(began.elapsed()),
-            Commit::Idle => {}
+            Begun::Open(open) => return open.finish(),
+            Begun::Idle | Begun::Busy => return Ok(()),
         }
-        self.release();
-        if self.waits(false) {
-            // All of it is written, so what is left waits for a sync that nobody else may ever ask for: it was appended
-            // when its topic did not, and is a retry's original, or shares a request with records that do.
-            self.commit.storage.sync_entries()?;
-            self.release();
+        let is_short = storage.unwritten_bytes() < LARGE_GROUP_BYTES && storage.is_commit_short();
+        if is_short || !self.commit.committer.ask(false) {
+            self.at_disk(|| writer::commit_entries(&self.commit))?;
         }
-        // Also after a commit that found nothing: whoever came meanwhile found the log taken.
-        self.commit.wake_reactors(Some(self.index));
         Ok(())
-    }
-
-    /// True if something that is written already has to be synced. While large groups keep coming, this thread does not come to
-    /// ask for it itself.
-    fn waits_for_sync(&self) -> bool {
-        self.first_durable(false).is_some_and(|first| first <= self.commit.storage.entries_lsn(false))
     }
 
     fn waits(&self, needs_segments: bool) -> bool {

@@ -1,8 +1,8 @@
 //! A thread that appends, syncs and answers without handing a request on.
 //!
 //! Appends of one turn share one sync. A task that has appended waits here by log position. The commit task, which queues behind
-//! all that the same turn made ready, writes and syncs inline, and releases exactly what the sync covers. When another reactor is
-//! committing, this one is woken as soon as that ends and looks again. Appends that need their segment wait apart, for the
+//! all that the same turn made ready, writes and syncs inline on a fast disk, or hands that to a writer thread, and releases exactly what the
+//! sync covers. When another thread is committing, this one is woken as soon as that ends and looks again. Appends that need their segment wait apart, for the
 //! segment writer, and hold up no others.
 
 mod commit_queue;
@@ -58,8 +58,8 @@ pub struct Reactor {
     commit: Arc<GroupCommit>,
     index: usize,
     waiters: Waiting<Rc<Notify>>,
-    /// Only the segment writer will wake this thread, so a new append has to ask for its commit.
-    rests: Cell<bool>,
+    /// The commit task has run since the last append, so the next one has to wake it, also if earlier ones still wait.
+    has_looked: Cell<bool>,
 }
 
 impl Reactor {
@@ -116,7 +116,7 @@ impl Reactor {
     fn ask_for_commit(&self) {
         let signal = self.signal();
         // Set before the commit task tries the lock: the thread that holds it looks here after letting go.
-        if !signal.waiting.swap(true, Ordering::SeqCst) || self.rests.take() {
+        if !signal.waiting.swap(true, Ordering::SeqCst) | self.has_looked.take() {
             signal.wake.notify_one();
         }
     }

@@ -190,7 +190,10 @@ impl Cluster {
             trim_filler(&mut bytes, log.log_end_offset());
             for batch in batches(&bytes) {
                 let batch = batch.and_then(BatchView::verify).expect("a valid batch");
-                let copied = log.append_replica(batch, Replicate { now_ms, sync: SyncClass::Commit, privileged: true });
+                let copied = log.append_replica(
+                    batch,
+                    Replicate { now_ms, sync: SyncClass::Commit, privileged: true, catches_up: false },
+                );
                 check!(copied.is_ok(), "a follower can copy its leader: {topic:?} on node {id}: {copied:?}");
             }
         }

@@ -17,7 +17,8 @@ use chronik_state::partition::producers::Marker;
 
 pub(crate) const LOG: LogId = LogId { topic: TopicId([5; 16]), partition: 0 };
 pub(crate) const RETENTION_MS: i64 = 1_000;
-pub(crate) const REPLICATE: Replicate = Replicate { now_ms: 1, sync: SyncClass::Commit, privileged: false };
+pub(crate) const REPLICATE: Replicate =
+    Replicate { now_ms: 1, sync: SyncClass::Commit, privileged: false, catches_up: false };
 
 /// Offset, timestamp, key and value.
 pub(crate) type Record = (Offset, i64, Vec<u8>, Option<Vec<u8>>);

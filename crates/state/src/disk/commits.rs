@@ -57,8 +57,8 @@ struct Period {
     /// The time during which a commit or a round was in flight, and the end of the last one.
     busy_us: u64,
     busy_until_us: u64,
-    bytes: u64,
-    commits: u64,
+    small_bytes: u64,
+    large_bytes: u64,
 }
 
 impl CommitPolicy {
@@ -115,18 +115,16 @@ impl CommitPolicy {
         self.break_even_bytes.filter(|_| now_us < self.last_round_us + RETRY_US).unwrap_or(BREAK_EVEN_BYTES_AT_FIRST)
     }
 
-    /// A disk is busy if it nearly always has a commit, and the commits are large.
+    /// A disk is busy if it nearly always has a commit, and most bytes come in large ones.
     fn note_load(&mut self, bytes: u64, took_us: u64, now_us: u64) {
         let period = &mut self.period;
         period.busy_us += took_us.min(now_us - period.busy_until_us);
         period.busy_until_us = now_us;
-        period.bytes += bytes;
-        period.commits += 1;
+        *(if bytes > SMALL_COMMIT_BYTES { &mut period.large_bytes } else { &mut period.small_bytes }) += bytes;
         let length_us = now_us - period.began_us;
         if length_us >= PERIOD_US {
             let percent_min = if self.is_busy { 50 } else { 70 };
-            self.is_busy =
-                period.busy_us * 100 >= length_us * percent_min && period.bytes / period.commits > SMALL_COMMIT_BYTES;
+            self.is_busy = period.busy_us * 100 >= length_us * percent_min && period.large_bytes > period.small_bytes;
             *period = Period { began_us: now_us, busy_until_us: now_us, ..Period::default() };
         }
     }

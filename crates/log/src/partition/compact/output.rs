@@ -166,6 +166,7 @@ impl<'a> Output<'a> {
             *written_bytes += pending.len() as u64;
             pending.clear();
         }
+        self.data.file.start_writeback(u64::MAX);
         if syncs { self.data.file.sync() } else { Ok(()) }
     }
 }

@@ -49,7 +49,7 @@ impl Replica {
     /// False if the disk is full: then some of them are not there.
     fn append_all(&mut self, batches: &[ValidBatch<'_>], now_ms: i64) -> Result<bool, DiskFailed> {
         for batch in batches {
-            let replicate = AppendReplica { now_ms, sync: class(self.rules), privileged: true };
+            let replicate = AppendReplica { now_ms, sync: class(self.rules), privileged: true, catches_up: false };
             match self.log.append_replica(*batch, replicate) {
                 Ok(appended) => self.syncing.push_back((appended.lsn, batch.last_offset() + 1)),
                 Err(AppendError::Full) => return Ok(false),
