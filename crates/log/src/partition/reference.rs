@@ -35,8 +35,8 @@ const FREE_SHARE: u64 = 16;
 const REFUSED_FOR_MS: i64 = 1_000;
 /// A reservation that is used up sooner is followed by one of twice the size, and one that lasts four times as long by half.
 const RESERVED_FOR_MS: i64 = 2_000;
-/// The usual distance between the syncs of `interval`.
-const INTERVAL_MS: i64 = 1_000;
+/// The bytes of a log with `interval` are counted over this time, which covers a few syncs.
+const COUNTED_MS: i64 = 1_000;
 
 /// The part of a log's state that concerns references.
 #[derive(Default)]
@@ -313,7 +313,7 @@ impl PartitionLog {
 impl Referring {
     /// Counts a batch of `interval`, and returns whether the log has had `bytes_min` in this second or in the last one.
     fn fills_interval(&mut self, bytes: u64, bytes_min: u64, now_ms: TimestampMs) -> bool {
-        let age = now_ms.saturating_sub(self.counted_from_ms) / INTERVAL_MS;
+        let age = now_ms.saturating_sub(self.counted_from_ms) / COUNTED_MS;
         if age != 0 {
             self.was_filled = age == 1 && u64::from(self.stream_bytes) >= bytes_min;
             (self.stream_bytes, self.counted_from_ms) = (0, now_ms);

@@ -16,7 +16,7 @@ use crate::partition::shared::Shared;
 use crate::partition::{PartitionLog, Segment};
 use crate::wal::{Lsn, NewEntry, Reserved, SyncClass};
 
-/// Parts of `reference_bytes_min`. With `interval` a log shares one sync among the batches of a second, and a reference
+/// Parts of `reference_bytes_min`. With `interval` many batches of a log share a sync, and a reference
 /// takes an eighth of the smallest batch that gets one.
 const INTERVAL_SHARE: u64 = 4;
 const FLOOR_SHARE: u64 = 64;
