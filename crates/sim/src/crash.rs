@@ -6,6 +6,7 @@
 //! appended; the same log start, epochs and producers. Opening a second time finds the same again.
 
 mod model;
+mod overlap;
 mod placement;
 mod run;
 mod workload;

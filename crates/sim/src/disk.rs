@@ -46,7 +46,7 @@ pub struct Faults {
     pub fail_sync_at: Option<u64>,
     /// What that sync says, by the system's number; an input/output error (5) unless told otherwise.
     pub sync_error: Option<i32>,
-    /// The first write from this operation on never reaches the disk. Those of the write-ahead log do, as they go past the page cache.
+    /// The first write from this operation on never reaches the disk. Writes past the page cache do.
     pub lose_write_at: Option<u64>,
     /// Bytes that fit.
     pub capacity: Option<u64>,
@@ -329,6 +329,17 @@ impl Disk for SimDisk {
         Ok(())
     }
 
+    /// Parallel steps end in any order.
+    fn for_each(&self, count: usize, step: &(dyn Fn(usize) -> io::Result<()> + Sync)) -> Result<(), (usize, io::Error)> {
+        let mut random = Random::new(self.operations());
+        let mut left: Vec<_> = (0..count).collect();
+        while !left.is_empty() {
+            let index = left.swap_remove(random.below(left.len() as u64) as usize);
+            step(index).map_err(|error| (index, error))?;
+        }
+        Ok(())
+    }
+
     fn space(&self, path: &Path) -> io::Result<DiskSpace> {
         let platters = self.lock();
         platters.check_power()?;
@@ -397,7 +408,15 @@ impl DiskFile for SimFile {
 
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         self.change("write", Change::Write { position: position as usize, bytes: gather(buffers) })?;
-        self.disk.lock().lose_write(self.number, &self.path);
+        if !is_in_wal(&self.path) {
+            self.disk.lock().lose_write(self.number);
+        }
+        Ok(())
+    }
+
+    fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
+        self.change("write", Change::Write { position: position as usize, bytes: gather(buffers) })?;
+        self.disk.lock().lose_write(self.number);
         Ok(())
     }
 
@@ -505,8 +524,8 @@ impl Platters {
     }
 
     /// After a write to a file: takes it back if it is the one that is to be lost.
-    fn lose_write(&mut self, number: usize, path: &Path) {
-        if self.faults.lose_write_at.is_some_and(|at| self.operations >= at) && !is_in_wal(path) {
+    fn lose_write(&mut self, number: usize) {
+        if self.faults.lose_write_at.is_some_and(|at| self.operations >= at) {
             self.faults.lose_write_at = None;
             self.files[number].lose_last();
             if let Some(trace) = &mut self.trace {

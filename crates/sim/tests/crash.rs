@@ -94,6 +94,21 @@ fn it_is_noticed_when_any_rule_of_references_is_left_out() {
 }
 
 #[test]
+fn it_is_noticed_when_any_rule_of_commits_in_flight_is_left_out() {
+    for mutation in [
+        Mutation::DurableOutOfOrder,
+        Mutation::WrittenBehindGap,
+        Mutation::SyncCoversLaterWrites,
+        Mutation::DurableWriteAfterCached,
+        Mutation::BlockExtendedAfterSync,
+        Mutation::NextFileDuringWrite,
+        Mutation::RoundBeforeAllSegments,
+    ] {
+        assert_noticed(&Plan { mutation: Some(mutation), ..Plan::default() });
+    }
+}
+
+#[test]
 fn it_is_noticed_when_files_are_closed_before_they_are_synced() {
     assert_noticed(&Plan { mutation: Some(Mutation::ClosedBeforeSync), ..Plan::default() });
 }

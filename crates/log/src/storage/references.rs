@@ -8,14 +8,19 @@ use chronik_state::ids::TimestampMs;
 use super::Storage;
 use crate::disk::{IoClass, as_class};
 use crate::errors::{Fatal, UpkeepError};
-use crate::wal::Lsn;
 use crate::wal::commit::Commit;
+use crate::wal::{Lsn, SyncClass};
 
 impl Storage {
     /// Whether large batches may be written once. Versions before 0.4 cannot read the write-ahead log then; they can
     /// again after the first checkpoint without this permission.
     pub fn allow_references(&self, are_allowed: bool) {
         self.shared.wal.allow_references(are_allowed);
+    }
+
+    /// Returns the bytes of a partition in one commit from which they are written once.
+    pub fn write_once_bytes(&self) -> u64 {
+        self.shared.reference_bytes_min(SyncClass::Commit)
     }
 
     /// Whether [`Storage::write_round`] has batches to write. Takes no lock.

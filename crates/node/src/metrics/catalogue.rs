@@ -334,6 +334,54 @@ pub(crate) const FSYNC_DURATION: Metric = Metric {
     help: "Duration of a group commit of the write-ahead log: the write, and the sync if one was requested.",
     ..histogram("chronik_wal_fsync_duration_seconds")
 };
+pub(crate) const DISK_IO_BYTES: Metric = Metric {
+    labels: &["class"],
+    unit: BYTES,
+    stability: Stability::Evolving,
+    help: "Bytes read from the disk or written to it, by the class of work. Reads from the page cache do not count.",
+    ..counter("chronik_disk_io_bytes_total")
+};
+pub(crate) const DISK_IO_REQUESTS: Metric = Metric {
+    labels: &["class"],
+    stability: Stability::Evolving,
+    help: "Reads, writes and syncs given to the disk, by the class of work.",
+    ..counter("chronik_disk_io_requests_total")
+};
+pub(crate) const DISK_IO_WAIT: Metric = Metric {
+    labels: &["class"],
+    unit: SECONDS,
+    stability: Stability::Evolving,
+    help: "Time for which requests have waited for their turn at the disk. Commits never wait.",
+    ..counter("chronik_disk_io_wait_seconds_total")
+};
+pub(crate) const DISK_WINDOW: Metric = Metric {
+    unit: BYTES,
+    stability: Stability::Evolving,
+    help: "Limit of the bytes in flight for all work except commits. It shrinks when commits are late.",
+    ..gauge("chronik_disk_window_bytes")
+};
+pub(crate) const DISK_COMMIT_LATENCY: Metric = Metric {
+    unit: SECONDS,
+    stability: Stability::Evolving,
+    help: "Moving average of the time that the disk takes for a commit of up to 128 KiB.",
+    ..gauge("chronik_disk_commit_latency_seconds")
+};
+pub(crate) const DISK_COMMITS_INLINE: Metric = Metric {
+    stability: Stability::Evolving,
+    help: "1 if commits are so short that the threads of the connections wait for them, else 0.",
+    ..gauge("chronik_disk_commits_inline")
+};
+pub(crate) const DISK_COMMIT_DEPTH: Metric = Metric {
+    stability: Stability::Evolving,
+    help: "Commits that may be in flight at the same time.",
+    ..gauge("chronik_disk_commit_depth")
+};
+pub(crate) const DISK_WRITE_ONCE: Metric = Metric {
+    unit: BYTES,
+    stability: Stability::Evolving,
+    help: "Bytes of a partition in one commit from which they are written once. A busy disk lowers it.",
+    ..gauge("chronik_disk_write_once_bytes")
+};
 pub(crate) const REPLICA_LAG: Metric = Metric {
     labels: &["topic", "partition", "follower"],
     unit: SECONDS,
@@ -691,6 +739,14 @@ pub static METRICS: &[&Metric] = &[
     &HTTP_FAILED_LOGINS,
     &DANGLING_CLIENTS,
     &FSYNC_DURATION,
+    &DISK_IO_BYTES,
+    &DISK_IO_REQUESTS,
+    &DISK_IO_WAIT,
+    &DISK_WINDOW,
+    &DISK_COMMIT_LATENCY,
+    &DISK_COMMITS_INLINE,
+    &DISK_COMMIT_DEPTH,
+    &DISK_WRITE_ONCE,
     &ISR_SHRINKS,
     &ISR_EXPANDS,
     &LEADER_CHANGES,

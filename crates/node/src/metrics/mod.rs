@@ -3,6 +3,7 @@
 mod acls;
 mod catalogue;
 mod compaction;
+mod disk;
 mod exporters;
 mod lags;
 mod members;

@@ -40,6 +40,7 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
     health(&mut text, exporter, &image);
     kafka(&mut text, exporter);
     super::quotas::quotas(&mut text, &exporter.quotas);
+    super::disk::write(&mut text, &exporter.storage);
     super::store::write(&mut text, &exporter.config);
     super::acls::write(&mut text, &exporter.metadata, &exporter.authorizer);
     super::shares::shares(&mut text, &exporter.share_partitions);

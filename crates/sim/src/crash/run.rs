@@ -62,6 +62,8 @@ pub struct Statistics {
     pub torn_logs: u64,
     /// Batches that were written to their segment only, or waited for such a batch.
     pub referred: u64,
+    /// Commits that began while another was in flight.
+    pub overlapped: u64,
     /// Batches appended.
     pub appended: u64,
     /// Disk operations of the first life, up to its end.
@@ -152,6 +154,7 @@ impl<'a> Run<'a> {
         let ended = workload.run(steps);
         self.durable = workload.durable;
         self.statistics.referred += workload.referred;
+        self.statistics.overlapped += workload.overlapped;
         self.statistics.appended += workload.appended;
         self.statistics.operations = self.disk.operations() - before;
         match ended {
@@ -161,7 +164,7 @@ impl<'a> Run<'a> {
             }
             Err(Stopped::Fatal) => self.check_stays_stopped(&storage)?,
             Ok(()) if may_be_full => self.check_full_passes(&storage)?,
-            Ok(()) => {}
+            Ok(()) | Err(Stopped::Killed) => {}
         }
         self.written = Reached::default();
         if faults.lose_write_at.is_none() {
@@ -255,7 +258,7 @@ impl<'a> Run<'a> {
         let ended = workload.run(30);
         self.durable = workload.durable;
         match ended {
-            Ok(()) => Ok(()),
+            Ok(()) | Err(Stopped::Killed) => Ok(()),
             Err(stopped) => Err(format!("with space again: {stopped:?}")),
         }
     }
@@ -387,6 +390,7 @@ fn tiny(random: &mut Random, plan: &Plan) -> StorageOptions {
     options.step_bytes_min = 300 + random.below(2_000);
     options.disk_reserve_bytes = 20_000;
     options.reference_bytes_min = *random.pick(&[0, 200, 300, 1_000, 9_000, u64::MAX]);
+    options.cached_commits = *random.pick(&[0, 0, 1, 64]);
     options.round_bytes = *random.pick(&[1, 1_000, u64::MAX]);
     options.direct_write_bytes = *random.pick(&[0, 4_096, usize::MAX]);
     options.segment_space_bytes = 500 + random.below(20_000);

@@ -16,6 +16,7 @@ use crate::random::Random;
 const ENTRY_HEADER_BYTES: Lsn = 48;
 const LOGS: u64 = 4;
 /// Steps by their first number of a hundred.
+const OVERLAP: u64 = 62;
 const UPKEEP: u64 = 68;
 const EASE: u64 = 71;
 const LOG_START: u64 = 81;
@@ -26,11 +27,13 @@ const TRUNCATE: u64 = 84;
 pub(super) enum Stopped {
     /// The storage stopped, as it must when its disk fails.
     Fatal,
+    /// The process ends while commits are in flight.
+    Killed,
     /// Something was wrong.
     Wrong(String),
 }
 
-type Step = Result<(), Stopped>;
+pub(super) type Step = Result<(), Stopped>;
 
 /// A storage with its user.
 pub(super) struct Workload<'a> {
@@ -43,6 +46,8 @@ pub(super) struct Workload<'a> {
     pub(super) appended: u64,
     /// Appends that needed their segment.
     pub(super) referred: u64,
+    /// Commits that began while another was in flight.
+    pub(super) overlapped: u64,
     /// The disk may be full.
     pub(super) may_be_full: bool,
     pub(super) trace: Option<&'a mut Vec<String>>,
@@ -56,6 +61,8 @@ struct Style {
     /// All batches have one size, so that a new one lies exactly where a cut one lay.
     is_uniform: bool,
     segment_factor: u64,
+    /// The share of appends that wait for a sync.
+    synced_percent: u64,
     /// Two steps that take the place of forced checkpoints and reads, which would hide rare orders of events.
     favourites: Option<[u64; 2]>,
 }
@@ -77,7 +84,9 @@ impl<'a> Workload<'a> {
                 Some([TRUNCATE, TRUNCATE]),
                 Some([LOG_START, UPKEEP]),
                 Some([EASE, EASE]),
+                Some([OVERLAP, OVERLAP]),
             ]),
+            synced_percent: *random.pick(&[20, 70, 70, 90, 100]),
         };
         Workload {
             storage,
@@ -86,6 +95,7 @@ impl<'a> Workload<'a> {
             now_ms,
             durable: Reached::default(),
             referred: 0,
+            overlapped: 0,
             style,
             appended: 0,
             may_be_full: false,
@@ -115,7 +125,8 @@ impl<'a> Workload<'a> {
         };
         match number {
             0..50 => self.append(),
-            50..68 => self.commit(),
+            50..62 => self.commit(),
+            OVERLAP..68 => self.overlap(),
             UPKEEP..71 => self.upkeep(false),
             EASE..74 => self.ease(),
             74..78 => self.upkeep(true),
@@ -129,13 +140,13 @@ impl<'a> Workload<'a> {
         }
     }
 
-    fn note(&mut self, line: impl FnOnce() -> String) {
+    pub(super) fn note(&mut self, line: impl FnOnce() -> String) {
         if let Some(trace) = &mut self.trace {
             trace.push(line());
         }
     }
 
-    fn log(&mut self) -> Result<Arc<PartitionLog>, Stopped> {
+    pub(super) fn log(&mut self) -> Result<Arc<PartitionLog>, Stopped> {
         let id = LogId { topic: TopicId([9; 16]), partition: self.random.below(self.style.logs) as i32 };
         // Now and then the configuration changes under batches that have their place already.
         let segment_factor = if self.random.chance(3) { 1 } else { self.style.segment_factor };
@@ -152,9 +163,13 @@ impl<'a> Workload<'a> {
 
     fn append(&mut self) -> Step {
         let log = self.log()?;
+        self.append_to(log)
+    }
+
+    pub(super) fn append_to(&mut self, log: Arc<PartitionLog>) -> Step {
         let producer = self.random.below(6) as usize;
         let batch = self.batch(producer);
-        let sync = if self.random.chance(70) { SyncClass::Commit } else { SyncClass::Interval };
+        let sync = if self.random.chance(self.style.synced_percent) { SyncClass::Commit } else { SyncClass::Interval };
         let append = Append {
             leader_epoch: (*self.now_ms / 500) as i32,
             now_ms: *self.now_ms,

@@ -17,9 +17,9 @@ use crate::partition::index::{IndexBuilder, IndexEntry};
 use crate::partition::segment::{Bounds, Segment};
 use crate::records::filler;
 
-/// The most that the disk gets at once, one batch apart: a sync of the write-ahead log waits for it.
+/// Output is gathered in memory up to this size, one batch apart.
 const WRITE_BYTES: usize = 1 << 20;
-/// The file is synced each time it has grown by this much, so that no sync takes long.
+/// The file is synced each time it has grown by this much, because a disk with a write cache would flush it all at once.
 const SYNC_BYTES: u64 = 4 << 20;
 
 pub(super) struct Output<'a> {
