@@ -226,6 +226,11 @@ impl Wal {
         self.wants_spare.load(Ordering::Relaxed)
     }
 
+    /// True when half of the current file is used.
+    pub(crate) fn is_half_used(&self) -> bool {
+        self.placing.lock().position > self.options.file_bytes / 2
+    }
+
     /// Why the log has stopped for good, if it has.
     pub(crate) fn fatal(&self) -> Option<&Fatal> {
         self.fatal.get()

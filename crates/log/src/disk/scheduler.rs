@@ -128,6 +128,11 @@ impl Scheduler {
         self.write_once_bytes.load(Ordering::Relaxed)
     }
 
+    /// Returns whether the last commits have kept the disk busy.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.write_once_bytes() < u64::MAX
+    }
+
     /// Returns whether producers of small batches are at work, whose commits a long round would delay.
     pub(crate) fn has_small_commits(&self) -> bool {
         let (machines, now_us) = self.lock();

@@ -64,7 +64,7 @@ impl Storage {
         let logs = self.log_list(shared.references.take_wanting_space());
         let reserve = |index: usize| logs[index].reserve_space(now_ms).map_err(io::Error::other);
         // On a busy disk, producers wait for the second write of each batch until then.
-        let is_busy = shared.disk.scheduler().is_some_and(|scheduler| scheduler.write_once_bytes() < u64::MAX);
+        let is_busy = shared.disk.scheduler().is_some_and(|scheduler| scheduler.is_busy());
         let class = if is_busy { IoClass::Commit } else { IoClass::SegmentWrite };
         // A failure has stopped the storage.
         let _ = as_class(class, || shared.disk.for_each(logs.len(), &reserve));

@@ -54,7 +54,7 @@ impl Storage {
             || shared.is_full();
         let due = tail >= shared.pass_bytes()
             || distance >= options.checkpoint_distance_bytes
-            || shared.wal.wants_spare()
+            || shared.wants_spare(false)
             || shared.has_removable()
             || shared.removed.any();
         Pressure {

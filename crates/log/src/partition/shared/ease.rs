@@ -12,6 +12,9 @@ const FAST_BYTES_PER_S: u64 = 64 << 20;
 /// A fast load on many logs is moved up to so many times later: each write to a segment costs two incomplete blocks and an index entry.
 const WIDE_FACTOR: u64 = 2;
 
+/// Batches of references that are not durable yet, from which the disk counts as loaded.
+const LOADED_BYTES: u64 = 4 << 20;
+
 /// What has been begun.
 #[derive(Default)]
 pub(crate) struct Ease {
@@ -56,7 +59,15 @@ impl Shared {
     /// the checkpoint is due for what has come in, it gives a file back.
     pub(crate) fn wants_spare(&self, before_checkpoint: bool) -> bool {
         let gives_none = self.checkpoint_distance() < self.options.checkpoint_distance_bytes;
-        self.wal.wants_spare() || before_checkpoint && gives_none && self.wal.needs_spare()
+        let is_wanted = self.wal.wants_spare() || before_checkpoint && gives_none && self.wal.needs_spare();
+        is_wanted && (!self.is_loaded() || self.wal.is_half_used())
+    }
+
+    /// Whether producers need the disk's bandwidth, and gain little from the zeros of a file that their load hardly fills.
+    fn is_loaded(&self) -> bool {
+        let references = &self.references;
+        references.unwritten_bytes() + references.unsynced_bytes() >= LOADED_BYTES
+            || self.disk.scheduler().is_some_and(|scheduler| scheduler.is_busy())
     }
 
     /// The memory of the tails from which a pass is due.
