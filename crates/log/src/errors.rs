@@ -253,7 +253,8 @@ pub enum WalDirectoryError {
     #[error(
         "{data_directory} is a copy of {owner}, whose write-ahead log is in {path}\n\n\
          If the copy used or moved that log, the original could not start again.\n\n\
-         Fix: copy {path} as well and set wal_dir to that copy; or, to give up the original, set wal_dir to {path}"
+         Fix: copy {path} as well and set wal_dir to that copy; or, to give up the original, start the node with \
+         wal_dir set to {path}"
     )]
     Copied { path: PathBuf, data_directory: PathBuf, owner: PathBuf },
     /// Another process holds the lock.

@@ -168,7 +168,13 @@ impl WalDirectory {
             };
             return Err(WalDirectoryError::OtherTime { path, data_directory, relation }.into());
         }
-        if !is_configured && owner.data_directory != data_directory && is_original(disk, &owner) {
+        // Only the start of a node with this `wal_dir` may take the log from the original.
+        let may_take = is_configured && options.may_move_wal;
+        if !may_take
+            && owner.data_directory != data_directory
+            && is_same_directory(disk, &path, &recorded, id)
+            && is_original(disk, &owner)
+        {
             return Err(WalDirectoryError::Copied { path, data_directory, owner: owner.data_directory }.into());
         }
         self.has_new_path = path != recorded;
@@ -202,11 +208,22 @@ fn has_id(disk: &dyn Disk, directory: &Path, id: u64) -> Result<bool, StorageErr
 }
 
 /// Whether the data directory that `owner` names still uses this log, and is not the caller's under another name: the
-/// caller holds the lock of its own.
+/// caller holds the lock of its own. A directory that cannot be examined counts as the original.
 fn is_original(disk: &dyn Disk, owner: &Owner) -> bool {
-    let log = Location::read(disk, &owner.data_directory).ok().flatten().map(|location| location.log);
-    matches!(log, Some(Place::External { id, .. }) if id == owner.id)
-        && disk.lock(&owner.data_directory.join(LOCK_FILE)).is_ok()
+    let may_use_log = Location::read(disk, &owner.data_directory).map_or(
+        true,
+        |location| matches!(location, Some(Location { log: Place::External { id, .. }, .. }) if id == owner.id),
+    );
+    may_use_log && !is_locked(disk, &owner.data_directory)
+}
+
+/// Whether `other` is a name of the `wal_dir` that the caller has locked, and not a copy of it.
+fn is_same_directory(disk: &dyn Disk, locked: &Path, other: &Path, id: u64) -> bool {
+    locked == other || (has_id(disk, other, id).unwrap_or(false) && is_locked(disk, other))
+}
+
+fn is_locked(disk: &dyn Disk, directory: &Path) -> bool {
+    disk.lock(&directory.join(LOCK_FILE)).is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
 }
 
 fn describe_missing(disk: &dyn Disk, directory: &Path) -> Result<&'static str, StorageError> {

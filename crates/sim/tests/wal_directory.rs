@@ -236,6 +236,77 @@ fn a_copy_of_the_data_directory_does_not_take_the_log_of_the_original() {
 }
 
 #[test]
+fn a_copy_is_refused_if_the_original_cannot_be_examined() {
+    let disk = machine(Some(WAL));
+    restore(&disk, "/copy", &snapshot(&disk, DATA));
+    disk.rot(Path::new("/data/wal/location.wal"), 20, 0);
+    assert_refused(&disk, options("/copy", None), "/copy is a copy of /data");
+}
+
+#[test]
+fn a_command_on_a_copy_needs_a_copy_of_the_log() {
+    let disk = machine(Some(WAL));
+    restore(&disk, "/copy", &snapshot(&disk, DATA));
+    let command = |wal| StorageOptions { may_move_wal: false, ..options("/copy", wal) };
+    for wal in [None, Some(WAL)] {
+        assert_refused(&disk, command(wal), "/copy is a copy of /data");
+    }
+    restore(&disk, OTHER_WAL, &snapshot(&disk, WAL));
+    assert_eq!(run(&disk, command(Some(OTHER_WAL))), 2);
+    assert_eq!(run(&disk, options(DATA, Some(WAL))), 2);
+}
+
+/// Returns the text of the marker in `directory`, which is empty if there is none.
+fn marker(disk: &SimDisk, directory: &str, name: &str) -> String {
+    let file = snapshot(disk, directory).into_iter().find(|(path, _)| path.ends_with(name));
+    file.map(|(_, bytes)| String::from_utf8(bytes).unwrap()).unwrap_or_default()
+}
+
+/// Returns a duplicate of `disk` on which a move has ended as soon as the marker of the data directory had `words`.
+fn interrupted_move(disk: &SimDisk, to: Option<&str>, words: &str) -> SimDisk {
+    let mut killed = (1..1_000).map(|count| {
+        let copy = disk.duplicate();
+        copy.set_faults(Faults { fail_sync_at: Some(disk.operations() + count), ..Faults::default() });
+        drop(open(&copy, options(DATA, to)));
+        copy.restart(Stop::Kill)
+    });
+    killed.find(|killed| marker(killed, DATA, "location.wal").contains(words)).expect("the move writes this marker")
+}
+
+#[test]
+fn the_source_of_an_interrupted_move_stays_if_a_copy_has_used_it() {
+    let disk = machine(Some(WAL));
+    restore(&disk, "/copy", &snapshot(&disk, DATA));
+    let disk = interrupted_move(&disk, None, "log=internal");
+    assert_eq!(run(&disk, options("/copy", Some(WAL))), 2);
+    assert_eq!(run(&disk, options(DATA, None)), 2);
+    assert_eq!(run(&disk, options("/copy", Some(WAL))), 3);
+}
+
+#[test]
+fn the_source_of_an_interrupted_move_stays_if_it_is_locked() {
+    for is_locked in [false, true] {
+        let disk = interrupted_move(&machine(Some(WAL)), None, "log=internal");
+        let _lock = is_locked.then(|| disk.lock(&Path::new(WAL).join("lock")).unwrap());
+        assert_eq!(run(&disk, options(DATA, None)), 2);
+        assert_eq!(names(&disk, WAL).iter().any(|name| name.ends_with(".wal")), is_locked);
+    }
+}
+
+#[test]
+fn a_snapshot_from_the_time_of_a_move_leaves_the_target_alone() {
+    let disk = machine(None);
+    let during_move = interrupted_move(&disk, Some(WAL), "obsolete=");
+    assert_eq!(run(&disk, options(DATA, Some(WAL))), 2);
+    restore(&disk, "/copy", &snapshot(&during_move, DATA));
+    let owner = marker(&disk, WAL, "wal.properties");
+    let id = owner.lines().find_map(|line| line.strip_prefix("id=")).unwrap();
+    assert!(marker(&disk, "/copy", "location.wal").contains(&format!("obsolete={id}")), "both are of the same move");
+    assert_eq!(run(&disk, options("/copy", None)), 2);
+    assert_eq!(run(&disk, options(DATA, Some(WAL))), 3);
+}
+
+#[test]
 fn a_command_for_a_stopped_node_finds_the_log_and_leaves_it_there() {
     let disk = machine(Some(WAL));
     for (records, wal) in (2..).zip([None, Some(OTHER_WAL)]) {

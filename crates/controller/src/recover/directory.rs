@@ -7,7 +7,9 @@ use std::sync::Arc;
 use chronik_consensus::{Payload, SavedSnapshot};
 use chronik_log::disk::RealDisk;
 use chronik_log::vote::{self, Vote};
-use chronik_log::{Identity, PartitionLog, Storage, StorageError, StorageOptions, find_wal_directory, mark};
+use chronik_log::{
+    Identity, PartitionLog, Storage, StorageError, StorageOptions, WalDirectoryError, find_wal_directory, mark,
+};
 use chronik_metadata_raft::{Journal, Saved, check_whole, decision, offset_of};
 use chronik_runtime::clock::now_ms;
 use chronik_state::ids::LogId;
@@ -53,8 +55,12 @@ impl Directory {
             Err(StorageError::WalDirectory(error)) => {
                 let what = error.to_string().lines().next().unwrap_or_default().to_owned();
                 let why = "the node has a wal_dir, and its newest records and metadata are only in that log";
-                let fix =
-                    "give the directory with which the node last ran as --wal-dir, or leave this data directory out";
+                let fix = match error {
+                    WalDirectoryError::Copied { .. } => "copy the wal_dir as well, and give that copy as --wal-dir",
+                    _ => {
+                        "give the directory with which the node last ran as --wal-dir, or leave this data directory out"
+                    }
+                };
                 return Err(Refusal::new(what, why, fix).into());
             }
             opened => opened.map_err(failed(path))?,

@@ -39,8 +39,9 @@ pub(super) struct Stamp {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Location {
     pub(super) log: Place,
-    /// The target of a move before the switch, and its source after it. The log files there are to be removed.
-    pub(super) obsolete: Option<Place>,
+    /// The target of a move before the switch, and its source after it. The log files there are to be removed,
+    /// unless its stamp differs from this one: then a copy of the data directory has used them.
+    pub(super) obsolete: Option<(Place, Stamp)>,
     pub(super) stamp: Stamp,
     /// The stamp that is being written to the `wal_dir`, which has either one.
     pub(super) next_stamp: Option<Stamp>,
@@ -71,14 +72,17 @@ impl Location {
     fn text(&self) -> String {
         let mut text = format!("log={}\nstamp={}\n", self.log, self.stamp);
         text.extend(self.next_stamp.map(|stamp| format!("next.stamp={stamp}\n")));
-        text.extend(self.obsolete.as_ref().map(|place| format!("obsolete={place}\n")));
+        text.extend(self.obsolete.as_ref().map(|(place, stamp)| format!("obsolete={place}\nobsolete.stamp={stamp}\n")));
         text
     }
 
     fn parse(text: &str) -> Option<Self> {
         Some(Location {
             log: Place::parse(field(text, "log")?)?,
-            obsolete: field(text, "obsolete").map_or(Some(None), |text| Place::parse(text).map(Some))?,
+            obsolete: match field(text, "obsolete") {
+                Some(place) => Some((Place::parse(place)?, Stamp::parse(field(text, "obsolete.stamp")?)?)),
+                None => None,
+            },
             stamp: Stamp::parse(field(text, "stamp")?)?,
             next_stamp: field(text, "next.stamp").map_or(Some(None), |text| Stamp::parse(text).map(Some))?,
         })
@@ -213,7 +217,7 @@ mod tests {
     fn location() -> Location {
         Location {
             log: Place::External { id: 0xab, path: OsString::from_vec(b"/a b/100%\n\xff=".to_vec()).into() },
-            obsolete: Some(Place::Internal),
+            obsolete: Some((Place::Internal, Stamp { generation: 3, nonce: 2 })),
             stamp: Stamp { generation: 7, nonce: 1 },
             next_stamp: Some(Stamp { generation: 8, nonce: u64::MAX }),
         }
@@ -225,7 +229,7 @@ mod tests {
         assert_eq!(
             text,
             "log=00000000000000ab /a%20b/100%25%0a%ff=\nstamp=7-0000000000000001\nnext.stamp=8-ffffffffffffffff\n\
-             obsolete=internal\n"
+             obsolete=internal\nobsolete.stamp=3-0000000000000002\n"
         );
         assert_eq!(Location::parse(unseal(&seal(&text)).unwrap()), Some(location()));
     }

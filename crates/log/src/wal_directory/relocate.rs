@@ -11,7 +11,7 @@ use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 
 use super::marker::{Location, OWNER_FILE, Owner, Place, Stamp, TEMPORARY_FILE};
-use super::{LOCK_FILE, WalDirectory, absolute, configured, has_id, is_ignored, lock, sync_directory};
+use super::{LOCK_FILE, WalDirectory, absolute, configured, is_ignored, lock, sync_directory};
 use crate::disk::{Disk, OpenMode, is_full, sync_if_there};
 use crate::errors::{StorageError, WalDirectoryError};
 use crate::mutation::Mutation;
@@ -71,12 +71,12 @@ impl WalDirectory {
             Place::Internal => remove_internal(disk, &to).map(|()| None)?,
             Place::External { .. } => Some(claim(disk, &to, root)?),
         };
-        self.location.obsolete = Some(target.clone());
+        let stamp = Stamp::default();
+        self.location.obsolete = Some((target.clone(), stamp));
         if !options.lacks(Mutation::MoveUnannounced) {
             self.has_marker = true;
             self.location.write(disk, root)?;
         }
-        let stamp = Stamp::default();
         if let Place::External { id, .. } = target {
             // The marker has appeared in the target if that is another name of the empty source.
             check_empty(disk, &to, root)?;
@@ -92,7 +92,8 @@ impl WalDirectory {
         if options.lacks(Mutation::RemovalBeforeSwitch) {
             remove_log_files(disk, &from)?;
         }
-        let switched = Location { obsolete: Some(self.location.log.clone()), ..Location::at(target, stamp) };
+        let source = (self.location.log.clone(), self.location.stamp);
+        let switched = Location { obsolete: Some(source), ..Location::at(target, stamp) };
         switched.write(disk, root)?;
         (self.location, self._lock, self.has_marker, self.has_new_path) = (switched, target_lock, true, false);
         Ok(WalMove { from, to, bytes })
@@ -102,11 +103,11 @@ impl WalDirectory {
     fn remove_obsolete(&mut self, disk: &dyn Disk, options: &StorageOptions) -> Result<(), StorageError> {
         let internal = options.data_directory.join("wal");
         match self.location.obsolete.take() {
-            Some(Place::Internal) => remove_internal(disk, &internal)?,
+            Some((Place::Internal, _)) => remove_internal(disk, &internal)?,
             // The volume may be mounted at the configured path by now. If it is at neither, its files stay.
-            Some(Place::External { id, path }) => {
+            Some((Place::External { id, path }, stamp)) => {
                 for path in [Some(path), configured(options)].into_iter().flatten() {
-                    if has_id(disk, &path, id)? {
+                    if let Some(_lock) = lock_if_unused(disk, &path, id, stamp)? {
                         remove_external(disk, &path)?;
                     } else {
                         // A killed process may have removed the marker in the page cache only.
@@ -123,6 +124,26 @@ impl WalDirectory {
         }
         Ok(())
     }
+}
+
+/// Locks an obsolete `wal_dir`. Returns none if it is gone, or if a copy of the data directory uses it or has used it.
+fn lock_if_unused(
+    disk: &dyn Disk,
+    directory: &Path,
+    id: u64,
+    stamp: Stamp,
+) -> Result<Option<super::Lock>, StorageError> {
+    let is_unchanged =
+        || Owner::read(disk, directory).map(|owner| owner.is_some_and(|owner| (owner.id, owner.stamp) == (id, stamp)));
+    // Any other directory gets no lock file.
+    if !is_unchanged()? {
+        return Ok(None);
+    }
+    let lock = match lock(disk, directory) {
+        Err(StorageError::WalDirectory(WalDirectoryError::InUse { .. })) => return Ok(None),
+        lock => lock?,
+    };
+    Ok(is_unchanged()?.then_some(lock))
 }
 
 /// Creates and locks an unused `wal_dir`.
