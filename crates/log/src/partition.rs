@@ -134,7 +134,7 @@ struct State {
     late_beginnings: LateBeginnings,
     /// Identifies the files of the aborted index that were kept when the others were last removed.
     aborted_files_checksum: u32,
-    /// Counts truncations, so that a rebuild of the transactions notices them.
+    /// Counts truncations and resets, so that work outside the lock notices them.
     truncations: u16,
     /// The last batches in segments, still in memory for those who read close behind the end. May be emptied at any time.
     recent: VecDeque<TailBatch>,
@@ -316,6 +316,7 @@ impl PartitionLog {
             disk: Arc::clone(&self.shared.disk),
             pool: Arc::clone(&self.shared.pool),
             epochs: Arc::clone(&state.epochs),
+            truncations: state.truncations,
             index_interval_bytes: self.shared.options.index_interval_bytes,
             now_ms,
         }

@@ -369,6 +369,7 @@ impl PartitionLog {
         opened.sealed = segments.into();
         let Some(last) = last else { return Ok(removed) };
         // A fresh view of the file: what was known of it as a sealed one no longer holds.
+        last.supersede();
         let active = Arc::new(last.anew());
         state.unsynced.retain(|segment| !Arc::ptr_eq(segment, &last));
         state.unsynced.push(Arc::clone(&active));

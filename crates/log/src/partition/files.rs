@@ -66,10 +66,10 @@ struct Slot {
 
 /// The reason why a retired segment cannot be opened.
 #[derive(Debug, thiserror::Error)]
-#[error("compaction has replaced the segment")]
-struct Retired;
+#[error("compaction or a truncation has replaced the segment")]
+pub(super) struct Retired;
 
-/// Repeats `read` while it fails because compaction has replaced a segment under it.
+/// Repeats `read` while it fails because compaction or a truncation has replaced a segment under it.
 pub(super) fn retry_replaced<T>(mut read: impl FnMut() -> Result<T, ReadError>) -> Result<T, ReadError> {
     loop {
         match read() {

@@ -111,6 +111,7 @@ impl PartitionLog {
         if !is_damaged {
             match segment.sealed_bounds(next_base, context) {
                 Ok(bounds) => return Ok(SegmentView { segment, bounds }),
+                Err(_) if segment.is_superseded() => {}
                 Err(error) => self.tolerate(error)?,
             }
         }

@@ -128,7 +128,7 @@ impl PartitionLog {
     /// Within [`from_cache_only`](crate::disk::from_cache_only), a read that has to open, load, verify or rebuild anything
     /// [would block](ReadError::would_block).
     pub fn read(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {
-        retry_replaced(|| self.read_records(request)).map_err(|error| {
+        self.retry_truncated(|truncations| self.read_records(request, truncations)).map_err(|error| {
             // What was to be read may have been deleted meanwhile: that is no fault of the disk.
             let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
             if request.offset >= log_start_offset && is_damage(&error) && !self.state.lock().deleted {
@@ -139,12 +139,30 @@ impl PartitionLog {
         })
     }
 
+    /// Repeats `read` if the log was truncated or reset meanwhile: overwritten bytes look like damage, or like other records.
+    /// `read` stores the count of truncations before it first uses a segment.
+    pub(super) fn retry_truncated<T>(&self, mut read: impl FnMut(&mut Option<u16>) -> Result<T, ReadError>) -> Result<T, ReadError> {
+        retry_replaced(|| {
+            loop {
+                let mut truncations = None;
+                let result = read(&mut truncations);
+                if !self.is_truncated_since(truncations) {
+                    return result;
+                }
+            }
+        })
+    }
+
+    fn is_truncated_since(&self, truncations: Option<u16>) -> bool {
+        truncations.is_some_and(|count| count != self.state.lock().truncations)
+    }
+
     /// An empty batch does not count as the one batch that is always given: some clients take an answer without records for a batch
     /// that is too large.
-    fn read_records(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {
-        let mut outcome = self.read_pieces(request)?;
+    fn read_records(&self, request: ReadRequest, truncations: &mut Option<u16>) -> Result<ReadOutcome, ReadError> {
+        let mut outcome = self.read_pieces(request, truncations)?;
         if request.at_least_one && outcome.bytes == HEADER_BYTES {
-            match self.read_pieces(ReadRequest { offset: outcome.next_offset, max_bytes: 0, ..request }) {
+            match self.read_pieces(ReadRequest { offset: outcome.next_offset, max_bytes: 0, ..request }, truncations) {
                 Ok(next) => {
                     outcome.pieces.extend(next.pieces);
                     (outcome.bytes, outcome.next_offset) = (outcome.bytes + next.bytes, next.next_offset);
@@ -156,13 +174,13 @@ impl PartitionLog {
         Ok(outcome)
     }
 
-    fn read_pieces(&self, request: ReadRequest) -> Result<ReadOutcome, ReadError> {
+    fn read_pieces(&self, request: ReadRequest, truncations: &mut Option<u16>) -> Result<ReadOutcome, ReadError> {
         let mut outcome = ReadOutcome { pieces: Vec::new(), bytes: 0, next_offset: request.offset };
         let mut next = Some(request.offset);
         while let Some(offset) = next {
-            next = match self.read_segment(offset, &request, &mut outcome) {
+            next = match self.read_segment(offset, &request, &mut outcome, truncations) {
                 // What lies before the damage is given.
-                Err(error) if !outcome.pieces.is_empty() && is_damage(&error) => {
+                Err(error) if !outcome.pieces.is_empty() && is_damage(&error) && !self.is_truncated_since(*truncations) => {
                     self.note_damage(&error);
                     None
                 }
@@ -173,8 +191,14 @@ impl PartitionLog {
     }
 
     /// Adds what one segment has, or the tail. Where to read on, if there may be more.
-    fn read_segment(&self, offset: Offset, request: &ReadRequest, outcome: &mut ReadOutcome) -> Result<Option<Offset>, ReadError> {
-        let Source::Segment(view, context) = self.source(offset, request, outcome, false)? else { return Ok(None) };
+    fn read_segment(
+        &self,
+        offset: Offset,
+        request: &ReadRequest,
+        outcome: &mut ReadOutcome,
+        truncations: &mut Option<u16>,
+    ) -> Result<Option<Offset>, ReadError> {
+        let Source::Segment(view, context) = self.source(offset, request, outcome, truncations, false)? else { return Ok(None) };
         let max_bytes = (request.max_bytes - outcome.bytes.min(request.max_bytes)) as u64;
         let at_least_one = request.at_least_one && outcome.bytes == 0;
         let read = match view.read(offset, request.end_offset, max_bytes, at_least_one, &context) {
@@ -183,7 +207,7 @@ impl PartitionLog {
             Err(SegmentError::Index) => self.read_without_index(&view, offset, max_bytes, at_least_one, request, &context)?,
             other => other.map_err(|error| error.into_read(&view))?,
         };
-        if view.segment.take_found_damage() {
+        if view.segment.take_found_damage() && !self.is_truncated_since(*truncations) {
             self.shared.damages.note(self.id, view.segment.base);
         }
         let Some((range, after)) = read else { return Ok(None) };
@@ -219,7 +243,14 @@ impl PartitionLog {
 
     /// Where `offset` lies. What lies in the tail is taken at once, under the lock.
     /// `is_prepared`: the caller has called `prepare_open`.
-    fn source(&self, offset: Offset, request: &ReadRequest, outcome: &mut ReadOutcome, is_prepared: bool) -> Result<Source, ReadError> {
+    fn source(
+        &self,
+        offset: Offset,
+        request: &ReadRequest,
+        outcome: &mut ReadOutcome,
+        truncations: &mut Option<u16>,
+        is_prepared: bool,
+    ) -> Result<Source, ReadError> {
         let mut state = self.state.lock();
         let (log_start_offset, log_end_offset) = (self.log_start_offset(), self.log_end_offset());
         if state.deleted {
@@ -246,9 +277,10 @@ impl PartitionLog {
         if state.opened.is_none() && !is_prepared {
             drop(state);
             self.prepare_open();
-            return self.source(offset, request, outcome, true);
+            return self.source(offset, request, outcome, truncations, true);
         }
         self.ensure_open(&mut state, request.now_ms)?;
+        truncations.get_or_insert(state.truncations);
         let context = self.context(&state, request.now_ms);
         let active = state.active_bounds();
         let opened = state.opened.as_ref().expect("just opened");
@@ -269,6 +301,9 @@ impl PartitionLog {
         view.segment.prefetch(0..view.bounds.length, context.disk.as_ref());
         let _writer = self.segments_writer.lock();
         let mut state = self.state.lock();
+        if state.truncations != context.truncations {
+            return Err(view.segment.replaced());
+        }
         if state.active.is_some_and(|active| active.base == view.segment.base) {
             return self.repair_index_locked(&mut state, view, context);
         }

@@ -13,7 +13,7 @@ use chronik_state::ids::{OFFSET_MAX, Offset, TimestampMs};
 use chronik_state::partition::epochs::LeaderEpochs;
 use parking_lot::Mutex;
 
-use super::files::{OpenFiles, SegmentFiles, Writing};
+use super::files::{OpenFiles, Retired, SegmentFiles, Writing};
 use super::index::{Index, IndexBuilder, IndexError};
 use super::page_cache::{load, prefetch};
 use super::read::FileRange;
@@ -44,6 +44,8 @@ pub(crate) struct Segment {
     verified: Mutex<Vec<i64>>,
     /// A reader was given less than there should be, as what follows is damaged.
     found_damage: AtomicBool,
+    /// A truncation has given its files to another `Segment`. Locked while the index is rewritten.
+    is_superseded: Mutex<bool>,
     /// A batch without records is among those that this process has written or verified.
     has_empty_batches: AtomicBool,
     hints: Mutex<Hints>,
@@ -77,6 +79,8 @@ pub(crate) struct ReadContext {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) pool: Arc<ChunkPool>,
     pub(crate) epochs: Arc<LeaderEpochs>,
+    /// The count of the log's truncations when the read began.
+    pub(crate) truncations: u16,
     pub(crate) index_interval_bytes: u64,
     pub(crate) now_ms: TimestampMs,
 }
@@ -119,6 +123,7 @@ impl Segment {
             sealed: Mutex::default(),
             verified: Mutex::default(),
             found_damage: AtomicBool::new(false),
+            is_superseded: Mutex::new(false),
             has_empty_batches: AtomicBool::new(false),
             hints: Mutex::default(),
             has_synced_index: AtomicBool::new(false),
@@ -132,6 +137,20 @@ impl Segment {
         let anew = Self::of(self.base, Arc::clone(&self.files));
         anew.is_named.store(self.is_named(), Ordering::Relaxed);
         anew
+    }
+
+    /// Keeps readers that still have this segment from rewriting the index of its truncated files.
+    pub(super) fn supersede(&self) {
+        *self.is_superseded.lock() = true;
+    }
+
+    pub(super) fn is_superseded(&self) -> bool {
+        *self.is_superseded.lock()
+    }
+
+    /// Returns the error after which `retry_replaced` repeats a read.
+    pub(super) fn replaced(&self) -> ReadError {
+        self.io(io::Error::other(Retired))
     }
 
     pub(crate) fn is_named(&self) -> bool {
@@ -384,7 +403,10 @@ impl Segment {
             entries.extend_from_slice(&entry.encode(self.base));
         }
         let index = self.index(context.disk.as_ref()).map_err(|error| self.io(error))?;
-        let written = index.set_length(0).and_then(|()| index.write_at(&[io::IoSlice::new(&entries)], 0));
+        let written = match *self.is_superseded.lock() {
+            true => return Err(self.replaced()),
+            false => index.set_length(0).and_then(|()| index.write_at(&[io::IoSlice::new(&entries)], 0)),
+        };
         let index_length = match written {
             Ok(()) => entries.len() as u64,
             // Without an index, searches begin at the segment's start.

@@ -35,7 +35,11 @@ pub(super) struct Stretch {
 impl PartitionLog {
     /// The first record at or after the log's start and before `end_offset` whose timestamp is at least `timestamp_ms`.
     pub fn offset_for_timestamp(&self, timestamp_ms: TimestampMs, end_offset: Offset) -> Result<Option<TimestampOffset>, ReadError> {
-        retry_replaced(|| self.find_by_timestamp(timestamp_ms, end_offset)).inspect_err(|error| self.note_damage(error))
+        let found = self.retry_truncated(|truncations| {
+            *truncations = Some(self.state.lock().truncations);
+            self.find_by_timestamp(timestamp_ms, end_offset)
+        });
+        found.inspect_err(|error| self.note_damage(error))
     }
 
     fn find_by_timestamp(&self, timestamp_ms: TimestampMs, end_offset: Offset) -> Result<Option<TimestampOffset>, ReadError> {
