@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use chronik_log::ReadError;
 use chronik_log::batch::batches;
-use chronik_log::disk::IoClass;
 use chronik_runtime::clock::steady_ms;
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::partition::leader::{Effects, Lag, NotEnoughReplicas, Outcome, Probe, Proof};
@@ -15,7 +14,7 @@ use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId,
 use thiserror::Error;
 
 use super::append::ProduceError;
-use super::load_frame::{FrameLoad, FrameLoads};
+use super::load_frame::{FrameLoad, FrameLoads, LoadKind};
 use super::role::Role;
 use super::{NOBODY_SENT, Partition};
 
@@ -294,9 +293,11 @@ impl Partition {
     }
 
     /// The next frame of a session, as far as its follower has room; none with records if there is no room at all
-    /// (`room`). What a frame says of offsets is of one moment (KAFKA-7104). Records that need the disk are read as `class` on
+    /// (`room`). What a frame says of offsets is of one moment (KAFKA-7104). Records that need the disk are read as `kind` on
     /// a reader thread, and come in a later frame.
-    pub(crate) fn next_shipment(self: &Arc<Self>, fed: &mut Fed, room: bool, class: IoClass, loads: &FrameLoads) -> Result<Shipment, ReadError> {
+    pub(crate) fn next_shipment(self: &Arc<Self>, fed: &mut Fed, room: bool, kind: LoadKind, loads: &FrameLoads) -> Result<Shipment, ReadError> {
+        // Also without room: a frame that the throttle holds back must not keep a permit of another kind.
+        fed.load.take_if(|load| load.kind != kind);
         let (from, high_watermark) = {
             let Role::Leader(leader) = &mut *self.role.lock() else { return Ok(Shipment::Over) };
             if let Some(probe) = leader.next_probe(fed.session) {
@@ -308,7 +309,7 @@ impl Partition {
         let log_start_offset = self.log.log_start_offset();
         let has_records = from < self.log.log_end_offset() && room && fed.has_room();
         let has_news = fed.told_high_watermark < high_watermark || fed.told_log_start_offset < log_start_offset;
-        let bytes = if has_records { self.read_for_replica(from, &mut fed.load, class, loads)? } else { Vec::new() };
+        let bytes = if has_records { self.read_for_replica(from, &mut fed.load, kind, loads)? } else { Vec::new() };
         if bytes.is_empty() && !has_news {
             return Ok(Shipment::Nothing);
         }

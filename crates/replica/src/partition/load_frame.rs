@@ -15,7 +15,7 @@ use super::Partition;
 
 /// Bytes of records in one frame, one batch apart.
 const FRAME_BYTES: usize = 256 << 10;
-/// The frames of one connection and class that are being read from the disk, or wait in memory to be sent.
+/// The frames of one connection and kind that are being read from the disk, or wait in memory to be sent.
 const LOADS_MAX: usize = 32;
 
 type Copied = Result<(Vec<u8>, Offset), ReadError>;
@@ -24,17 +24,45 @@ type Copied = Result<(Vec<u8>, Offset), ReadError>;
 pub(crate) struct FrameLoads {
     replication: Arc<Semaphore>,
     moves: Arc<Semaphore>,
+    throttled: Arc<Semaphore>,
 }
 
 impl Default for FrameLoads {
     fn default() -> Self {
-        FrameLoads { replication: Arc::new(Semaphore::new(LOADS_MAX)), moves: Arc::new(Semaphore::new(LOADS_MAX)) }
+        let limit = || Arc::new(Semaphore::new(LOADS_MAX));
+        FrameLoads { replication: limit(), moves: limit(), throttled: limit() }
+    }
+}
+
+impl FrameLoads {
+    fn limit(&self, kind: LoadKind) -> Arc<Semaphore> {
+        Arc::clone(match kind {
+            LoadKind::Replication => &self.replication,
+            LoadKind::Move => &self.moves,
+            LoadKind::Throttled => &self.throttled,
+        })
+    }
+}
+
+/// Decides the limit and the class of a follower's reads.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LoadKind {
+    Replication,
+    /// A reassignment adds the follower, and no producer waits for it yet.
+    Move,
+    Throttled,
+}
+
+impl LoadKind {
+    fn class(self) -> IoClass {
+        if self == LoadKind::Replication { IoClass::Replication } else { IoClass::Move }
     }
 }
 
 /// The next frame of a session, on its way from the disk.
 pub(super) struct FrameLoad {
     offset: Offset,
+    pub(super) kind: LoadKind,
     result: oneshot::Receiver<(Copied, Option<OwnedSemaphorePermit>)>,
     task: AbortHandle,
 }
@@ -46,14 +74,15 @@ impl Drop for FrameLoad {
 }
 
 impl Partition {
-    /// Returns the class of the reads for `follower`: a move if it is throttled, or if a reassignment adds it and no
-    /// producer waits for it yet.
-    pub(crate) fn class_for(&self, follower: BrokerId, is_throttled: bool) -> IoClass {
+    pub(crate) fn load_kind(&self, follower: BrokerId, is_throttled: bool) -> LoadKind {
+        if is_throttled {
+            return LoadKind::Throttled;
+        }
         let is_added = self
             .link
             .get()
             .is_some_and(|link| link.moving.load().iter().any(|moving| moving.adding.contains(&follower)));
-        if is_throttled || (is_added && self.is_out_of_sync(follower)) { IoClass::Move } else { IoClass::Replication }
+        if is_added && self.is_out_of_sync(follower) { LoadKind::Move } else { LoadKind::Replication }
     }
 
     /// Returns the batches from `offset` on, or none while `load` reads them. The partition is ready again after that.
@@ -61,7 +90,7 @@ impl Partition {
         self: &Arc<Self>,
         offset: Offset,
         load: &mut Option<FrameLoad>,
-        class: IoClass,
+        kind: LoadKind,
         loads: &FrameLoads,
     ) -> Result<Vec<u8>, ReadError> {
         let request = ReadRequest {
@@ -78,7 +107,7 @@ impl Partition {
             Some(Err(TryRecvError::Closed)) => panic!("a reader thread has panicked"),
             None => match from_cache_only(|| self.copy_local(request)) {
                 Err(error) if error.would_block() => {
-                    *load = Some(self.load_frame(request, class, loads));
+                    *load = Some(self.load_frame(request, kind, loads));
                     return Ok(Vec::new());
                 }
                 copied => copied,
@@ -86,13 +115,13 @@ impl Partition {
         };
         *load = None;
         let (mut bytes, next_offset) = copied?;
-        self.note_delivered(class, offset, next_offset);
+        self.note_delivered(kind.class(), offset, next_offset);
         trim_filler(&mut bytes, offset);
         Ok(bytes)
     }
 
-    fn load_frame(self: &Arc<Self>, request: ReadRequest, class: IoClass, loads: &FrameLoads) -> FrameLoad {
-        let limit = Arc::clone(if class == IoClass::Move { &loads.moves } else { &loads.replication });
+    fn load_frame(self: &Arc<Self>, request: ReadRequest, kind: LoadKind, loads: &FrameLoads) -> FrameLoad {
+        let (limit, class) = (loads.limit(kind), kind.class());
         let (partition, (sender, result)) = (Arc::clone(self), oneshot::channel());
         let task = tokio::spawn(async move {
             let permit = limit.acquire_owned().await.ok();
@@ -100,6 +129,6 @@ impl Partition {
             let _ = sender.send((copied.await, permit));
             partition.link.get().into_iter().for_each(|link| partition.is_ready(link));
         });
-        FrameLoad { offset: request.offset, result, task: task.abort_handle() }
+        FrameLoad { offset: request.offset, kind, result, task: task.abort_handle() }
     }
 }

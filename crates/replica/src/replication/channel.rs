@@ -486,7 +486,7 @@ impl Channel {
         let held_back = is_throttled && !hub.may_catch_up(self.peer, id);
         let room = self.has_room() && !held_back;
         let before = fed.bytes_on_the_way();
-        match partition.next_shipment(fed, room, partition.class_for(self.peer, is_throttled), &self.loads) {
+        match partition.next_shipment(fed, room, partition.load_kind(self.peer, is_throttled), &self.loads) {
             Ok(Shipment::Frame(frame, bytes)) => {
                 if is_throttled {
                     hub.throttle.spend(bytes.len(), tokio::time::Instant::now());
