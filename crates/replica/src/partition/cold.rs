@@ -31,8 +31,10 @@ const STEPS_MAX: usize = 2;
 const OVERLAP_BYTES: u64 = 1 << 20;
 /// The readers of one partition that are tracked.
 const READERS_MAX: usize = 16;
-/// A reader that pauses for so long is forgotten.
+/// A reader that pauses for so long is forgotten, unless it has an undelivered read.
 const IDLE_MAX: Duration = Duration::from_secs(5);
+/// For so long, a reader with an undelivered read is evicted last. Twice Kafka's default `max.poll.interval.ms`.
+const UNDELIVERED_MAX: Duration = Duration::from_secs(600);
 
 /// The readers of the process that get records ahead, up to 7 MiB each. Further readers keep the disk busy without.
 static READING_AHEAD: Semaphore = Semaphore::const_new(16);
@@ -177,14 +179,19 @@ impl ColdReaders {
         let (mut readers, now) = (self.0.lock(), Instant::now());
         readers.retain(|reader| {
             let state = reader.state.lock();
-            state.is_wanted || now < state.used_at + IDLE_MAX
+            state.is_wanted || state.undelivered.is_some() || now < state.used_at + IDLE_MAX
         });
         let reader = match find(&readers, class, offset) {
             Some(index) => readers.remove(index),
             None => Arc::new(Reader::new(class, offset)),
         };
         if readers.len() >= READERS_MAX {
-            let Some(oldest) = readers.iter().position(|reader| !reader.state.lock().is_wanted) else {
+            let candidates = readers.iter().enumerate().filter_map(|(index, reader)| {
+                let state = reader.state.lock();
+                let may_return = state.undelivered.is_some() && now < state.used_at + UNDELIVERED_MAX;
+                (!state.is_wanted).then_some((may_return, index))
+            });
+            let Some((_, oldest)) = candidates.min() else {
                 // Its read counts as a duplicate, so that abandoned reads cannot pile up.
                 reader.state.lock().is_wanted = true;
                 return reader;
@@ -254,5 +261,23 @@ impl Reader {
             state.steps.push_back(end);
         }
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_undelivered_read_outlasts_a_pause_and_other_readers() {
+        let readers = ColdReaders::default();
+        let slow = readers.track(IoClass::ColdRead, 0);
+        slow.state.lock().undelivered = Some(0);
+        slow.state.lock().used_at -= 2 * IDLE_MAX;
+        for offset in 1..=2 * READERS_MAX as Offset {
+            readers.track(IoClass::ColdRead, offset);
+        }
+        assert!(readers.0.lock().len() <= READERS_MAX);
+        assert!(Arc::ptr_eq(&slow, &readers.track(IoClass::ColdRead, 0)));
     }
 }

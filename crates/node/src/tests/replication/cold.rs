@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use chronik_log::records::BatchBuilder;
+use chronik_log::{Append, LogConfig, ReadRequest, Storage, StorageOptions, SyncClass};
 use chronik_runtime::clock::now_ms;
-use chronik_state::ids::LogId;
+use chronik_state::ids::{LogId, TopicId};
 use chronik_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use chronik_wire::messages::{ApiVersionsRequest, FetchRequest, FetchResponse};
 use chronik_wire::{Uuid, message};
@@ -96,6 +98,70 @@ fn a_cold_partition_is_not_left_out_again_after_its_read_has_ended() {
     std::thread::sleep(std::time::Duration::from_millis(200));
     drop(held);
     assert_eq!(has_records(&fetching.join().unwrap()), [true, true]);
+}
+
+#[test]
+fn only_the_first_partition_with_records_exceeds_its_limit() {
+    let (mut cluster, _reads, cold) = with_cold_log(2);
+    let hot = cluster.create("hot", &[1], &[]);
+    assert_eq!(cluster.produce(1, hot, ALL).error_code, 0);
+    for logs in [[hot, cold], [cold, hot]] {
+        // After an undelivered read, the fetch waits for the disk however long that takes.
+        let partition = cluster.partition(1, cold);
+        let read = async { partition.read_cold(chronik_log::disk::IoClass::ColdRead, 0, |_| ()).await };
+        chronik_runtime::thread::event_loop().unwrap().block_on(read);
+        let mut request = fetch(&logs, 0);
+        request.topics.iter_mut().for_each(|topic| topic.partitions[0].partition_max_bytes = 1);
+        assert_eq!(has_records(&cluster.ask(1, &request, FETCH_VERSION)), [true, false]);
+    }
+}
+
+#[test]
+fn a_read_that_a_truncation_overtakes_is_repeated_and_notes_no_damage() {
+    let (directory, reads) = (tempfile::tempdir().unwrap(), Arc::<Reads>::default());
+    let id = LogId { topic: TopicId([7; 16]), partition: 0 };
+    reads.state.lock().topic = Some(id.topic.to_string());
+    let open = || {
+        let disk = Arc::new(SlowDisk(Arc::clone(&reads)));
+        Storage::open(disk, StorageOptions::new(directory.path()), 1).unwrap().0
+    };
+    let append = |storage: &Storage, leader_epoch, count, bytes| {
+        let log = storage.create(id, LogConfig::default()).unwrap();
+        for _ in 0..count {
+            let mut batch = BatchBuilder::new();
+            batch.record(1, None, Some(&vec![7; bytes]), &[]);
+            let append = Append { leader_epoch, now_ms: 1, sync: SyncClass::Commit, privileged: false };
+            log.append(batch.build().as_valid(), append).unwrap();
+        }
+        storage.upkeep(1, true).unwrap();
+    };
+    let storage = open();
+    append(&storage, 1, 8, 100_000);
+    storage.close(1).unwrap();
+    drop(storage);
+
+    let storage = open();
+    let log = storage.create(id, LogConfig::default()).unwrap();
+    let request = ReadRequest { offset: 5, max_bytes: 1 << 20, end_offset: i64::MAX, at_least_one: true, now_ms: 1 };
+    // Opens the segment, which happens under the lock of the log.
+    log.read(ReadRequest { offset: 0, ..request }).unwrap();
+    let read = std::thread::scope(|scope| {
+        let (held, count) = (reads.hold(), reads.state.lock().threads.len());
+        let reading = scope.spawn(|| log.read(request).map(|outcome| outcome.to_vec().unwrap()));
+        while reads.state.lock().threads.len() == count && !reading.is_finished() {
+            std::thread::yield_now();
+        }
+        // The disk does not hold the reads of a thread with this name.
+        let truncating = std::thread::Builder::new().name("upkeep".into()).spawn_scoped(scope, || {
+            log.truncate_to(2, 1).unwrap();
+            append(&storage, 2, 12, 70_000);
+        });
+        truncating.unwrap().join().unwrap();
+        drop(held);
+        reading.join().unwrap()
+    });
+    assert!(!log.has_damage());
+    assert!(read.unwrap() == log.read(request).unwrap().to_vec().unwrap());
 }
 
 #[test]

@@ -32,7 +32,7 @@ enum Read {
 /// The cold reads of one fetch, by the number of the target.
 pub(super) struct ColdReads {
     began: Instant,
-    /// A target is read at most once.
+    /// A target is read again only if its batch was too large and it has become the first with records.
     results: FxHashMap<usize, Read>,
     running: FuturesUnordered<LocalBoxFuture<'static, (usize, bool, Result<FetchedData, FetchError>)>>,
     /// The running reads without which the fetch is not answered.
@@ -60,7 +60,7 @@ impl ColdReads {
             let (Ok(partition), Ok(given)) = (&target.partition, result) else { continue };
             let bytes_max = target.wanted.bytes_max.min(bytes_left);
             if given.is_cold && (bytes_max > 0 || is_first) && !self.results.contains_key(&number) {
-                self.start_one(number, partition, FetchParams { bytes_max, ..target.wanted });
+                self.start_one(number, partition, FetchParams { bytes_max, ..target.wanted }, is_first);
             }
             let is_running = matches!(self.results.get(&number), Some(Read::Running));
             bytes_left = bytes_left.saturating_sub(if is_running { bytes_max } else { given.bytes });
@@ -68,8 +68,8 @@ impl ColdReads {
         }
     }
 
-    fn start_one(&mut self, number: usize, partition: &Arc<Partition>, wanted: FetchParams) {
-        let read = move |partition: &Partition| partition.read(wanted, true, now_ms());
+    fn start_one(&mut self, number: usize, partition: &Arc<Partition>, wanted: FetchParams, must_advance: bool) {
+        let read = move |partition: &Partition| partition.read(wanted, must_advance, now_ms());
         let read = partition.read_cold(class_of(wanted), wanted.offset, read);
         let is_required = read.is_repeated;
         self.required += usize::from(is_required);
@@ -85,6 +85,10 @@ impl ColdReads {
     pub(super) fn take(&mut self, number: usize, bytes_max: usize, must_advance: bool) -> Option<Fetched> {
         let slot = self.results.get_mut(&number)?;
         match std::mem::replace(slot, Read::Taken) {
+            // The partitions before it have turned out to give nothing, so its first batch is due after all.
+            Read::Ready(Ok(given)) if must_advance && given.bytes == 0 && given.is_limited => {
+                self.results.remove(&number);
+            }
             Read::Ready(read) if must_advance || !read.as_ref().is_ok_and(|given| given.bytes > bytes_max) => {
                 return Some(read);
             }
@@ -121,7 +125,7 @@ impl ColdReads {
                     let Some((number, is_required, read)) = ended else { return false };
                     self.required -= usize::from(is_required);
                     bytes += read.as_ref().map_or(0, |given| given.bytes);
-                    is_urgent |= !read.as_ref().is_ok_and(|given| !given.is_limited);
+                    is_urgent |= !read.as_ref().is_ok_and(|given| !given.is_limited || given.bytes == 0);
                     let read = read.map_err(|error| reading.refusal(&reading.targets[number], &error));
                     self.results.insert(number, Read::Ready(read));
                 }

@@ -219,7 +219,7 @@ impl Reading<'_> {
             let (bytes_left, must_advance) = (self.bytes_max.saturating_sub(round.bytes), round.bytes == 0 && !self.is_throttled);
             let result = match &mut earlier {
                 None => self.read_one(target, self.preferred(target), bytes_left, must_advance, now_ms),
-                Some((cold, before)) => cold.take(number, bytes_left, must_advance).unwrap_or_else(|| {
+                Some((cold, before)) => cold.take(number, bytes_left.min(target.wanted.bytes_max), must_advance).unwrap_or_else(|| {
                     // A second choice would take the reader for one that has come back.
                     let preferred = before.partitions[number].as_ref().ok().and_then(|given| given.preferred);
                     let read = self.read_one(target, preferred, bytes_left, must_advance, now_ms);
