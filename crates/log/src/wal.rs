@@ -132,8 +132,8 @@ struct OpenBlock {
     header: ChunkRange,
     lsn: Lsn,
     entries: u32,
-    /// A commit has written a copy, and the next one writes the same page again.
-    is_written: bool,
+    /// The entries of which a commit has written a copy. With further ones, the same page is written again.
+    written_entries: u32,
 }
 
 /// A block with its place on disk, waiting for a commit.
@@ -324,7 +324,7 @@ impl Placing {
         }
         let (bytes, _) = entry.bytes_at(open.memory.length());
         let on_disk = (open.memory.length() + bytes).next_multiple_of(BLOCK_BYTES) as u64;
-        let is_in_page = !open.is_written || on_disk == BLOCK_BYTES as u64;
+        let is_in_page = open.written_entries == 0 || on_disk == BLOCK_BYTES as u64;
         is_in_page && open.memory.remaining() >= bytes && self.position + on_disk + tail <= self.file.length
     }
 
@@ -348,6 +348,9 @@ impl Placing {
         let position = self.position;
         self.position += memory.length() as u64;
         self.placed += memory.length() as u64;
+        if open.written_entries == open.entries {
+            return;
+        }
         self.sealed.push(PlacedBlock {
             memory,
             header: open.header,
@@ -377,7 +380,7 @@ impl Placing {
         let chunk = chunk.unwrap_or_else(|| pool.take(bytes));
         let mut memory = chunk.open_block();
         let header = memory.take(BLOCK_HEADER_BYTES);
-        self.open = Some(OpenBlock { memory, header, lsn: self.next_lsn, entries: 0, is_written: false });
+        self.open = Some(OpenBlock { memory, header, lsn: self.next_lsn, entries: 0, written_entries: 0 });
     }
 
     fn take(&mut self, entry: &NewEntry) -> Reserved {

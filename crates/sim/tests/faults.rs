@@ -394,7 +394,8 @@ fn end_after_reuse(mutation: Option<Mutation>) -> i64 {
     let disk = new_disk();
     let (storage, _) = open_without(&disk, mutation).unwrap();
     let log = storage.create(log_id(0), LogConfig::default()).unwrap();
-    for value in [b"old 0", b"old 1", b"old 2"] {
+    // Smaller entries would share a block.
+    for value in [&[0; 4_000], &[1; 4_000], &[2; 4_000]] {
         let append = Append { leader_epoch: 1, now_ms: 1_000, sync: SyncClass::Interval, privileged: false };
         log.append(batch(value).as_valid(), append).unwrap();
         storage.commit().unwrap();
@@ -408,7 +409,7 @@ fn end_after_reuse(mutation: Option<Mutation>) -> i64 {
     storage.close(1_000).unwrap();
     drop(storage);
     let (storage, _) = open_without(&disk, mutation).unwrap();
-    append(&storage.create(log_id(0), LogConfig::default()).unwrap(), b"new 0").unwrap();
+    append(&storage.create(log_id(0), LogConfig::default()).unwrap(), &[9; 4_000]).unwrap();
     storage.commit().unwrap();
     drop(storage);
     let (storage, _) = open_without(&disk, mutation).unwrap();

@@ -284,7 +284,7 @@ fn a_segment_is_removed_only_when_recovery_does_not_look_for_its_batches() {
 
 #[test]
 fn unsynced_records_are_flushed_before_they_pile_up() {
-    for bytes in [LARGE, 3_000] {
+    for bytes in [LARGE, 500] {
         let node = Node::ready();
         let mut written = 0;
         while !node.storage.wants_flush() {

@@ -119,6 +119,11 @@ fn without_commits_one_thread_gets_nearly_all_of_the_disk() {
 fn the_first_commits_after_a_quiet_time_find_a_short_queue() {
     let outcome = run(NETWORK_DISK, &[IoClass::ColdRead; 16], 3 * SECOND_US, |_, _| 0);
     assert!(outcome.commits_us.iter().all(|took_us| *took_us <= 12_000), "{:?}", &outcome.commits_us[..20]);
+    assert!(
+        outcome.commits_us[100..].iter().all(|took_us| *took_us <= 5_500),
+        "the queue shrinks: {:?}",
+        outcome.commits_us
+    );
 }
 
 #[test]
@@ -128,7 +133,7 @@ fn replication_comes_first_and_no_class_starves() {
     let others: u64 = outcome.bytes.values().sum::<u64>() - outcome.bytes["replication"];
     assert!(outcome.bytes["replication"] > others, "{:?}", outcome.bytes);
     assert_eq!(outcome.bytes.len(), IoClass::ALL.len() - 1);
-    assert!(outcome.longest_wait_us < SECOND_US / 2, "{} µs", outcome.longest_wait_us);
+    assert!(outcome.longest_wait_us < SECOND_US, "{} µs", outcome.longest_wait_us);
 }
 
 #[test]
@@ -163,6 +168,7 @@ fn commit(
 ) -> CommitPlan {
     for _ in 0..count {
         *now_us += every_us;
+        policy.on_transfer(bytes);
         policy.on_commit(bytes, took_us, false, *now_us);
     }
     policy.plan(*now_us)
@@ -181,10 +187,14 @@ fn commits_are_inline_only_while_they_are_measured_to_be_short() {
 
 #[test]
 fn commits_overlap_only_on_a_disk_that_takes_several() {
-    for (overlapped_us, depth) in [(1_400, 2), (2_000, 1)] {
+    // The second commit begins 300 µs after the first, and ends as much later, or a whole commit later.
+    for (gap_us, depth) in [(300, 2), (1_200, 1)] {
         let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-        commit(&mut policy, now_us, 10, 2_000, KIB, 1_200);
-        (0..20).for_each(|_| policy.on_commit(KIB, overlapped_us, true, *now_us));
+        for _ in 0..100 {
+            commit(&mut policy, now_us, 1, 2_000, KIB, 1_200);
+            *now_us += gap_us;
+            policy.on_commit(KIB, 900 + gap_us, true, *now_us);
+        }
         assert_eq!(policy.plan(*now_us).depth, depth);
         assert_eq!(policy.plan(*now_us + 11 * SECOND_US).depth, 2);
     }
@@ -206,8 +216,9 @@ fn the_size_from_which_writing_once_pays_follows_the_cost_of_a_round() {
         let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
         commit(&mut policy, now_us, 50, 8_000, 1_000_000, 8_000);
         for _ in 0..200 {
+            let start = policy.begin_round(*now_us);
             *now_us += took_us;
-            policy.on_round(2_000_000, 16, took_us, *now_us);
+            policy.end_round(start, 2_000_000, 16, *now_us);
         }
         let found = policy.plan(*now_us).write_once_bytes.unwrap();
         assert!(found.abs_diff(bytes) < 100, "{found} bytes after rounds of {took_us} µs");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use chronik_state::disk::commits::{CommitPlan, CommitPolicy, SMALL_COMMIT_BYTES};
+use chronik_state::disk::commits::{CommitPlan, CommitPolicy, RoundStart, SMALL_COMMIT_BYTES};
 use chronik_state::disk::schedule::{DiskScheduler, IoClass, Turn, Wait};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
@@ -80,6 +80,7 @@ impl Machines {
     }
 
     fn count(&mut self, class: IoClass, bytes: u64, waited_us: u64) {
+        self.policy.on_transfer(bytes);
         let usage = &mut self.classes[class as usize];
         usage.bytes += bytes;
         usage.requests += 1;
@@ -139,10 +140,16 @@ impl Scheduler {
         now_us < machines.small_commits_until_us
     }
 
+    /// Returns the beginning of a round, for [`Scheduler::end_round`].
+    pub(crate) fn begin_round(&self) -> RoundStart {
+        let (machines, now_us) = self.lock();
+        machines.policy.begin_round(now_us)
+    }
+
     /// Notes a round that producers have waited for.
-    pub(crate) fn on_round(&self, bytes: u64, partitions: usize, took: Duration) {
+    pub(crate) fn end_round(&self, start: RoundStart, bytes: u64, partitions: usize) {
         let (mut machines, now_us) = self.lock();
-        machines.policy.on_round(bytes, partitions as u64, took.as_micros() as u64, now_us);
+        machines.policy.end_round(start, bytes, partitions as u64, now_us);
         self.publish(machines.policy.plan(now_us));
     }
 
@@ -160,6 +167,7 @@ impl Scheduler {
         if bytes <= SMALL_COMMIT_BYTES {
             machines.queue.on_commit(now_us - began_us, now_us);
             machines.small_commits_until_us = now_us + SMALL_COMMITS_LAST_US;
+            machines.wake_next();
         }
         self.publish(machines.policy.plan(now_us));
         done

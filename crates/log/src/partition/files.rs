@@ -250,7 +250,11 @@ impl SegmentFiles {
 
     /// Makes the records durable, and the index `with_index`. Where nothing was written since the last sync there is nothing to do.
     pub(crate) fn sync(self: &Arc<Self>, disk: &dyn Disk, with_index: bool) -> io::Result<()> {
-        let mut has_failed = self.has_failed.lock();
+        let mut has_failed = self.has_failed.try_lock().unwrap_or_else(|| {
+            // The other sync may wait for its turn, and producers for this one.
+            disk.scheduler().inspect(|scheduler| scheduler.hurry());
+            self.has_failed.lock()
+        });
         if *has_failed {
             return Err(io::Error::other("an earlier sync of this file has failed"));
         }

@@ -11,7 +11,7 @@ use super::mend::is_damage;
 use super::segment::Segment;
 use super::{PartitionLog, State, TailBatch};
 use crate::checkpoint::ActiveRow;
-use crate::disk::{is_full, total_bytes};
+use crate::disk::{is_full, total_bytes, unscheduled};
 use crate::errors::{ReadError, UpkeepError};
 use crate::gather::write_gathered;
 use crate::mutation::Mutation;
@@ -120,7 +120,7 @@ impl PartitionLog {
         if let Some(segment) = state.opened.as_ref().and_then(|opened| opened.active.clone()) {
             self.check_active(state, &segment).map_err(|error| self.upkeep_error(error))?;
         }
-        self.know_first_timestamp(state).map_err(|error| self.upkeep_error(error))?;
+        unscheduled(|| self.know_first_timestamp(state)).map_err(|error| self.upkeep_error(error))?;
         // References have said where the batches up to here lie, whatever the configuration says by now.
         let placed_lsn =
             if self.shared.options.lacks(Mutation::RollBeforeReference) { 0 } else { state.referring.last_lsn };

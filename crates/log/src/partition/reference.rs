@@ -33,7 +33,7 @@ const AHEAD_FACTOR: u64 = 4;
 const FREE_SHARE: u64 = 16;
 /// A log that got no space does not ask again for so long.
 const REFUSED_FOR_MS: i64 = 1_000;
-/// A reservation that is used up sooner is followed by one of twice the size, and one that lasts four times as long by half.
+/// A reservation that is used up sooner is followed by a larger one, and one that lasts four times as long by a smaller one.
 const RESERVED_FOR_MS: i64 = 2_000;
 /// The bytes of a log with `interval` are counted over this time, which covers a few syncs.
 const COUNTED_MS: i64 = 1_000;
@@ -191,7 +191,7 @@ impl PartitionLog {
     /// Notes that a round has synced so many bytes of this log.
     pub(crate) fn note_round(&self, bytes: u64) {
         let referring = &mut self.state.lock().referring;
-        referring.stream_bytes = ((3 * u64::from(referring.stream_bytes) + bytes) / 4).try_into().unwrap_or(u32::MAX);
+        referring.stream_bytes = u64::from(referring.stream_bytes).midpoint(bytes).try_into().unwrap_or(u32::MAX);
     }
 
     /// Makes the active segment ready for references. Without space or descriptors, batches go on being written twice.
@@ -289,15 +289,17 @@ impl PartitionLog {
         let (tail_end, length_max) = (state.tail_end(), state.segment_bytes_max());
         let before = u64::from(state.referring.ahead_bytes);
         let wanted = match (now_ms - state.referring.reserved_ms) / RESERVED_FOR_MS {
-            ..1 => 2 * before,
+            ..1 => 4 * before,
             1..4 => before,
             4.. => before / 2,
         };
-        let needed = (AHEAD_FACTOR * (written_bytes + state.tail_bytes)).max(options.reference_bytes_min);
+        let needed = (written_bytes + state.tail_bytes).max(options.reference_bytes_min).saturating_mul(AHEAD_FACTOR);
         drop(state);
         let free = disk.space(&options.data_directory).ok()?.usable_bytes.saturating_sub(options.disk_reserve_bytes);
         let allowed = (free / FREE_SHARE).min(u32::MAX.into());
-        let ahead = wanted.min(allowed).max(needed).min(options.segment_space_bytes);
+        // All logs together leave half of the free space.
+        let share = free / (2 * self.shared.references.logs_with_space() + 1);
+        let ahead = wanted.min(share).min(allowed).max(needed).min(options.segment_space_bytes);
         if ahead > allowed {
             return None;
         }

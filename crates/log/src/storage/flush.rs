@@ -6,8 +6,10 @@ use super::Storage;
 use crate::disk::{IoClass, as_class};
 use crate::errors::Fatal;
 
-/// Unsynced bytes, of the write-ahead log or of the segments, from which a flush is due.
-const FLUSH_BYTES: u64 = 4 << 20;
+/// Unsynced bytes of the write-ahead log from which a flush is due. Its sync takes no turns, so it has to stay short.
+const ENTRY_BYTES: u64 = 1 << 20;
+/// The same for batches that are written to their segment only.
+const REFERRED_BYTES: u64 = 4 << 20;
 
 impl Storage {
     /// Whether [`Storage::flush`] is due. Takes no lock.
@@ -37,11 +39,11 @@ impl Storage {
     }
 
     fn has_unflushed_entries(&self) -> bool {
-        self.shared.wal.written_lsn() >= self.shared.wal.durable_lsn() + FLUSH_BYTES
+        self.shared.wal.written_lsn() >= self.shared.wal.durable_lsn() + ENTRY_BYTES
     }
 
     fn has_unflushed_batches(&self) -> bool {
         let shared = &self.shared;
-        shared.references.unsynced_bytes() >= FLUSH_BYTES.min(shared.options.checkpoint_distance_bytes)
+        shared.references.unsynced_bytes() >= REFERRED_BYTES.min(shared.options.checkpoint_distance_bytes)
     }
 }

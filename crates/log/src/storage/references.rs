@@ -45,7 +45,8 @@ impl Storage {
     }
 
     /// One round: writes the oldest large batches to their segments, syncs them if one of them or `sync` asks for it, and
-    /// commits the write-ahead log.
+    /// commits the write-ahead log. A round without a sync does not wait for the disk: it returns [`Commit::Busy`] if the
+    /// write-ahead log still needs a commit.
     ///
     /// # Errors
     /// `NoDescriptor` passes: call again in a while.
@@ -55,7 +56,7 @@ impl Storage {
         Ok(commit)
     }
 
-    /// Reserves space in the segments that need some for references. It waits for the disk, and no round waits for it.
+    /// Reserves space in the segments that need some for references. It waits for the disk, so it needs a thread of its own.
     ///
     /// # Errors
     /// The storage has stopped.
@@ -63,11 +64,9 @@ impl Storage {
         let shared = &self.shared;
         let logs = self.log_list(shared.references.take_wanting_space());
         let reserve = |index: usize| logs[index].reserve_space(now_ms).map_err(io::Error::other);
-        // On a busy disk, producers wait for the second write of each batch until then.
-        let is_busy = shared.disk.scheduler().is_some_and(|scheduler| scheduler.is_busy());
-        let class = if is_busy { IoClass::Commit } else { IoClass::SegmentWrite };
+        // It takes no turns: a round may wait for the lock of a log's segments, and batches are written twice meanwhile.
         // A failure has stopped the storage.
-        let _ = as_class(class, || shared.disk.for_each(logs.len(), &reserve));
+        let _ = as_class(IoClass::Commit, || shared.disk.for_each(logs.len(), &reserve));
         shared.wal.check()
     }
 
@@ -76,7 +75,10 @@ impl Storage {
     /// # Errors
     /// As those of [`Storage::write_round`].
     pub fn commit_segments(&self, sync: bool, now_ms: TimestampMs) -> Result<Commit, UpkeepError> {
-        let commit = self.write_round(sync, now_ms)?;
+        let commit = match self.write_round(sync, now_ms)? {
+            Commit::Busy => self.shared.wal.commit_in_turn(false)?,
+            commit => commit,
+        };
         self.reserve_space(now_ms)?;
         Ok(commit)
     }

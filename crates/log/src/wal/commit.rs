@@ -28,6 +28,8 @@ use crate::mutation::Mutation;
 const GROUP_BYTES_MAX: u64 = 8 << 20;
 /// No write begins beside a larger one, so that such a block lies within that distance.
 const OVERLAPPED_BYTES_MAX: u64 = 2 << 20;
+/// For the same reason, no more is written behind a sync that has not ended.
+const BEHIND_SYNC_BYTES_MAX: u64 = 4 << 20;
 /// A thread that serves connections copies no more to the page cache.
 const INLINE_BYTES_MAX: u64 = 512 << 10;
 
@@ -307,6 +309,9 @@ impl Wal {
         if !may_wait && end_lsn - writer.taken_lsn >= INLINE_BYTES_MAX {
             return Ok(Begun::NeedsDisk);
         }
+        if !writer.open.is_empty() && writer.taken_lsn - writer.promised_lsn >= BEHIND_SYNC_BYTES_MAX {
+            return Ok(Begun::Busy);
+        }
         // A block is extended by writing it again, which a power cut may tear: never after it counts as durable.
         let seals = wants_sync && !self.options.lacks(Mutation::BlockExtendedAfterSync);
         let write = self.take(writer, placing, seals);
@@ -442,6 +447,7 @@ impl Drop for OpenCommit<'_> {
                 let doing = if self.write.is_some() { "writing" } else { "syncing" };
                 wal.stop(Fatal::io(doing, &self.file.path, &error));
                 wal.oldest_commit.store(0, Ordering::Relaxed);
+                wal.wake_committers();
             }
         }
         *wal.finished.lock() += 1;

@@ -73,7 +73,7 @@ impl Outgoing {
             open.memory.copy_behind(&open.header, &mut page.0);
             let payload_bytes = (open.memory.length() - BLOCK_HEADER_BYTES) as u32;
             header(open.lsn, payload_bytes, open.entries).write(&mut page.0[..BLOCK_HEADER_BYTES]);
-            open.is_written = true;
+            open.written_entries = open.entries;
             (write.has_page, write.bytes, write.end_lsn) = (true, BLOCK_BYTES as u64, next_lsn);
         }
         drop(placing);

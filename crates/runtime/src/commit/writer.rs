@@ -118,6 +118,7 @@ pub(crate) fn commit_segments(commit: &GroupCommit, sync: bool) -> Result<(), Fa
     let began = Instant::now();
     match commit.storage.write_round(sync, now_ms()) {
         Ok(Commit::Done { .. }) => commit.metrics.wal_sync.observe(began.elapsed()),
+        Ok(Commit::Busy) if !commit.committer.ask(false) => _ = commit_entries(commit)?,
         Ok(Commit::Idle | Commit::Busy) => {}
         Err(UpkeepError::Fatal(fatal)) => return Err(fatal),
         Err(UpkeepError::Full | UpkeepError::NoDescriptor) => {

@@ -164,6 +164,8 @@ impl<'a> Run<'a> {
             }
             Err(Stopped::Fatal) => self.check_stays_stopped(&storage)?,
             Ok(()) if may_be_full => self.check_full_passes(&storage)?,
+            // The next life has its own limits of space.
+            Err(Stopped::Killed) if may_be_full => self.disk.set_faults(Faults::default()),
             Ok(()) | Err(Stopped::Killed) => {}
         }
         self.written = Reached::default();

@@ -12,8 +12,9 @@ const INLINE_BELOW_US: u64 = 550;
 
 /// Commits that a disk gets at once, if it takes several. More would use up the operations that a network disk allows.
 pub const OVERLAPPING_COMMITS_MAX: usize = 2;
-/// A choice that prevents its own measurement is tried again after so long.
-const RETRY_US: u64 = 10_000_000;
+/// After so many overlapping commits that ended one after the other, the disk gets one at a time for a while.
+const SERIAL_COMMITS: u32 = 64;
+const SERIAL_US: u64 = 10_000_000;
 
 /// The load is judged over periods of this length.
 const PERIOD_US: u64 = 100_000;
@@ -22,6 +23,15 @@ const PERIOD_US: u64 = 100_000;
 const BREAK_EVEN_BYTES_MIN: u64 = 16 << 10;
 const BREAK_EVEN_BYTES_MAX: u64 = 256 << 10;
 const BREAK_EVEN_BYTES_AT_FIRST: u64 = 32 << 10;
+/// Without rounds that size cannot be measured, so after this time writing once is tried again.
+const BREAK_EVEN_LASTS_US: u64 = 3_000_000;
+
+/// The beginning of a round.
+#[derive(Debug, Clone, Copy)]
+pub struct RoundStart {
+    began_us: u64,
+    transferred_bytes: u64,
+}
 
 /// The choices for the next commits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,16 +47,18 @@ pub struct CommitPlan {
 /// See the module.
 #[derive(Debug, Default)]
 pub struct CommitPolicy {
-    /// Moving averages of small commits: of all, of those that began alone, and of those that began beside another.
+    /// The moving average of small commits, and the end of the last one.
     latency_us: Option<u64>,
-    alone_us: Option<u64>,
-    overlapped_us: Option<u64>,
+    last_commit_us: u64,
+    /// Overlapping commits since two last ended so close together that the disk must have worked on both.
+    serial_commits: u32,
     serial_until_us: u64,
     is_inline: bool,
     period: Period,
     is_busy: bool,
-    /// The best recent rate of large commits.
-    bytes_per_ms: u64,
+    transferred_bytes: u64,
+    /// The moving average of the disk's rate while the write-ahead log kept it busy.
+    bytes_per_ms: Option<u64>,
     break_even_bytes: Option<u64>,
     last_round_us: u64,
 }
@@ -54,6 +66,9 @@ pub struct CommitPolicy {
 #[derive(Debug, Default)]
 struct Period {
     began_us: u64,
+    /// The disk's count of bytes at that time.
+    transferred_bytes: u64,
+    has_round: bool,
     /// The time during which a commit or a round was in flight, and the end of the last one.
     busy_us: u64,
     busy_until_us: u64,
@@ -66,31 +81,40 @@ impl CommitPolicy {
     pub fn on_commit(&mut self, bytes: u64, took_us: u64, is_overlapped: bool, now_us: u64) {
         self.note_load(bytes, took_us, now_us);
         if bytes > SMALL_COMMIT_BYTES {
-            let transfer_us = took_us.saturating_sub(self.latency_us.unwrap_or(0)).max(took_us / 2).max(1);
-            self.bytes_per_ms = (bytes * 1_000 / transfer_us).max(self.bytes_per_ms - self.bytes_per_ms / 64);
             return;
         }
         let latency_us = average(&mut self.latency_us, took_us);
         self.is_inline = latency_us < if self.is_inline { HAND_OFF_FROM_US } else { INLINE_BELOW_US };
-        if !is_overlapped {
-            average(&mut self.alone_us, took_us);
-        } else if let Some(alone_us) = self.alone_us {
-            self.overlapped_us.get_or_insert(alone_us);
-            // A disk that takes one commit at a time lets the second wait for half of the first, on average.
-            if average(&mut self.overlapped_us, took_us) > alone_us * 7 / 5 {
-                (self.overlapped_us, self.serial_until_us) = (None, now_us + RETRY_US);
+        let gap_us = now_us - core::mem::replace(&mut self.last_commit_us, now_us);
+        if is_overlapped {
+            self.serial_commits = if gap_us < latency_us / 2 { 0 } else { self.serial_commits + 1 };
+            if self.serial_commits >= SERIAL_COMMITS {
+                (self.serial_commits, self.serial_until_us) = (0, now_us + SERIAL_US);
             }
         }
     }
 
+    /// Notes bytes that the disk reads or writes, for any purpose.
+    pub fn on_transfer(&mut self, bytes: u64) {
+        self.transferred_bytes += bytes;
+    }
+
+    /// Returns the beginning of a round, for [`CommitPolicy::end_round`].
+    pub fn begin_round(&self, now_us: u64) -> RoundStart {
+        RoundStart { began_us: now_us, transferred_bytes: self.transferred_bytes }
+    }
+
     /// Notes a round that has written `bytes` to the segments of so many partitions, and synced them.
     ///
-    /// The round took longer than the transfer of its bytes. Writing once pays if a partition's part of that time is
-    /// shorter than the second transfer of its bytes.
-    pub fn on_round(&mut self, bytes: u64, partitions: u64, took_us: u64, now_us: u64) {
+    /// In that time the disk has moved fewer bytes than it does for the write-ahead log. Writing once pays if a
+    /// partition's part of the difference is less than its bytes, which would otherwise be written again.
+    pub fn end_round(&mut self, start: RoundStart, bytes: u64, partitions: u64, now_us: u64) {
+        let took_us = now_us - start.began_us;
+        self.period.has_round = true;
         self.note_load(bytes, took_us, now_us);
-        self.bytes_per_ms = self.bytes_per_ms.max(bytes * 1_000 / took_us.max(1));
-        let lost_bytes = (self.bytes_per_ms * took_us / 1_000).saturating_sub(bytes) / partitions.max(1);
+        let Some(bytes_per_ms) = self.bytes_per_ms else { return };
+        let moved_bytes = (self.transferred_bytes - start.transferred_bytes).max(bytes);
+        let lost_bytes = (bytes_per_ms * took_us / 1_000).saturating_sub(moved_bytes) / partitions.max(1);
         self.break_even_bytes = Some(self.break_even_bytes(now_us));
         average(&mut self.break_even_bytes, lost_bytes.clamp(BREAK_EVEN_BYTES_MIN, BREAK_EVEN_BYTES_MAX));
         self.last_round_us = now_us;
@@ -112,7 +136,9 @@ impl CommitPolicy {
     }
 
     fn break_even_bytes(&self, now_us: u64) -> u64 {
-        self.break_even_bytes.filter(|_| now_us < self.last_round_us + RETRY_US).unwrap_or(BREAK_EVEN_BYTES_AT_FIRST)
+        self.break_even_bytes
+            .filter(|_| now_us < self.last_round_us + BREAK_EVEN_LASTS_US)
+            .unwrap_or(BREAK_EVEN_BYTES_AT_FIRST)
     }
 
     /// A disk is busy if it nearly always has a commit, and most bytes come in large ones.
@@ -125,7 +151,11 @@ impl CommitPolicy {
         if length_us >= PERIOD_US {
             let percent_min = if self.is_busy { 50 } else { 70 };
             self.is_busy = period.busy_us * 100 >= length_us * percent_min && period.large_bytes > period.small_bytes;
-            *period = Period { began_us: now_us, busy_until_us: now_us, ..Period::default() };
+            let transferred_bytes = self.transferred_bytes;
+            if self.is_busy && !period.has_round {
+                average(&mut self.bytes_per_ms, (transferred_bytes - period.transferred_bytes) * 1_000 / length_us);
+            }
+            *period = Period { began_us: now_us, transferred_bytes, busy_until_us: now_us, ..Period::default() };
         }
     }
 }

@@ -11,6 +11,11 @@ use super::window::Window;
 /// The cost of an operation that moves few bytes: a disk limits operations as well as bytes.
 pub const OPERATION_BYTES: u64 = 32 << 10;
 
+/// If all commits meet background work, that pauses so often until one has had the disk to itself. The window would otherwise
+/// take its own queue for the disk's latency.
+const PROBE_EVERY_US: u64 = 500_000;
+const PROBE_US_MAX: u64 = 20_000;
+
 /// The purpose of a read or write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IoClass {
@@ -113,6 +118,8 @@ pub struct DiskScheduler<W> {
     requests: u64,
     in_flight_bytes: u64,
     paused_until_us: u64,
+    probe_until_us: u64,
+    next_probe_us: u64,
     last_finished_us: Option<u64>,
 }
 
@@ -126,6 +133,8 @@ impl<W> Default for DiskScheduler<W> {
             requests: 0,
             in_flight_bytes: 0,
             paused_until_us: 0,
+            probe_until_us: 0,
+            next_probe_us: 0,
             last_finished_us: None,
         }
     }
@@ -160,7 +169,7 @@ impl<W> DiskScheduler<W> {
 
     /// Returns whether a new request of `bytes` would begin at once.
     pub fn has_room(&self, bytes: u64, now_us: u64) -> bool {
-        self.queue.is_empty() && self.fits(bytes.max(OPERATION_BYTES)) && now_us >= self.paused_until_us
+        self.queue.is_empty() && self.fits(bytes.max(OPERATION_BYTES)) && now_us >= self.resumes_us()
     }
 
     /// Lets a request begin if it is the first of the queue and fits into the window.
@@ -171,9 +180,9 @@ impl<W> DiskScheduler<W> {
             self.window.note_limiting();
             return Err(Wait::ForOthers);
         }
-        if now_us < self.paused_until_us {
+        if now_us < self.resumes_us() {
             self.window.note_limiting();
-            return Err(Wait::Until(self.paused_until_us));
+            return Err(Wait::Until(self.resumes_us()));
         }
         self.queue.pop_first();
         self.clock = ticket.start;
@@ -203,6 +212,10 @@ impl<W> DiskScheduler<W> {
         const CACHED_FOR_US: u64 = 2_000;
         let is_disturbed = self.is_active_since(now_us.saturating_sub(took_us + CACHED_FOR_US));
         self.window.on_commit(took_us, is_disturbed, now_us);
+        if !is_disturbed || now_us >= self.next_probe_us {
+            self.next_probe_us = now_us + PROBE_EVERY_US;
+            self.probe_until_us = if is_disturbed { now_us + PROBE_US_MAX } else { 0 };
+        }
     }
 
     /// Notes that producers will soon wait for background work, which then matters more than the latency of commits.
@@ -214,6 +227,10 @@ impl<W> DiskScheduler<W> {
     /// Returns whether a request was in flight at `time_us` or later.
     pub fn is_active_since(&self, time_us: u64) -> bool {
         self.in_flight_bytes > 0 || self.last_finished_us.is_some_and(|last_us| last_us >= time_us)
+    }
+
+    fn resumes_us(&self) -> u64 {
+        self.paused_until_us.max(self.probe_until_us)
     }
 
     /// A request that is larger than the window goes alone.

@@ -25,7 +25,7 @@ pub(super) struct Window {
     budget_bytes: u64,
     /// The budget has delayed or cut a request since it last grew. An unused budget does not grow.
     is_limiting: bool,
-    /// The shortest latency of commits. It creeps up, so that it follows a disk that becomes slower.
+    /// The shortest latency of commits. Commits without background work let it creep up, so that it follows a disk that becomes slower.
     shortest_us: Option<u64>,
     /// About the 97th percentile of the commits that met no background work.
     undisturbed_us: u64,
@@ -69,7 +69,8 @@ impl Window {
     }
 
     pub(super) fn on_commit(&mut self, took_us: u64, is_disturbed: bool, now_us: u64) {
-        let shortest_us = self.shortest_us.map_or(took_us, |shortest_us| took_us.min(shortest_us + 1));
+        let creep = |shortest_us| if is_disturbed { shortest_us } else { shortest_us + shortest_us / 16 + 1 };
+        let shortest_us = self.shortest_us.map_or(took_us, creep).min(took_us);
         self.shortest_us = Some(shortest_us);
         self.steered_until_us = now_us + STEERS_FOR_US;
         if !is_disturbed {

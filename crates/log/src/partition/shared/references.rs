@@ -67,6 +67,10 @@ impl References {
         self.queue.lock().having_space.insert(log);
     }
 
+    pub(crate) fn logs_with_space(&self) -> u64 {
+        self.queue.lock().having_space.len() as u64
+    }
+
     pub(crate) fn clear(&self) {
         *self.queue.lock() = Queue::default();
     }

@@ -9,7 +9,6 @@
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use parking_lot::Mutex;
@@ -22,7 +21,7 @@ use crate::errors::{Fatal, UpkeepError};
 use crate::mutation::Mutation;
 use crate::partition::{PartitionLog, Segment};
 use crate::wal::SyncClass;
-use crate::wal::commit::Commit;
+use crate::wal::commit::{Begun, Commit};
 
 /// The most that a round gives the disk at once while small commits wait behind it, a single batch apart.
 const PACED_BYTES: u64 = 1 << 20;
@@ -83,7 +82,7 @@ impl Shared {
 
     /// See [`Storage::write_round`](crate::Storage::write_round).
     pub(crate) fn write_round(&self, sync: bool) -> Result<Commit, UpkeepError> {
-        let began = Instant::now();
+        let began = self.disk.scheduler().map(|scheduler| scheduler.begin_round());
         let is_awaited = self.is_awaited();
         let catches_up =
             !is_awaited && self.references.queue.lock().synced_class_lsn > self.wal.segment_marks.synced_lsn();
@@ -95,12 +94,22 @@ impl Shared {
         as_class(class, || {
             let round = self.write_referred(self.options.round_bytes / share)?;
             if !sync && !self.is_sync_due() {
-                return Ok(self.wal.commit()?);
+                return Ok(match self.wal.begin_commit(false)? {
+                    Begun::Idle => Commit::Idle,
+                    Begun::Written => Commit::Done { durable_lsn: self.durable_lsn() },
+                    Begun::Busy | Begun::NeedsDisk | Begun::Open(_) => Commit::Busy,
+                });
             }
-            self.sync_segments(Some(sync))?;
+            // A block that is written after the sync vouches for the batches. While more wait, the next round writes one.
+            let has_more = self.references.unwritten_bytes() > 0;
+            self.sync_segments(has_more.then_some(sync))?;
+            if !has_more {
+                self.wal.commit_in_turn(sync)?;
+            }
             round.parts.iter().for_each(|part| part.log.note_round(part.bytes));
-            if let Some(scheduler) = self.disk.scheduler().filter(|_| is_awaited && round.bytes > 0) {
-                scheduler.on_round(round.bytes, round.parts.len(), began.elapsed());
+            if let Some((scheduler, began)) = self.disk.scheduler().zip(began).filter(|_| is_awaited && round.bytes > 0)
+            {
+                scheduler.end_round(began, round.bytes, round.parts.len());
             }
             Ok(if round.bytes > 0 { Commit::Done { durable_lsn: self.durable_lsn() } } else { Commit::Idle })
         })
@@ -120,10 +129,13 @@ impl Shared {
         }
         let round = Round::of(&queue, SHORT_ROUND_BYTES);
         drop(queue);
+        // Smaller batches before the references count too.
+        let mut left = SHORT_ROUND_BYTES;
         for Part { log, until, now_ms, .. } in &round.parts {
-            let written = references.write_calls.during(|| log.write_referred(*until, u64::MAX, *now_ms, false));
-            if written.map_err(|error| self.round_error(log, error))?.is_none() {
-                return Ok(false);
+            let written = references.write_calls.during(|| log.write_referred(*until, left, *now_ms, false));
+            match written.map_err(|error| self.round_error(log, error))? {
+                Some(progress) if progress.is_done => left = left.saturating_sub(progress.bytes),
+                _ => return Ok(false),
             }
         }
         self.note_written(&round);
