@@ -27,6 +27,7 @@ pub use real::RealDisk;
 pub use scheduled::ScheduledDisk;
 pub use scheduler::{ClassUsage, DiskUsage, Scheduler};
 pub(crate) use scope::unscheduled;
+pub(crate) use scope::as_class_unless_commit;
 pub use scope::{as_class, from_cache_only, is_cache_only};
 
 /// A shared handle on an open file.
@@ -141,6 +142,8 @@ pub trait DiskFile: Send + Sync {
     fn start_writeback(&self, _bytes_max: u64) {}
     /// Waits for the writeback that has been started.
     fn await_writeback(&self) {}
+    /// Removes from the page cache the bytes that the last sync has made durable.
+    fn evict_synced(&self) {}
     /// Writes, and returns when what was written here is durable. Says nothing about earlier writes.
     fn write_durable(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()>;
     /// Makes everything written so far durable, and the length with it (`fdatasync`).
@@ -158,6 +161,10 @@ pub trait DiskFile: Send + Sync {
 
     /// Cuts or extends the file.
     fn set_length(&self, length: u64) -> io::Result<()>;
+    /// Returns whether nearly all of the file has been written, and not merely allocated.
+    fn is_written(&self) -> bool {
+        true
+    }
     /// The file's length in bytes.
     fn length(&self) -> io::Result<u64>;
     /// When it was last written to, by the clock of this machine; none where that is not known.

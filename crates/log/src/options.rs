@@ -32,7 +32,7 @@ pub struct StorageOptions {
     /// After an entry that waits for no sync, so many commits use the page cache: the next such entry would wait behind a
     /// durable write.
     pub cached_commits: u32,
-    /// Batches from this size on are written to their segment only, where that is allowed. A busy disk lowers it.
+    /// Batches from this size on are written to their segment only, where that is allowed. On a busy disk smaller ones may be.
     pub reference_bytes_min: u64,
     /// One round writes about so many bytes of such batches before it syncs and acknowledges them.
     pub round_bytes: u64,

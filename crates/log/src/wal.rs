@@ -290,10 +290,6 @@ impl Wal {
             placing.seal_open();
             let (bytes, _) = entry.bytes_at(BLOCK_HEADER_BYTES);
             let fits = placing.fits_file(entry, BLOCK_HEADER_BYTES + bytes, tail);
-            if !fits {
-                // It has been written from end to end.
-                placing.file.is_prewritten.store(true, Ordering::Relaxed);
-            }
             let wants_file = !fits || placing.has_faster_spare();
             let has_begun = wants_file && placing.begin_file(entry.kind, BLOCK_HEADER_BYTES + bytes, tail, self);
             if !fits && !has_begun {
@@ -305,8 +301,8 @@ impl Wal {
         if entry.kind == EntryKind::Reference {
             self.segment_marks.add(reserved.lsn, reserved.end_lsn());
         }
-        let used_part = if placing.file.is_prewritten.load(Ordering::Relaxed) { 8 } else { 64 };
-        if placing.spares.is_empty() && placing.position > self.options.file_bytes / used_part {
+        let used_part = if placing.file.is_prewritten { 8 } else { 64 };
+        if !placing.has_prewritten_spare() && placing.position > self.options.file_bytes / used_part {
             self.wants_spare.store(true, Ordering::Relaxed);
         }
         let open = placing.open.as_ref().map_or(0, |open| open.memory.length());
@@ -336,7 +332,11 @@ impl Placing {
     /// A durable write to a file without zeros also commits the file system's journal, and takes three times as long on a
     /// network disk. Such a file is left as soon as a better one is ready.
     fn has_faster_spare(&self) -> bool {
-        !self.file.is_prewritten.load(Ordering::Relaxed) && self.spares.first().is_some_and(|spare| spare.is_prewritten)
+        !self.file.is_prewritten && self.has_prewritten_spare()
+    }
+
+    fn has_prewritten_spare(&self) -> bool {
+        self.spares.iter().any(|spare| spare.is_prewritten)
     }
 
     /// Ends the open block and gives it its place in the file.
@@ -365,7 +365,8 @@ impl Placing {
     /// Goes on to a spare file that has room for a block of `bytes` with an entry of this kind. False if there is none.
     fn begin_file(&mut self, kind: EntryKind, bytes: usize, tail: u64, wal: &Wal) -> bool {
         let needed = FILE_HEADER_BYTES as u64 + bytes.next_multiple_of(BLOCK_BYTES) as u64 + tail;
-        let Some(index) = self.spares.iter().position(|spare| spare.length >= needed) else { return false };
+        let fitting = self.spares.iter().enumerate().filter(|(_, spare)| spare.length >= needed);
+        let Some((index, _)) = fitting.min_by_key(|(_, spare)| !spare.is_prewritten) else { return false };
         let spare = self.spares.remove(index);
         let mut file = WalFile::after(&self.file, spare, self.next_lsn, &wal.options);
         file.has_references = kind.needs_references() || (self.file.has_references && wal.allows_references());

@@ -205,6 +205,11 @@ fn only_a_busy_disk_writes_smaller_batches_once() {
     let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
     assert_eq!(commit(&mut policy, now_us, 500, 1_200, 16 * KIB, 1_200).write_once_bytes, None, "small commits");
     assert_eq!(commit(&mut policy, now_us, 20, 50_000, 1_000_000, 9_200).write_once_bytes, None, "rare commits");
+    assert_eq!(
+        commit(&mut policy, now_us, 20, 9_200, 1_000_000, 9_200).write_once_bytes,
+        Some(1024 * KIB),
+        "it measures"
+    );
     assert_eq!(commit(&mut policy, now_us, 50, 9_200, 1_000_000, 9_200).write_once_bytes, Some(32 * KIB));
     assert_eq!(commit(&mut policy, now_us, 5, SECOND_US, KIB, 1_200).write_once_bytes, None);
 }
@@ -212,10 +217,11 @@ fn only_a_busy_disk_writes_smaller_batches_once() {
 #[test]
 fn the_size_from_which_writing_once_pays_follows_the_cost_of_a_round() {
     // At 125 MB/s a round of 2 MB on 16 partitions transfers for 16 ms, and each further millisecond is worth 125 kB.
-    for (took_us, bytes) in [(16_000, 16 * KIB), (24_000, 62_500), (90_000, 256 * KIB)] {
+    for (took_us, bytes) in [(16_000, 16 * KIB), (24_000, 62_500), (160_000, 1024 * KIB)] {
         let (mut policy, now_us) = (CommitPolicy::default(), &mut 0);
-        commit(&mut policy, now_us, 50, 8_000, 1_000_000, 8_000);
-        for _ in 0..200 {
+        // Until the bandwidth is measured only once a minute.
+        commit(&mut policy, now_us, 2_800, 8_000, 1_000_000, 8_000);
+        for _ in 0..(8 * SECOND_US / took_us).max(80) {
             let start = policy.begin_round(*now_us);
             *now_us += took_us;
             policy.end_round(start, 2_000_000, 16, *now_us);

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, IoSliceMut};
 use std::num::NonZeroU64;
+use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,6 +15,7 @@ use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
 
 /// Linux reads ahead no more than the device's limit for one advice, and that is rarely below this.
 const ADVICE_BYTES: u64 = 128 << 10;
+const FOLIO_BYTES_MAX: u64 = 2 << 20;
 /// `cachestat` has this number on all architectures, from Linux 6.5 on.
 const SYS_CACHESTAT: libc::c_long = 451;
 
@@ -128,6 +130,9 @@ struct DirtyRange {
     end: u64,
     /// Fewer than the range has, if direct writes lie in between.
     bytes: u64,
+    /// The first byte written since the last sync began, and the range that this sync covers.
+    unsynced_start: Option<u64>,
+    synced: Range<u64>,
 }
 
 impl DirtyPages {
@@ -137,6 +142,7 @@ impl DirtyPages {
             (range.start, range.end) = (position, position);
         }
         (range.start, range.end) = (range.start.min(position), range.end.max(position + bytes));
+        range.unsynced_start.get_or_insert(position);
         range.bytes = (range.bytes + bytes).min(range.end - range.start);
     }
 
@@ -165,9 +171,20 @@ impl DirtyPages {
         }
     }
 
+    pub(super) fn evict_synced(&self, file: &File) {
+        let synced = std::mem::take(&mut self.range.lock().synced);
+        if !synced.is_empty() {
+            // The system evicts only whole folios, so the one at the end of the previous range is still there.
+            let start = synced.start - synced.start % FOLIO_BYTES_MAX;
+            let _ = fadvise(file, start, NonZeroU64::new(synced.end - start), Advice::DontNeed);
+        }
+    }
+
     pub(super) fn sync(&self, file: &File) -> io::Result<()> {
         let mut failure = self.failure.lock();
-        self.range.lock().bytes = 0;
+        let mut range = self.range.lock();
+        (range.bytes, range.synced) = (0, range.unsynced_start.take().unwrap_or(range.end)..range.end);
+        drop(range);
         if failure.is_none() {
             *failure = rustix::io::retry_on_intr(|| rustix::fs::fdatasync(file)).err();
         }

@@ -153,6 +153,10 @@ impl DiskFile for BufferedFile {
         self.dirty.await_writeback(&self.file);
     }
 
+    fn evict_synced(&self) {
+        self.dirty.evict_synced(&self.file);
+    }
+
     fn write_at(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         let written = write_all(&self.file, buffers, position, ReadWriteFlags::empty());
         self.dirty.note_written(position, total_bytes(buffers));
@@ -260,6 +264,10 @@ impl DiskFile for CachedFile {
         self.cached.await_writeback();
     }
 
+    fn evict_synced(&self) {
+        self.cached.evict_synced();
+    }
+
     fn write_cached(&self, buffers: &[IoSlice<'_>], position: u64) -> io::Result<()> {
         self.cached.write_at(buffers, position)
     }
@@ -340,6 +348,12 @@ impl DiskFile for DirectFile {
         let file = self.cached.get().or_else(open).unwrap_or(&self.direct.file);
         self.direct.dirty.note_written(position, total_bytes(buffers));
         write_all(file, buffers, position, ReadWriteFlags::empty())
+    }
+
+    fn is_written(&self) -> bool {
+        // File systems report allocated space as a hole until it is written.
+        let hole = rustix::fs::seek(&self.direct.file, rustix::fs::SeekFrom::Hole(0));
+        hole.ok().zip(self.length().ok()).is_none_or(|(hole, length)| hole >= length - length / 16)
     }
 
     fn takes_overlapping_writes(&self) -> bool {

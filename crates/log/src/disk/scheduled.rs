@@ -260,6 +260,10 @@ impl DiskFile for ScheduledFile {
         self.file.await_writeback();
     }
 
+    fn evict_synced(&self) {
+        self.file.evict_synced();
+    }
+
     fn sync(&self) -> io::Result<()> {
         if self.is_wal {
             return self.commit(self.file.dirty_bytes(), || self.file.sync());
@@ -269,7 +273,9 @@ impl DiskFile for ScheduledFile {
             return self.file.sync();
         };
         self.start_writeback(u64::MAX);
-        let _turn = self.scheduler.turn(class, self.file.dirty_bytes(), false, true);
+        // A sync mostly waits for the journal, so it leaves the window to others. It also writes the bytes that came meanwhile.
+        let _turn = self.scheduler.turn(class, 0, false, true);
+        self.scheduler.count_bytes(class, self.file.dirty_bytes());
         self.file.sync()
     }
 
@@ -287,6 +293,10 @@ impl DiskFile for ScheduledFile {
 
     fn set_length(&self, length: u64) -> io::Result<()> {
         self.file.set_length(length)
+    }
+
+    fn is_written(&self) -> bool {
+        self.file.is_written()
     }
 
     fn length(&self) -> io::Result<u64> {

@@ -124,14 +124,14 @@ impl Scheduler {
         self.depth.load(Ordering::Relaxed)
     }
 
-    /// Returns the bytes of a partition in one commit from which they are written once; `u64::MAX` on a disk that is not busy.
-    pub(crate) fn write_once_bytes(&self) -> u64 {
-        self.write_once_bytes.load(Ordering::Relaxed)
+    /// Returns the bytes of a partition in one commit from which they are written once; none on a disk that is not busy.
+    pub(crate) fn write_once_bytes(&self) -> Option<u64> {
+        Some(self.write_once_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes < u64::MAX)
     }
 
     /// Returns whether the last commits have kept the disk busy.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.write_once_bytes() < u64::MAX
+    pub fn is_busy(&self) -> bool {
+        self.write_once_bytes().is_some()
     }
 
     /// Returns whether producers of small batches are at work, whose commits a long round would delay.
@@ -176,6 +176,11 @@ impl Scheduler {
     /// Counts a request that needs no turn.
     pub(super) fn count(&self, class: IoClass, bytes: u64) {
         self.machines.lock().count(class, bytes, 0);
+    }
+
+    /// Adds bytes to a request that has been counted.
+    pub(super) fn count_bytes(&self, class: IoClass, bytes: u64) {
+        self.machines.lock().classes[class as usize].bytes += bytes;
     }
 
     /// Returns how many of `bytes` the next request may move.

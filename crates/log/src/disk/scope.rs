@@ -51,6 +51,11 @@ pub(crate) fn unscheduled<T>(work: impl FnOnce() -> T) -> T {
     Scope::Unscheduled.run(work)
 }
 
+/// As [`as_class`], unless the caller works for producers that wait.
+pub(crate) fn as_class_unless_commit<T>(class: IoClass, work: impl FnOnce() -> T) -> T {
+    if Scope::current() == Scope::Class(IoClass::Commit) { work() } else { as_class(class, work) }
+}
+
 /// Runs `work` on a thread that must not wait for the disk. Opening a file, listing a directory and reading bytes that are
 /// not in the page cache fail with [`std::io::ErrorKind::WouldBlock`].
 pub fn from_cache_only<T>(work: impl FnOnce() -> T) -> T {

@@ -249,7 +249,10 @@ impl PartitionLog {
             return false;
         }
         let bytes_min = shared.reference_bytes_min(append.sync);
-        if batch.catches_up || bytes >= bytes_min.max(shared.reference_bytes_min(SyncClass::Interval)) {
+        if batch.catches_up
+            || bytes
+                >= bytes_min.clamp(shared.reference_bytes_min(SyncClass::Interval), shared.options.reference_bytes_min)
+        {
             return true;
         }
         let is_streaming = match append.sync {

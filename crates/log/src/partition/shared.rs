@@ -7,7 +7,8 @@ pub(crate) mod ease;
 pub(crate) mod references;
 pub(crate) mod release;
 pub(crate) mod remove;
-pub(crate) mod rounds;
+mod rounds;
+mod segment_syncs;
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -55,6 +56,8 @@ pub(crate) struct Shared {
     pub(crate) checkpoint_at: AtomicU64,
     /// The next move of the tails is due when they hold so much memory.
     pub(crate) pass_bytes: AtomicU64,
+    /// The last pass followed a fast load.
+    pub(crate) is_fast: AtomicBool,
     pub(crate) removed: Removed,
     /// What the start found in the write-ahead log.
     pub(crate) replayed: u64,

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use chronik_state::ids::{LogId, TimestampMs};
 
 use super::Storage;
-use crate::disk::{IoClass, as_class};
+use crate::disk::{IoClass, as_class, as_class_unless_commit};
 use crate::errors::{Fatal, ReserveError, UpkeepError};
 use crate::mutation::Mutation;
 use crate::wal::Lsn;
@@ -173,7 +173,7 @@ impl Storage {
         }
         self.sweep(now_ms)?;
         if shared.checkpoint_distance() >= shared.options.checkpoint_distance_bytes || (force && self.is_unsettled()) {
-            as_class(IoClass::Checkpoint, || self.checkpoint(now_ms, false))?;
+            as_class_unless_commit(IoClass::Checkpoint, || self.checkpoint(now_ms, false))?;
         } else {
             self.materialise(now_ms)?;
         }

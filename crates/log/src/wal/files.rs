@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use super::entry::{EntryKind, FILE_HEADER_BYTES, FileHeader, Lsn};
 use super::{NewEntry, Wal, WalOptions};
@@ -44,7 +44,7 @@ pub(crate) struct WalFile {
     pub(crate) start_lsn: Lsn,
     pub(crate) length: u64,
     pub(crate) has_references: bool,
-    pub(crate) is_prewritten: AtomicBool,
+    pub(crate) is_prewritten: bool,
 }
 
 /// All files that may still be needed, and the number of the next spare one.
@@ -71,7 +71,7 @@ impl WalFile {
             start_lsn,
             length: spare.length,
             has_references: false,
-            is_prewritten: spare.is_prewritten.into(),
+            is_prewritten: spare.is_prewritten,
         }
     }
 
@@ -124,7 +124,7 @@ impl Wal {
 
     /// True when no file is ready for the time after the current one.
     pub(crate) fn needs_spare(&self) -> bool {
-        self.placing.lock().spares.is_empty()
+        !self.placing.lock().has_prewritten_spare()
     }
 
     /// Finds a file in which `entry` fits: space without zeros, as there is no time to write any. What the node itself
@@ -168,7 +168,7 @@ impl Wal {
     }
 
     fn take_back(&self, file: &WalFile) -> io::Result<()> {
-        let usual = file.length == self.options.file_bytes && file.is_prewritten.load(Ordering::Relaxed);
+        let usual = file.length == self.options.file_bytes && (file.is_prewritten || file.handle.is_written());
         if !usual || self.placing.lock().spares.len() >= SPARES_MAX {
             return self.disk.remove(&file.path);
         }

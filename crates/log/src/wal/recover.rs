@@ -269,7 +269,7 @@ impl FoundFile {
             start_lsn: self.header.start_lsn,
             length: self.length,
             has_references: self.header.has_references,
-            is_prewritten: true.into(),
+            is_prewritten: false,
         })
     }
 }
@@ -287,7 +287,7 @@ impl Found {
                 spares.next_number = spares.next_number.max(number.unwrap_or(0));
                 let handle = disk.open(&path, OpenMode::Wal).map_err(StorageError::io("opening", &path))?;
                 let length = handle.length().map_err(StorageError::io("reading", &path))?;
-                spares.spares.push(Spare { handle, path, length, is_prewritten: true });
+                spares.spares.push(Spare { is_prewritten: handle.is_written(), handle, path, length });
             } else if is_log_file(&name) {
                 found.files.push(open_file(disk, pool, &name, path)?);
             }

@@ -210,9 +210,12 @@ impl Schedule {
         let room_wanted = upkeep.maintenance.take_room_wanted();
         let is_old = now >= self.checkpoint;
         if pressure.urgent || room_wanted || self.retry.is_some() {
-            upkeep.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
+            let scheduler = upkeep.storage.disk().scheduler().inspect(|scheduler| scheduler.hurry());
+            // Turns would be too few beside large commits, and producers would stop until all of it is written.
+            let is_busy = scheduler.is_some_and(|scheduler| scheduler.is_busy());
+            let class = if is_busy { IoClass::Commit } else { IoClass::SegmentWrite };
             // What little there is may be in the way of a very large request.
-            self.store(upkeep, now, is_old || room_wanted && !pressure.urgent);
+            as_class(class, || self.store(upkeep, now, is_old || room_wanted && !pressure.urgent));
         } else if pressure.due || is_old || self.step.is_some() {
             self.step(upkeep, now, is_old);
         }

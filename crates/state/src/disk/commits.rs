@@ -18,13 +18,19 @@ const SERIAL_US: u64 = 10_000_000;
 
 /// The load is judged over periods of this length.
 const PERIOD_US: u64 = 100_000;
+/// A measurement of the bandwidth takes so many periods. The pause between two grows, because a node is slow just after its start.
+const MEASURED_PERIODS: u32 = 2;
+const MEASURE_PAUSE_US_MIN: u64 = 4_000_000;
+const MEASURE_PAUSE_US_MAX: u64 = 60_000_000;
 
 /// The limits of the size from which writing once pays on a busy disk, and its value before the first round.
 const BREAK_EVEN_BYTES_MIN: u64 = 16 << 10;
-const BREAK_EVEN_BYTES_MAX: u64 = 256 << 10;
+const BREAK_EVEN_BYTES_MAX: u64 = 1 << 20;
 const BREAK_EVEN_BYTES_AT_FIRST: u64 = 32 << 10;
 /// Without rounds that size cannot be measured, so after this time writing once is tried again.
-const BREAK_EVEN_LASTS_US: u64 = 3_000_000;
+const BREAK_EVEN_LASTS_US: u64 = 10_000_000;
+/// Rounds are judged together, because the bytes of other work cannot be assigned to a single one.
+const ROUNDS_US: u64 = 250_000;
 
 /// The beginning of a round.
 #[derive(Debug, Clone, Copy)]
@@ -57,10 +63,10 @@ pub struct CommitPolicy {
     period: Period,
     is_busy: bool,
     transferred_bytes: u64,
-    /// The moving average of the disk's rate while the write-ahead log kept it busy.
-    bytes_per_ms: Option<u64>,
+    bandwidth: Bandwidth,
     break_even_bytes: Option<u64>,
-    last_round_us: u64,
+    break_even_until_us: u64,
+    rounds: Rounds,
 }
 
 #[derive(Debug, Default)]
@@ -68,12 +74,48 @@ struct Period {
     began_us: u64,
     /// The disk's count of bytes at that time.
     transferred_bytes: u64,
-    has_round: bool,
     /// The time during which a commit or a round was in flight, and the end of the last one.
     busy_us: u64,
     busy_until_us: u64,
     small_bytes: u64,
     large_bytes: u64,
+}
+
+/// The sums of the rounds since the last estimate.
+#[derive(Debug, Default)]
+struct Rounds {
+    took_us: u64,
+    moved_bytes: u64,
+    partitions: u64,
+}
+
+/// The rate of the disk in the second of two busy periods, during which only large batches are written once.
+#[derive(Debug, Default)]
+struct Bandwidth {
+    bytes_per_ms: u64,
+    /// The periods of the present measurement.
+    periods: u32,
+    /// The start of the next measurement, and its distance from the last one.
+    next_us: u64,
+    pause_us: u64,
+}
+
+impl Bandwidth {
+    fn is_measuring(&self, now_us: u64) -> bool {
+        now_us >= self.next_us
+    }
+
+    fn on_period(&mut self, bytes_per_ms: u64, now_us: u64) {
+        if !self.is_measuring(now_us) {
+            return;
+        }
+        self.bytes_per_ms = bytes_per_ms;
+        self.periods += 1;
+        if self.periods == MEASURED_PERIODS {
+            self.pause_us = (4 * self.pause_us).clamp(MEASURE_PAUSE_US_MIN, MEASURE_PAUSE_US_MAX);
+            (self.periods, self.next_us) = (0, now_us + self.pause_us);
+        }
+    }
 }
 
 impl CommitPolicy {
@@ -110,14 +152,28 @@ impl CommitPolicy {
     /// partition's part of the difference is less than its bytes, which would otherwise be written again.
     pub fn end_round(&mut self, start: RoundStart, bytes: u64, partitions: u64, now_us: u64) {
         let took_us = now_us - start.began_us;
-        self.period.has_round = true;
         self.note_load(bytes, took_us, now_us);
-        let Some(bytes_per_ms) = self.bytes_per_ms else { return };
+        if self.bandwidth.is_measuring(now_us) {
+            self.rounds = Rounds::default();
+            return;
+        }
         let moved_bytes = (self.transferred_bytes - start.transferred_bytes).max(bytes);
-        let lost_bytes = (bytes_per_ms * took_us / 1_000).saturating_sub(moved_bytes) / partitions.max(1);
-        self.break_even_bytes = Some(self.break_even_bytes(now_us));
-        average(&mut self.break_even_bytes, lost_bytes.clamp(BREAK_EVEN_BYTES_MIN, BREAK_EVEN_BYTES_MAX));
-        self.last_round_us = now_us;
+        // Such a round has mostly waited for other work.
+        if bytes < moved_bytes * 3 / 4 {
+            return;
+        }
+        let rounds = &mut self.rounds;
+        rounds.took_us += took_us;
+        rounds.moved_bytes += moved_bytes;
+        rounds.partitions += partitions;
+        if rounds.took_us >= ROUNDS_US {
+            let Rounds { took_us, moved_bytes, partitions } = core::mem::take(rounds);
+            let lost_bytes =
+                (self.bandwidth.bytes_per_ms * took_us / 1_000).saturating_sub(moved_bytes) / partitions.max(1);
+            let bytes = (3 * self.break_even_bytes(now_us) + lost_bytes) / 4;
+            self.break_even_bytes = Some(bytes.clamp(BREAK_EVEN_BYTES_MIN, BREAK_EVEN_BYTES_MAX));
+            self.break_even_until_us = now_us + BREAK_EVEN_LASTS_US;
+        }
     }
 
     /// Returns the choices for the next commits.
@@ -126,7 +182,10 @@ impl CommitPolicy {
         CommitPlan {
             is_inline: self.is_inline,
             depth: if overlaps { OVERLAPPING_COMMITS_MAX } else { 1 },
-            write_once_bytes: self.is_busy.then(|| self.break_even_bytes(now_us)),
+            write_once_bytes: self.is_busy.then(|| match self.bandwidth.is_measuring(now_us) {
+                true => BREAK_EVEN_BYTES_MAX,
+                false => self.break_even_bytes(now_us),
+            }),
         }
     }
 
@@ -136,9 +195,7 @@ impl CommitPolicy {
     }
 
     fn break_even_bytes(&self, now_us: u64) -> u64 {
-        self.break_even_bytes
-            .filter(|_| now_us < self.last_round_us + BREAK_EVEN_LASTS_US)
-            .unwrap_or(BREAK_EVEN_BYTES_AT_FIRST)
+        self.break_even_bytes.filter(|_| now_us < self.break_even_until_us).unwrap_or(BREAK_EVEN_BYTES_AT_FIRST)
     }
 
     /// A disk is busy if it nearly always has a commit, and most bytes come in large ones.
@@ -152,8 +209,8 @@ impl CommitPolicy {
             let percent_min = if self.is_busy { 50 } else { 70 };
             self.is_busy = period.busy_us * 100 >= length_us * percent_min && period.large_bytes > period.small_bytes;
             let transferred_bytes = self.transferred_bytes;
-            if self.is_busy && !period.has_round {
-                average(&mut self.bytes_per_ms, (transferred_bytes - period.transferred_bytes) * 1_000 / length_us);
+            if self.is_busy {
+                self.bandwidth.on_period((transferred_bytes - period.transferred_bytes) * 1_000 / length_us, now_us);
             }
             *period = Period { began_us: now_us, transferred_bytes, busy_until_us: now_us, ..Period::default() };
         }

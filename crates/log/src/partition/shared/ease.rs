@@ -12,6 +12,8 @@ const FAST_BYTES_PER_S: u64 = 64 << 20;
 /// A fast load on many logs is moved up to so many times later: each write to a segment costs two incomplete blocks and an index entry.
 const WIDE_FACTOR: u64 = 2;
 
+/// Under such a load, writes go past the page cache from this part of `direct_write_bytes` on.
+const FAST_DIRECT_SHARE: u64 = 4;
 /// Batches of references that are not durable yet, from which the disk counts as loaded.
 const LOADED_BYTES: u64 = 4 << 20;
 
@@ -32,6 +34,7 @@ impl Ease {
     pub(crate) fn begin(&mut self, shared: &Shared, now_ms: TimestampMs) {
         self.is_fast = is_fast(shared.tail_memory(), now_ms - self.began_ms);
         self.began_ms = now_ms;
+        shared.is_fast.store(self.is_fast, Ordering::Relaxed);
         let StorageOptions { materialise_bytes, step_bytes_min, .. } = shared.options;
         let logs = if self.is_fast { shared.lists.lock().ripe.len() as u64 } else { 1 };
         let bytes = (logs * step_bytes_min).clamp(materialise_bytes, WIDE_FACTOR * materialise_bytes);
@@ -68,6 +71,12 @@ impl Shared {
         let references = &self.references;
         references.unwritten_bytes() + references.unsynced_bytes() >= LOADED_BYTES
             || self.disk.scheduler().is_some_and(|scheduler| scheduler.is_busy())
+    }
+
+    /// The size from which a write to a segment goes past the page cache. A disk that takes a fast load has operations to spare.
+    pub(crate) fn direct_write_bytes(&self) -> u64 {
+        self.options.direct_write_bytes as u64
+            / if self.is_fast.load(Ordering::Relaxed) { FAST_DIRECT_SHARE } else { 1 }
     }
 
     /// The memory of the tails from which a pass is due.

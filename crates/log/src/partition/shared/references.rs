@@ -38,6 +38,7 @@ pub(crate) struct References {
     pub(crate) queue: Mutex<Queue>,
     pub(super) unwritten_bytes: AtomicU64,
     pub(super) unsynced_bytes: AtomicU64,
+    pub(super) last_round_bytes: AtomicU64,
     pub(crate) wants_space: AtomicBool,
     /// Held while batches are written, and while they are synced: both may happen at the same time.
     pub(crate) writing: Mutex<()>,
@@ -90,6 +91,8 @@ pub(crate) struct Queue {
     /// The ends of the last references that wait for a sync: of any, and of one that a producer waits for.
     pub(super) synced_class_lsn: Lsn,
     pub(super) awaited_lsn: Lsn,
+    /// The time of the newest append that the last sync covered.
+    pub(super) synced_ms: TimestampMs,
     /// Logs whose segment has no reserved space, or little.
     wanting_space: Vec<LogId>,
     /// Logs whose active segment may have reserved space.
@@ -121,7 +124,7 @@ impl Shared {
     pub(crate) fn reference_bytes_min(&self, class: SyncClass) -> u64 {
         let bytes = self.options.reference_bytes_min;
         match class {
-            SyncClass::Commit => self.disk.scheduler().map_or(bytes, |disk| disk.write_once_bytes().min(bytes)),
+            SyncClass::Commit => self.disk.scheduler().and_then(|disk| disk.write_once_bytes()).unwrap_or(bytes),
             SyncClass::Interval => bytes / INTERVAL_SHARE,
         }
     }

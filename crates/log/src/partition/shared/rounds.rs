@@ -3,22 +3,20 @@
 //! ```text
 //!  write   each log's batches, and start their writeback; large ones go past the page cache, on several threads
 //!  wait    until the disk has all of them, so that one commit of the file system's journal covers every segment
-//!  sync    all segments and the write-ahead log, at the same time
+//!  sync    all segments at the same time (`segment_syncs.rs`)
 //! ```
 
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use chronik_state::ids::{Offset, TimestampMs};
 use parking_lot::Mutex;
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::FxHashMap;
 
 use super::Shared;
 use super::references::{Pending, Queue};
 use crate::disk::{IoClass, as_class};
 use crate::errors::{Fatal, UpkeepError};
-use crate::mutation::Mutation;
 use crate::partition::{PartitionLog, Segment};
 use crate::wal::SyncClass;
 use crate::wal::commit::{Begun, Commit};
@@ -29,6 +27,8 @@ const PACED_BYTES: u64 = 1 << 20;
 const SHORT_ROUND_BYTES: u64 = 512 << 10;
 /// A round of replicas that catch up takes this part of `round_bytes`, because it is slow and a producer may come to wait for it.
 const CATCH_UP_SHARE: u64 = 4;
+/// How often a round on a busy disk takes further batches before it syncs.
+const GATHERINGS_MAX: usize = 4;
 /// Threads that write past the page cache. Each needs a chunk of memory.
 const DIRECT_WRITERS: usize = 4;
 
@@ -51,6 +51,17 @@ struct Part {
 }
 
 impl Round {
+    fn add(&mut self, later: Round) {
+        self.batches += later.batches;
+        self.bytes += later.bytes;
+        for part in later.parts {
+            match self.parts.iter_mut().find(|earlier| Arc::ptr_eq(&earlier.log, &part.log)) {
+                Some(earlier) => earlier.bytes += part.bytes,
+                None => self.parts.push(part),
+            }
+        }
+    }
+
     fn of(queue: &Queue, bytes_max: u64) -> Round {
         let (mut round, mut places) = (Round::default(), FxHashMap::default());
         for Pending { batch, class, appended_ms, .. } in &queue.unwritten {
@@ -92,7 +103,7 @@ impl Shared {
             self.hurry();
         }
         as_class(class, || {
-            let round = self.write_referred(self.options.round_bytes / share)?;
+            let mut round = self.write_referred(self.options.round_bytes / share)?;
             if !sync && !self.is_sync_due() {
                 return Ok(match self.wal.begin_commit(false)? {
                     Begun::Idle => Commit::Idle,
@@ -100,10 +111,17 @@ impl Shared {
                     Begun::Busy | Begun::NeedsDisk | Begun::Open(_) => Commit::Busy,
                 });
             }
-            // A block that is written after the sync vouches for the batches. While more wait, the next round writes one.
-            let has_more = self.references.unwritten_bytes() > 0;
-            self.sync_segments(has_more.then_some(sync))?;
-            if !has_more {
+            let is_busy = is_awaited && self.disk.scheduler().is_some_and(|scheduler| scheduler.is_busy());
+            if is_busy {
+                self.gather(&mut round)?;
+            }
+            // A block that is written after the sync vouches for the batches. Under load the next round writes one, and
+            // this one goes right behind the batches, so that it shares their commit of the journal.
+            if is_busy || self.references.unwritten_bytes() > 0 {
+                self.wal.commit_in_turn(sync)?;
+                self.sync_segments()?;
+            } else {
+                self.sync_segments()?;
                 self.wal.commit_in_turn(sync)?;
             }
             round.parts.iter().for_each(|part| part.log.note_round(part.bytes));
@@ -142,28 +160,35 @@ impl Shared {
         Ok(round.bytes < SHORT_ROUND_BYTES)
     }
 
-    /// Syncs the batches of references that are written.
-    pub(crate) fn sync_referred(&self) -> Result<(), Fatal> {
-        self.in_class_of_producers(|| self.sync_segments(None))
-    }
-
-    /// Whether a written batch waits for its sync.
-    pub(crate) fn is_sync_due(&self) -> bool {
-        let queue = self.references.queue.lock();
-        queue.unsynced.front().is_some_and(|first| first.lsn < queue.synced_class_lsn)
+    /// Adds to a round the batches that arrive while the disk writes it. Producers that the last round has answered then
+    /// share one sync with the others, and do not take turns with them in two rounds of half the size.
+    fn gather(&self, round: &mut Round) -> Result<(), UpkeepError> {
+        let references = &self.references;
+        let expected_bytes = references.last_round_bytes.load(Ordering::Relaxed) + round.bytes;
+        for _ in 0..GATHERINGS_MAX {
+            if references.unwritten_bytes() == 0 && round.bytes < expected_bytes / 2 {
+                round.parts.first().and_then(|part| part.segment.open_data()).inspect(|file| file.await_writeback());
+            }
+            if references.unwritten_bytes() == 0 || round.bytes >= self.options.round_bytes {
+                break;
+            }
+            round.add(self.write_referred(self.options.round_bytes - round.bytes)?);
+        }
+        references.last_round_bytes.store(round.bytes, Ordering::Relaxed);
+        Ok(())
     }
 
     /// Whether a producer waits for the sync of a reference.
-    fn is_awaited(&self) -> bool {
+    pub(super) fn is_awaited(&self) -> bool {
         self.references.queue.lock().awaited_lsn > self.wal.segment_marks.synced_lsn()
     }
 
     /// Background work takes no turns while it does the work of a round that producers wait for.
-    fn in_class_of_producers<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(super) fn in_class_of_producers<T>(&self, work: impl FnOnce() -> T) -> T {
         if self.is_awaited() { as_class(IoClass::Commit, work) } else { work() }
     }
 
-    fn hurry(&self) {
+    pub(super) fn hurry(&self) {
         self.disk.scheduler().inspect(|scheduler| scheduler.hurry());
     }
 
@@ -181,8 +206,7 @@ impl Shared {
         if self.disk.scheduler().is_some_and(|scheduler| scheduler.has_small_commits()) {
             return self.write_paced(parts);
         }
-        let is_direct =
-            |part: &&Part| part.class == SyncClass::Commit && part.bytes >= self.options.direct_write_bytes as u64;
+        let is_direct = |part: &&Part| part.class == SyncClass::Commit && part.bytes >= self.direct_write_bytes();
         let writers = parts.iter().filter(is_direct).count().clamp(1, DIRECT_WRITERS);
         let (next, failed) = (AtomicUsize::new(0), Mutex::new(Ok(())));
         let write = |_| {
@@ -248,74 +272,7 @@ impl Shared {
         self.wal.wake_committers();
     }
 
-    /// Syncs the written batches. With `commit` it commits the write-ahead log meanwhile, and with `Some(true)` syncs it.
-    fn sync_segments(&self, commit: Option<bool>) -> Result<(), Fatal> {
-        let references = &self.references;
-        let _syncing = references.syncing.try_lock().unwrap_or_else(|| {
-            if self.is_awaited() {
-                self.hurry();
-            }
-            references.syncing.lock()
-        });
-        self.wal.check()?;
-        let queue = references.queue.lock();
-        let mut seen = FxHashSet::default();
-        let segments = queue.unsynced.iter().map(|pending| &pending.batch.segment);
-        let mut segments: Vec<_> = segments.filter(|segment| seen.insert(Arc::as_ptr(segment))).cloned().collect();
-        let count = queue.unsynced.len();
-        drop(queue);
-        if self.options.lacks(Mutation::ReferenceBeforeSegments) {
-            segments.clear();
-        } else if self.options.lacks(Mutation::RoundBeforeAllSegments) {
-            segments.truncate(1);
-        }
-        references.sync_calls.during(|| self.sync_side_by_side(&segments, commit))?;
-        if count == 0 {
-            return Ok(());
-        }
-        let mut queue = references.queue.lock();
-        let bytes = queue.unsynced.drain(..count).map(|pending| pending.batch.bytes).sum();
-        references.unsynced_bytes.fetch_sub(bytes, Ordering::SeqCst);
-        self.advance_marks(&queue);
-        drop(queue);
-        self.wal.wake_committers();
-        Ok(())
-    }
-
-    fn sync_side_by_side(&self, segments: &[Arc<Segment>], commit: Option<bool>) -> Result<(), Fatal> {
-        if self.is_awaited() {
-            segments.iter().filter_map(|segment| segment.open_data()).for_each(|file| file.await_writeback());
-        }
-        let sync = |index: usize| {
-            let Some(segment) = segments.get(index) else {
-                return self.wal.commit_in_turn(commit == Some(true)).map(drop).map_err(io::Error::other);
-            };
-            self.write_back(segment);
-            segment.sync_records(self.disk.as_ref()).inspect(|()| self.references.sync_calls.note_progress())
-        };
-        let synced = self.disk.for_each(segments.len() + usize::from(commit.is_some()), &sync);
-        synced.map_err(|(index, error)| {
-            let path = segments.get(index).map_or(self.options.data_directory.as_path(), |segment| segment.path());
-            self.wal.stop(Fatal::io("syncing", path, &error))
-        })
-    }
-
-    /// Writes a backlog of `interval` back in steps, which show that the disk answers.
-    fn write_back(&self, segment: &Segment) {
-        let Some(file) = segment.open_data() else { return };
-        for _ in 0..file.dirty_bytes() / PACED_BYTES {
-            if self.references.unsynced_bytes() >= self.options.checkpoint_distance_bytes / 2 {
-                self.hurry();
-            }
-            file.start_writeback(PACED_BYTES);
-            self.references.sync_calls.note_progress();
-        }
-        if self.references.unsynced_bytes() >= self.options.checkpoint_distance_bytes / 2 {
-            self.hurry();
-        }
-    }
-
-    fn advance_marks(&self, queue: &Queue) {
+    pub(super) fn advance_marks(&self, queue: &Queue) {
         let first = |pending: &std::collections::VecDeque<Pending>| pending.front().map(|first| first.lsn);
         self.wal.segment_marks.advance(first(&queue.unwritten), first(&queue.unsynced));
     }
