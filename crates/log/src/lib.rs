@@ -1,8 +1,8 @@
 //! The node's record, write-ahead and metadata files: the only crate that opens them.
 //!
 //! A [`Storage`] holds all logs of a node; each [`PartitionLog`] appends through the one write-ahead log and
-//! reads from its segments and its tail. Nothing here starts a thread or waits for anyone: `commit`,
-//! `upkeep` and `retention` are called by those who drive it.
+//! reads from its segments and its tail. It has no work of its own accord: the node's threads call `commit`,
+//! `upkeep` and `retention`.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!

@@ -13,9 +13,11 @@ const SEEDS_TO_NOTICE: u64 = 2_000;
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_is_invented() {
+    let mut overlapped = 0;
     let (mut torn_tails, mut torn_logs, mut wal_moves) = (0, 0, 0);
     for seed in 0..seeds(SEEDS_IN_GATE, SEEDS) {
         let outcome = run(seed, &Plan::default());
+        overlapped += outcome.statistics.overlapped;
         torn_tails += outcome.statistics.torn_tails;
         torn_logs += outcome.statistics.torn_logs;
         wal_moves += outcome.statistics.wal_moves;
@@ -24,6 +26,7 @@ fn nothing_acknowledged_is_lost_and_nothing_is_invented() {
         }
     }
     assert!(torn_tails > 0 && torn_logs > 0, "the disk tears writes");
+    assert!(overlapped > 0, "commits overlap");
     assert!(wal_moves > 0, "the write-ahead log moves between the disks");
 }
 

@@ -157,6 +157,19 @@ fn hurried_work_gets_a_window_whatever_the_commits_take() {
     assert_eq!(scheduler.window_bytes(), 256 * KIB);
 }
 
+#[test]
+fn a_write_to_the_page_cache_that_waits_shrinks_the_window_without_pauses() {
+    let mut scheduler = DiskScheduler::default();
+    scheduler.hurry(0);
+    let ticket = scheduler.enqueue(IoClass::ColdRead, KIB, ());
+    let turn = scheduler.begin(ticket, 0).unwrap();
+    scheduler.on_cached_write(40, SECOND_US);
+    assert_eq!(scheduler.window_bytes(), 1024 * KIB);
+    (2..9).for_each(|second| scheduler.on_cached_write(9_000, second * SECOND_US));
+    scheduler.finish(turn, true, 8 * SECOND_US);
+    assert!(scheduler.window_bytes() == 256 * KIB && scheduler.has_room(KIB, 8 * SECOND_US));
+}
+
 /// Feeds `count` commits, one every `every_us`, and returns the plan after them.
 fn commit(
     policy: &mut CommitPolicy,

@@ -153,6 +153,14 @@ impl Scheduler {
         self.publish(machines.policy.plan(now_us));
     }
 
+    /// Notes a write to the page cache that an acknowledgement has waited for.
+    pub(crate) fn on_cached_write(&self, bytes: u64, took: Duration) {
+        if bytes <= SMALL_COMMIT_BYTES {
+            let (mut machines, now_us) = self.lock();
+            machines.queue.on_cached_write(took.as_micros() as u64, now_us);
+        }
+    }
+
     /// Runs a commit of the write-ahead log that an acknowledgement waits for, and measures it.
     pub(super) fn commit<T>(&self, bytes: u64, call: impl FnOnce() -> T) -> T {
         let (mut machines, began_us) = self.lock();

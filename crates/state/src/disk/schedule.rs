@@ -218,6 +218,13 @@ impl<W> DiskScheduler<W> {
         }
     }
 
+    /// Steers the window by a small write to the page cache. Such a write waits for the file system's journal at times,
+    /// and the journal for the disk's queue.
+    pub fn on_cached_write(&mut self, took_us: u64, now_us: u64) {
+        let is_disturbed = self.is_active_since(now_us.saturating_sub(took_us));
+        self.window.on_cached_write(took_us, is_disturbed, now_us);
+    }
+
     /// Notes that producers will soon wait for background work, which then matters more than the latency of commits.
     pub fn hurry(&mut self, now_us: u64) {
         self.window.hurry(now_us);

@@ -91,6 +91,19 @@ impl Window {
         }
     }
 
+    pub(super) fn on_cached_write(&mut self, took_us: u64, is_disturbed: bool, now_us: u64) {
+        self.steered_until_us = now_us + STEERS_FOR_US;
+        if !is_disturbed || now_us < self.hurried_until_us {
+            return;
+        }
+        if took_us > LATE_MARGIN_US {
+            // Pauses would not help: the journal takes its time also on an idle disk.
+            self.shrink(LATE_MARGIN_US, took_us, self.budget_bytes.min(WINDOW_BYTES_MIN), now_us);
+        } else {
+            self.grow(1024);
+        }
+    }
+
     pub(super) fn on_transfer(&mut self, took_us: u64, now_us: u64) {
         let is_hurried = now_us < self.hurried_until_us;
         if now_us < self.steered_until_us && !is_hurried {

@@ -20,7 +20,7 @@ use crate::records::filler;
 /// Output is gathered in memory up to this size, one batch apart.
 const WRITE_BYTES: usize = 1 << 20;
 /// The file is synced each time it has grown by this much, because a disk with a write cache would flush it all at once.
-const SYNC_BYTES: u64 = 4 << 20;
+const SYNC_BYTES: u64 = 32 << 20;
 
 pub(super) struct Output<'a> {
     rewrite: Rewrite<'a>,

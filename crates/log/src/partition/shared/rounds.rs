@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Instant;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use parking_lot::Mutex;
@@ -26,7 +27,7 @@ const PACED_BYTES: u64 = 1 << 20;
 /// A thread that serves connections copies no more to the page cache.
 const SHORT_ROUND_BYTES: u64 = 512 << 10;
 /// A round of replicas that catch up takes this part of `round_bytes`, because it is slow and a producer may come to wait for it.
-const CATCH_UP_SHARE: u64 = 4;
+const CATCH_UP_SHARE: u64 = 2;
 /// How often a round on a busy disk takes further batches before it syncs.
 const GATHERINGS_MAX: usize = 4;
 /// Threads that write past the page cache. Each needs a chunk of memory.
@@ -148,7 +149,7 @@ impl Shared {
         let round = Round::of(&queue, SHORT_ROUND_BYTES);
         drop(queue);
         // Smaller batches before the references count too.
-        let mut left = SHORT_ROUND_BYTES;
+        let (mut left, began) = (SHORT_ROUND_BYTES, Instant::now());
         for Part { log, until, now_ms, .. } in &round.parts {
             let written = references.write_calls.during(|| log.write_referred(*until, left, *now_ms, false));
             match written.map_err(|error| self.round_error(log, error))? {
@@ -156,6 +157,7 @@ impl Shared {
                 _ => return Ok(false),
             }
         }
+        self.disk.scheduler().inspect(|scheduler| scheduler.on_cached_write(round.bytes, began.elapsed()));
         self.note_written(&round);
         Ok(round.bytes < SHORT_ROUND_BYTES)
     }
