@@ -24,6 +24,8 @@ pub enum Mutation {
     VerifiedUnsynced,
     /// Recovery does not write down that it has ended a log at a torn reference.
     TornUnrecorded,
+    /// Recovery removes the segment of a torn reference before it has written down that the log ends there.
+    RemovalBeforeDiscard,
     /// A small batch is acknowledged before an earlier large one of its log is durable.
     SmallBeforeLarge,
     /// A segment takes references before its name and the segments before it are durable.

@@ -282,6 +282,7 @@ fn soak(seeds: u64, from: u64) -> ExitCode {
         total.torn_tails += outcome.statistics.torn_tails;
         total.torn_logs += outcome.statistics.torn_logs;
         total.referred += outcome.statistics.referred;
+        total.overlapped += outcome.statistics.overlapped;
         total.appended += outcome.statistics.appended;
         if let Some(failure) = outcome.failure {
             failures += 1;
@@ -293,9 +294,10 @@ fn soak(seeds: u64, from: u64) -> ExitCode {
         }
     }
     println!(
-        "{seeds} seeds from {from}: {failures} failures; {} batches ({} waited for a segment), {} recoveries ({} interrupted), {} torn tails, {} torn references, {} lives with a wal_dir, {} moves of the log; {:.0} s",
+        "{seeds} seeds from {from}: {failures} failures; {} batches ({} waited for a segment), {} overlapping commits, {} recoveries ({} interrupted), {} torn tails, {} torn references, {} lives with a wal_dir, {} moves of the log; {:.0} s",
         total.appended,
         total.referred,
+        total.overlapped,
         total.recoveries,
         total.interrupted_recoveries,
         total.torn_tails,

@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use chronik_log::batch::BatchView;
 use chronik_log::disk::{Disk, OpenMode};
 use chronik_log::records::BatchBuilder;
 use chronik_log::{
-    Append, Appended, Checked, LogConfig, Mutation, PartitionLog, Place, ReadRequest, Recovered, Storage,
+    Append, Appended, Checked, LogConfig, Mutation, PartitionLog, Place, ReadRequest, Recovered, Replicate, Storage,
     StorageOptions, SyncClass,
 };
 use chronik_sim::disk::{Faults, SimDisk, Stop};
@@ -158,6 +159,74 @@ fn many_small_batches_of_one_commit_are_written_once_until_the_load_drops() {
     assert!(logged_by(40) < 10 << 10);
     logged_by(1);
     assert!(logged_by(1) > 10 << 10);
+}
+
+/// Returns whether the acknowledged batches survive a start that the power interrupts at any operation, when the first
+/// reference of a new segment is torn.
+fn survives_interrupted_starts(mutation: Option<Mutation>) -> bool {
+    let node = Node::open(SimDisk::new(Random::new(1)));
+    let config = LogConfig { segment_bytes: 4 * LARGE as u64 + 1_000, ..LogConfig::default() };
+    let log = node.storage.create(LogId { topic: TopicId([7; 16]), partition: 0 }, config).unwrap();
+    let mut builder = BatchBuilder::new();
+    builder.record(1, None, Some(&vec![7; LARGE]), &[]);
+    let (batch, append) =
+        (builder.build(), Append { leader_epoch: 1, now_ms: 1, sync: SyncClass::Commit, privileged: false });
+    for is_referred in [false, true, true, true, false] {
+        assert_eq!(log.append(batch.as_valid(), append).unwrap().needs_segments, is_referred);
+        node.round();
+    }
+    assert!(log.append(batch.as_valid(), append).unwrap().needs_segments);
+    node.storage.commit().unwrap();
+    let crashed = node.disk.restart(Stop::PowerCut);
+    (1..40).all(|operation| {
+        let disk = crashed.duplicate();
+        disk.set_faults(Faults { cut_at: Some(disk.operations() + operation), ..Faults::default() });
+        let options = StorageOptions { wal_file_bytes: 2 << 20, mutation, ..StorageOptions::new("/data") };
+        drop(Storage::open(Arc::new(disk.clone()), options, 1));
+        let node = Node::open_without(disk.restart(Stop::Kill), mutation);
+        node.log(0).log_end_offset() == 5 && node.bytes().len() == 5 * batch.bytes().len()
+    })
+}
+
+#[test]
+fn a_crash_during_recovery_loses_no_batch_before_a_torn_reference() {
+    assert!(survives_interrupted_starts(None));
+    assert!(!survives_interrupted_starts(Some(Mutation::RemovalBeforeDiscard)), "the test would not notice it");
+}
+
+#[test]
+fn small_batches_of_a_replica_that_catches_up_are_written_once() {
+    let node = Node::ready();
+    for catches_up in [false, true] {
+        let mut builder = BatchBuilder::new();
+        builder.record(1, None, Some(&[7; 5_000]), &[]);
+        let mut bytes = builder.build().bytes().to_vec();
+        bytes[..8].copy_from_slice(&node.log(0).log_end_offset().to_be_bytes());
+        bytes[12..16].copy_from_slice(&1_i32.to_be_bytes());
+        let batch = BatchView::parse(&bytes).unwrap().verify().unwrap();
+        let replicate = Replicate { now_ms: 1, sync: SyncClass::Commit, privileged: false, catches_up };
+        assert_eq!(node.log(0).append_replica(batch, replicate).unwrap().needs_segments, catches_up);
+    }
+}
+
+#[test]
+fn a_stream_of_interval_is_written_once_and_without_a_sync() {
+    let node = Node::ready();
+    let append = || {
+        let appended = node.append_as(0, 2_000, SyncClass::Interval);
+        assert!(node.storage.write_short_round(1).unwrap());
+        node.storage.begin_commit(false).unwrap();
+        assert_eq!(node.storage.written_lsn(), appended.lsn);
+    };
+    (0..40).for_each(|_| append());
+    let before = node.storage.replay_bytes();
+    node.disk.start_trace();
+    (0..300).for_each(|_| append());
+    let calls = node.disk.take_trace();
+    assert!(!calls.iter().any(|call| call.contains("sync") || call.contains("durabl")), "{calls:?}");
+    assert!(node.storage.replay_bytes() - before < 300 * 2_000 / 10, "the commits share the pages of the log");
+    let written = node.bytes();
+    assert!(node.restart(Stop::Kill).bytes() == written);
 }
 
 #[test]

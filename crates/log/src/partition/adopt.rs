@@ -59,6 +59,7 @@ impl PartitionLog {
         let lacks = |mutation| self.shared.options.lacks(mutation);
         let segment = Segment::new(&self.directory(), place.base, &self.shared.open_files);
         let failed = |error| StorageError::io("verifying", segment.path())(error);
+        let is_first = !verifier.synced.contains(segment.path());
         let file = self.open_synced(&segment, verifier).map_err(failed)?;
 
         let state = self.state.lock();
@@ -69,6 +70,8 @@ impl PartitionLog {
         let Some(start) = end.checked_sub((tail_bytes + batch_bytes) as u64) else {
             return Err(self.contradiction(entry, format!("its batch cannot end at byte {end} of a segment")));
         };
+        // The disk may be full, and the entry that discards a torn reference needs space. A failure only leaves it reserved.
+        let _ = file.as_ref().filter(|_| is_first).map(|file| file.unreserve());
         let length = file.as_ref().map(|file| file.length()).transpose().map_err(failed)?;
         let Some(file) = file.filter(|_| length >= Some(end)) else { return Ok(is_file_lost(length, start)) };
         verifier.buffer.resize(tail_bytes + batch_bytes, 0);

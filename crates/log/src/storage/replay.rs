@@ -72,8 +72,14 @@ pub(super) fn replay(
     }
     touched.sort_unstable();
     touched.dedup();
-    touched.iter().filter_map(|id| logs.get(id)).try_for_each(|log| log.finish_replay())?;
+    // The segment of a torn reference may be removed only when its entry is discarded: after another crash, the next start
+    // would take the missing file for damage, and the acknowledged batches before the reference with it.
+    let waits = |id: &LogId| torn.contains_key(id) && !shared.options.lacks(Mutation::RemovalBeforeDiscard);
+    let (later, first): (Vec<_>, Vec<_>) = touched.into_iter().partition(waits);
+    let finish = |ids: Vec<LogId>| ids.iter().filter_map(|id| logs.get(id)).try_for_each(|log| log.finish_replay());
+    finish(first)?;
     record_torn(shared, logs, &torn)?;
+    finish(later)?;
     // Not before: a block must not vouch for a torn reference while the entry that discards it may still be lost.
     shared.wal.segment_marks.start_at(references_end, segments_lsn);
     logs.values().for_each(|log| log.rebuild_transactions_if_small(0));
