@@ -218,7 +218,11 @@ fn a_stream_of_interval_is_written_once_and_without_a_sync() {
         node.storage.begin_commit(false).unwrap();
         assert_eq!(node.storage.written_lsn(), appended.lsn);
     };
-    (0..40).for_each(|_| append());
+    // The first reference begins a file of the log.
+    for _ in 0..40 {
+        node.append_as(0, 2_000, SyncClass::Interval);
+        node.round();
+    }
     let before = node.storage.replay_bytes();
     node.disk.start_trace();
     (0..300).for_each(|_| append());
