@@ -782,8 +782,8 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli6config8settings8* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_cli6config8settings8*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log3wal5files7* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log3wal5files7*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk4real10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk4real10*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log4disk6*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk4real10* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk4real10*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk6* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_disk6*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log7storage10references5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log7storage10references5*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition5* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition5*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition7r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_11chronik_log9partition7r*
@@ -1587,7 +1587,7 @@ SECTIONS
       .text._RNvMNtNtCs*_11chronik_cli6config8settingsNtB?_8Settings5* .text.unlikely._RNvMNtNtCs*_11chronik_cli6config8settingsNtB?_8Settings5*
       .text._RNvMNtNtCs*_11chronik_log3* .text.unlikely._RNvMNtNtCs*_11chronik_log3*
       .text._RNvMNtNtCs*_11chronik_log3wal* .text.unlikely._RNvMNtNtCs*_11chronik_log3wal*
-      .text._RNvMNtNtCs*_11chronik_log4disk5callsNtB?_9DiskCall* .text.unlikely._RNvMNtNtCs*_11chronik_log4disk5callsNtB?_9DiskCall*
+      .text._RNvMNtCs*_12chronik_disk5callsNtB?_9DiskCall* .text.unlikely._RNvMNtCs*_12chronik_disk5callsNtB?_9DiskCall*
       .text._RNvMNtNtCs*_11chronik_log7storage* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage*
       .text._RNvMNtNtCs*_11chronik_log7storage10referencesNtB?_7Storage13* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage10referencesNtB?_7Storage13*
       .text._RNvMNtNtCs*_11chronik_log7storage4* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage4*
@@ -2434,7 +2434,7 @@ SECTIONS
       .text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal12* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal12*
       .text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal9* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal9*
       .text._RNvMs_NtNtCs*_11chronik_log4* .text.unlikely._RNvMs_NtNtCs*_11chronik_log4*
-      .text._RNvMs_NtNtCs*_11chronik_log4disk4realNtB?_5Steps4wor* .text.unlikely._RNvMs_NtNtCs*_11chronik_log4disk4realNtB?_5Steps4wor*
+      .text._RNvMs_NtCs*_12chronik_disk4realNtB?_5Steps4wor* .text.unlikely._RNvMs_NtCs*_12chronik_disk4realNtB?_5Steps4wor*
       .text._RNvMs_NtNtCs*_11chronik_log7records7b* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7b*
       .text._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde*
       .text._RNvMs_NtNtCs*_11chronik_log7s* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7s*
@@ -2621,8 +2621,8 @@ SECTIONS
       .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDG0* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDG0*
       .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDINtNtN* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDINtNtN*
       .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_4* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_4*
-      .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk4* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk4*
-      .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk8DiskFileEL_E9dr* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_11chronik_log4disk8DiskFileEL_E9dr*
+      .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_12chronik_disk4* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_12chronik_disk4*
+      .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_12chronik_disk8DiskFileEL_E9dr* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtCs*_12chronik_disk8DiskFileEL_E9dr*
       .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_4core3* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcDNtNtCs*_4core3*
       .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_N* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_N*
       .text._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eEIB* .text.unlikely._RNvMsn_NtCs*_5alloc4syncINtB?_3ArcINtNtB?_3vec3VecIB?_IB?_TIB?_eEIB*
@@ -2859,7 +2859,7 @@ SECTIONS
       .text._RNvNtNtCs*_11chronik_cli6config9addresses7* .text.unlikely._RNvNtNtCs*_11chronik_cli6config9addresses7*
       .text._RNvNtNtCs*_11chronik_log3wal5* .text.unlikely._RNvNtNtCs*_11chronik_log3wal5*
       .text._RNvNtNtCs*_11chronik_log4* .text.unlikely._RNvNtNtCs*_11chronik_log4*
-      .text._RNvNtNtCs*_11chronik_log4disk4real9write_all* .text.unlikely._RNvNtNtCs*_11chronik_log4disk4real9write_all*
+      .text._RNvNtCs*_12chronik_disk4real9write_all* .text.unlikely._RNvNtCs*_12chronik_disk4real9write_all*
       .text._RNvNtNtCs*_11chronik_log7records5check5* .text.unlikely._RNvNtNtCs*_11chronik_log7records5check5*
       .text._RNvNtNtCs*_11chronik_log7records5check5check* .text.unlikely._RNvNtNtCs*_11chronik_log7records5check5check*
       .text._RNvNtNtCs*_11chronik_log7records7b* .text.unlikely._RNvNtNtCs*_11chronik_log7records7b*
@@ -3016,12 +3016,12 @@ SECTIONS
       .text._RNvXNtCs*_8* .text.unlikely._RNvXNtCs*_8*
       .text._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt10* .text.unlikely._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt10*
       .text._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt4* .text.unlikely._RNvXNtCs*_8clap_lex3extNtNtNtCs*_3std3ffi6os_str5OsStrNtB?_8OsStrExt4*
-      .text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskN* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskN*
-      .text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk1* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk1*
-      .text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk4* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk4*
-      .text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk5* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk5*
-      .text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk6* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk6*
-      .text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk8f* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskNtB?_4Disk8f*
+      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskN* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskN*
+      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk1* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk1*
+      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk4* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk4*
+      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk5* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk5*
+      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk6* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk6*
+      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk8f* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskNtB?_4Disk8f*
       .text._RNvXNtNtCs*_19chronik_coordinator6grou* .text.unlikely._RNvXNtNtCs*_19chronik_coordinator6grou*
       .text._RNvXNtNtCs*_3std6thread9s* .text.unlikely._RNvXNtNtCs*_3std6thread9s*
       .text._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook* .text.unlikely._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook*
@@ -3101,9 +3101,9 @@ SECTIONS
       .text._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_*
       .text._RNvXs0_NtNtCs*_11chronik_cli7cl* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli7cl*
       .text._RNvXs0_NtNtCs*_11chronik_cli7cluster* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli7cluster*
-      .text._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile4* .text.unlikely._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile4*
-      .text._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8a* .text.unlikely._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8a*
-      .text._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate* .text.unlikely._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile4* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile4*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8a* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8a*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate*
       .text._RNvXs0_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs0_NtNtCs*_12clap_builder7builder*
       .text._RNvXs0_NtNtCs*_13chronik_* .text.unlikely._RNvXs0_NtNtCs*_13chronik_*
       .text._RNvXs0_NtNtCs*_13chronik_state5group4* .text.unlikely._RNvXs0_NtNtCs*_13chronik_state5group4*
@@ -3299,11 +3299,11 @@ SECTIONS
       .text._RNvXs2_NtNtCs*_11* .text.unlikely._RNvXs2_NtNtCs*_11*
       .text._RNvXs2_NtNtCs*_11chronik_cli5* .text.unlikely._RNvXs2_NtNtCs*_11chronik_cli5*
       .text._RNvXs2_NtNtCs*_11chronik_cli7* .text.unlikely._RNvXs2_NtNtCs*_11chronik_cli7*
-      .text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile10s* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile10s*
-      .text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile4* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile4*
-      .text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile6* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile6*
-      .text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8h* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8h*
-      .text._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8w* .text.unlikely._RNvXs2_NtNtCs*_11chronik_log4disk4realNtB?_10CachedFileNtB?_8DiskFile8w*
+      .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile10s* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile10s*
+      .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile4* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile4*
+      .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile6* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile6*
+      .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile8h* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile8h*
+      .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile8w* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10CachedFileNtB?_8DiskFile8w*
       .text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10s* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10s*
       .text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10w* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver10w*
       .text._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver11k* .text.unlikely._RNvXs2_NtNtCs*_11toml_parser6parser5eventNtB?_18ValidateWhitespaceNtB?_13EventReceiver11k*
@@ -3355,11 +3355,11 @@ SECTIONS
       .text._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN* .text.unlikely._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN*
       .text._RNvXs3_NtNtCs*_11chronik_cli6* .text.unlikely._RNvXs3_NtNtCs*_11chronik_cli6*
       .text._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B* .text.unlikely._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B*
-      .text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10Direc* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10Direc*
-      .text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile13* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile13*
-      .text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile4* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile4*
-      .text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8a* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8a*
-      .text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8w* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10DirectFileNtB?_8DiskFile8w*
+      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10Direc* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10Direc*
+      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile13* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile13*
+      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile4* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile4*
+      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile8a* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile8a*
+      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile8w* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10DirectFileNtB?_8DiskFile8w*
       .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageN* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageN*
       .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag*
       .text._RNvXs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs3_NtNtCs*_18tracing_subscriber*
@@ -3605,11 +3605,11 @@ SECTIONS
       .text._RNvXs_NtCs*_5alloc* .text.unlikely._RNvXs_NtCs*_5alloc*
       .text._RNvXs_NtCs*_9rand_core2osNtB?_5OsRngNt* .text.unlikely._RNvXs_NtCs*_9rand_core2osNtB?_5OsRngNt*
       .text._RNvXs_NtNtCs*_11chronik_cli5start6escapeNtB?_5WordsNtNtCs** .text.unlikely._RNvXs_NtNtCs*_11chronik_cli5start6escapeNtB?_5WordsNtNtCs**
-      .text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk1* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk1*
-      .text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk4* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk4*
-      .text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk5* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk5*
-      .text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk6* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk6*
-      .text._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk8f* .text.unlikely._RNvXs_NtNtCs*_11chronik_log4disk6frugalNtB?_10FrugalDiskNtB?_4Disk8f*
+      .text._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk1* .text.unlikely._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk1*
+      .text._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk4* .text.unlikely._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk4*
+      .text._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk5* .text.unlikely._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk5*
+      .text._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk6* .text.unlikely._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk6*
+      .text._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk8f* .text.unlikely._RNvXs_NtCs*_12chronik_disk6frugalNtB?_10FrugalDiskNtB?_4Disk8f*
       .text._RNvXs_NtNtCs*_11chronik_log7storage6frugalNtB?_10Fru* .text.unlikely._RNvXs_NtNtCs*_11chronik_log7storage6frugalNtB?_10Fru*
       .text._RNvXs_NtNtCs*_11toml_parser6parser5eventI* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventI*
       .text._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver10s* .text.unlikely._RNvXs_NtNtCs*_11toml_parser6parser5eventINtNtCs*_5alloc3vec3VecNtB?_5EventENtB?_13EventReceiver10s*

@@ -929,7 +929,7 @@ SECTIONS
       .text._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapybINtNtCs*_4core4hash18Bu* .text.unlikely._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapybINtNtCs*_4core4hash18Bu*
       .text._RNvMNtNtCs*_11chronik_cli5start4httpNtB?_5Ports5serve* .text.unlikely._RNvMNtNtCs*_11chronik_cli5start4httpNtB?_5Ports5serve*
       .text._RNvMNtNtCs*_11chronik_log3wal* .text.unlikely._RNvMNtNtCs*_11chronik_log3wal*
-      .text._RNvMNtNtCs*_11chronik_log4disk5callsNtB?_9DiskCall* .text.unlikely._RNvMNtNtCs*_11chronik_log4disk5callsNtB?_9DiskCall*
+      .text._RNvMNtCs*_12chronik_disk5callsNtB?_9DiskCall* .text.unlikely._RNvMNtCs*_12chronik_disk5callsNtB?_9DiskCall*
       .text._RNvMNtNtCs*_11chronik_log7storage* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage*
       .text._RNvMNtNtCs*_11chronik_log9partition11materialiseNtB?_12Partit* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition11materialiseNtB?_12Partit*
       .text._RNvMNtNtCs*_11chronik_log9partition12transactionsNtB?_12PartitionLog18last_stable_offset* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition12transactionsNtB?_12PartitionLog18last_stable_offset*
@@ -1250,7 +1250,7 @@ SECTIONS
       .text._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8split_to* .text.unlikely._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8split_to*
       .text._RNvMs_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvMs_NtCs*_7socket26socketNtB?_6Socke*
       .text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal*
-      .text._RNvMs_NtNtCs*_11chronik_log4disk4realNtB?_5Steps4wor* .text.unlikely._RNvMs_NtNtCs*_11chronik_log4disk4realNtB?_5Steps4wor*
+      .text._RNvMs_NtCs*_12chronik_disk4realNtB?_5Steps4wor* .text.unlikely._RNvMs_NtCs*_12chronik_disk4realNtB?_5Steps4wor*
       .text._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde*
       .text._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Prod* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Prod*
       .text._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort*
@@ -1448,7 +1448,7 @@ SECTIONS
       .text._RNvNtNtCs*_11chronik_cli5start6notify4send* .text.unlikely._RNvNtNtCs*_11chronik_cli5start6notify4send*
       .text._RNvNtNtCs*_11chronik_cli5start7logging* .text.unlikely._RNvNtNtCs*_11chronik_cli5start7logging*
       .text._RNvNtNtCs*_11chronik_log3wal5* .text.unlikely._RNvNtNtCs*_11chronik_log3wal5*
-      .text._RNvNtNtCs*_11chronik_log4disk4real9write_all* .text.unlikely._RNvNtNtCs*_11chronik_log4disk4real9write_all*
+      .text._RNvNtCs*_12chronik_disk4real9write_all* .text.unlikely._RNvNtCs*_12chronik_disk4real9write_all*
       .text._RNvNtNtCs*_11chronik_log7records5check5check* .text.unlikely._RNvNtNtCs*_11chronik_log7records5check5check*
       .text._RNvNtNtCs*_11chronik_log7records7builder9put_bytes* .text.unlikely._RNvNtNtCs*_11chronik_log7records7builder9put_bytes*
       .text._RNvNtNtCs*_11chronik_log7storage* .text.unlikely._RNvNtNtCs*_11chronik_log7storage*
@@ -1532,7 +1532,7 @@ SECTIONS
       .text._RNvXNtCs*_17chronik_consensus6logger* .text.unlikely._RNvXNtCs*_17chronik_consensus6logger*
       .text._RNvXNtCs*_4core* .text.unlikely._RNvXNtCs*_4core*
       .text._RNvXNtCs*_8* .text.unlikely._RNvXNtCs*_8*
-      .text._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskN* .text.unlikely._RNvXNtNtCs*_11chronik_log4disk4realNtB?_8RealDiskN*
+      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskN* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskN*
       .text._RNvXNtNtCs*_19chronik_coordinator6grou* .text.unlikely._RNvXNtNtCs*_19chronik_coordinator6grou*
       .text._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook* .text.unlikely._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook*
       .text._RNvXNtNtCs*_4core3* .text.unlikely._RNvXNtNtCs*_4core3*
@@ -1590,7 +1590,7 @@ SECTIONS
       .text._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte* .text.unlikely._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte*
       .text._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_*
       .text._RNvXs0_NtNtCs*_11chronik_cli7cluster* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli7cluster*
-      .text._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate* .text.unlikely._RNvXs0_NtNtCs*_11chronik_log4disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate*
       .text._RNvXs0_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs0_NtNtCs*_12clap_builder7builder*
       .text._RNvXs0_NtNtCs*_13chronik_* .text.unlikely._RNvXs0_NtNtCs*_13chronik_*
       .text._RNvXs0_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs0_NtNtCs*_18tracing_subscriber*
@@ -1742,7 +1742,7 @@ SECTIONS
       .text._RNvXs3_NtCs*_4core* .text.unlikely._RNvXs3_NtCs*_4core*
       .text._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN* .text.unlikely._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN*
       .text._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B* .text.unlikely._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B*
-      .text._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10Direc* .text.unlikely._RNvXs3_NtNtCs*_11chronik_log4disk4realNtB?_10Direc*
+      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10Direc* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10Direc*
       .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag*
       .text._RNvXs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs3_NtNtCs*_18tracing_subscriber*
       .text._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store* .text.unlikely._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store*

@@ -1,4 +1,4 @@
-//! The node's record, write-ahead and metadata files: the only crate that opens them.
+//! The node's record, write-ahead and metadata files.
 //!
 //! A [`Storage`] holds all logs of a node; each [`PartitionLog`] appends through the one write-ahead log and
 //! reads from its segments and its tail. It has no work of its own accord: the node's threads call `commit`,

@@ -15,7 +15,16 @@ const SERVER: &[&str] = LAYERS.split_at(6).0;
 /// A crate, what it must not depend on, and the sentence that this keeps true. Every layer depends on `chronik-runtime`,
 /// so an entry with that name forbids them all.
 const EDGES: &[(&str, &[&str], &str)] = &[
-    ("chronik-state", &["tokio", "bytes", "rand", "chronik-log", "chronik-wire"], "state decides and does nothing"),
+    (
+        "chronik-state",
+        &["tokio", "bytes", "rand", "chronik-disk", "chronik-log", "chronik-wire"],
+        "state decides and does nothing",
+    ),
+    (
+        "chronik-disk",
+        &["tokio", "mio", "socket2", "chronik-log", "chronik-wire"],
+        "disk knows no format and no network",
+    ),
     (
         "chronik-log",
         &["tokio", "mio", "socket2", "chronik-wire", "kafka-wire", "chronik-runtime"],
@@ -61,8 +70,8 @@ const WORDS: &[(&str, &[&str], &[&str], &str)] = &[
     (
         "crates/log/src/",
         &["std::fs", "std::net", "SystemTime"],
-        &["crates/log/src/disk"],
-        "files are opened in disk.rs alone; time is an argument",
+        &[],
+        "files are opened in chronik-disk alone; time is an argument",
     ),
     (
         "crates/metadata-raft/src/",
@@ -209,6 +218,6 @@ mod tests {
             let expected = format!("{file}:2: std::fs: the server neither opens files nor reads the environment");
             assert_eq!(forbidden_words(&word_rules(), &file, text), [expected]);
         }
-        assert_eq!(forbidden_words(&word_rules(), "crates/log/src/disk.rs", text), [""; 0]);
+        assert_eq!(forbidden_words(&word_rules(), "crates/disk/src/real.rs", text), [""; 0]);
     }
 }

@@ -8,7 +8,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 use chronik_state::ids::{Offset, TimestampMs};
 use parking_lot::Mutex;
@@ -149,7 +148,8 @@ impl Shared {
         let round = Round::of(&queue, SHORT_ROUND_BYTES);
         drop(queue);
         // Smaller batches before the references count too.
-        let (mut left, began) = (SHORT_ROUND_BYTES, Instant::now());
+        let mut left = SHORT_ROUND_BYTES;
+        let began = self.disk.scheduler().map(|scheduler| (scheduler, scheduler.now_us()));
         for Part { log, until, now_ms, .. } in &round.parts {
             let written = references.write_calls.during(|| log.write_referred(*until, left, *now_ms, false));
             match written.map_err(|error| self.round_error(log, error))? {
@@ -157,7 +157,7 @@ impl Shared {
                 _ => return Ok(false),
             }
         }
-        self.disk.scheduler().inspect(|scheduler| scheduler.on_cached_write(round.bytes, began.elapsed()));
+        began.inspect(|(scheduler, began_us)| scheduler.on_cached_write(round.bytes, *began_us));
         self.note_written(&round);
         Ok(round.bytes < SHORT_ROUND_BYTES)
     }

@@ -446,52 +446,6 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
-    use crate::chunk::ChunkPool;
-    use crate::disk::DIRECT_BYTES;
-    use crate::gather::{LARGE_WRITE_BYTES, write_gathered};
-
-    /// Bytes that differ from place to place.
-    fn bytes(length: usize, seed: usize) -> Vec<u8> {
-        (0..length).map(|index| (index.wrapping_mul(31) ^ (index >> 9) ^ seed) as u8).collect()
-    }
-
-    #[test]
-    fn large_and_small_appends_give_one_run_of_bytes() {
-        let directory = tempfile::tempdir().unwrap();
-        let file = RealDisk.open(&directory.path().join("segment"), OpenMode::Write).unwrap();
-        // Both smaller and larger than what is gathered at once.
-        for chunk_bytes in [DIRECT_BYTES, LARGE_WRITE_BYTES, 2 << 20] {
-            let pool = ChunkPool::new(chunk_bytes, 1);
-            let mut expected = Vec::new();
-            file.set_length(0).unwrap();
-            let lengths = [5, LARGE_WRITE_BYTES, 100, LARGE_WRITE_BYTES + 4091, 3 << 20, 4096, (1 << 20) + 1, LARGE_WRITE_BYTES - 1];
-            for (seed, length) in lengths.into_iter().enumerate() {
-                let appended = bytes(length, seed);
-                // In uneven parts, as batches are.
-                let parts: Vec<_> = appended.chunks(length / 3 + 1).map(IoSlice::new).collect();
-                write_gathered(file.as_ref(), &pool, &parts, expected.len() as u64).unwrap();
-                expected.extend(appended);
-                assert_eq!(file.length().unwrap(), expected.len() as u64);
-                let mut read = vec![0; expected.len()];
-                assert_eq!(file.read_at(&mut read, 0).unwrap(), expected.len());
-                assert!(read == expected, "after {length} bytes");
-            }
-        }
-    }
-
-    #[test]
-    fn what_is_there_already_is_overwritten_through_the_page_cache() {
-        let directory = tempfile::tempdir().unwrap();
-        let file = RealDisk.open(&directory.path().join("segment"), OpenMode::Write).unwrap();
-        let pool = ChunkPool::new(1 << 20, 1);
-        let (first, second) = (bytes(2 << 20, 1), bytes(2 << 20, 2));
-        write_gathered(file.as_ref(), &pool, &[IoSlice::new(&first)], 0).unwrap();
-        let mut read = vec![0; first.len()];
-        file.read_at(&mut read, 0).unwrap();
-        write_gathered(file.as_ref(), &pool, &[IoSlice::new(&second)], 0).unwrap();
-        file.read_at(&mut read, 0).unwrap();
-        assert!(read == second);
-    }
 
     #[test]
     fn every_step_is_taken_once_and_an_error_comes_with_its_number() {

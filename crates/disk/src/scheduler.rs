@@ -120,12 +120,12 @@ impl Scheduler {
     }
 
     /// Returns the number of commits that may be in flight.
-    pub(crate) fn commit_depth(&self) -> usize {
+    pub fn commit_depth(&self) -> usize {
         self.depth.load(Ordering::Relaxed)
     }
 
     /// Returns the bytes of a partition in one commit from which they are written once; none on a disk that is not busy.
-    pub(crate) fn write_once_bytes(&self) -> Option<u64> {
+    pub fn write_once_bytes(&self) -> Option<u64> {
         Some(self.write_once_bytes.load(Ordering::Relaxed)).filter(|bytes| *bytes < u64::MAX)
     }
 
@@ -135,29 +135,29 @@ impl Scheduler {
     }
 
     /// Returns whether producers of small batches are at work, whose commits a long round would delay.
-    pub(crate) fn has_small_commits(&self) -> bool {
+    pub fn has_small_commits(&self) -> bool {
         let (machines, now_us) = self.lock();
         now_us < machines.small_commits_until_us
     }
 
     /// Returns the beginning of a round, for [`Scheduler::end_round`].
-    pub(crate) fn begin_round(&self) -> RoundStart {
+    pub fn begin_round(&self) -> RoundStart {
         let (machines, now_us) = self.lock();
         machines.policy.begin_round(now_us)
     }
 
     /// Notes a round that producers have waited for.
-    pub(crate) fn end_round(&self, start: RoundStart, bytes: u64, partitions: usize) {
+    pub fn end_round(&self, start: RoundStart, bytes: u64, partitions: usize) {
         let (mut machines, now_us) = self.lock();
         machines.policy.end_round(start, bytes, partitions as u64, now_us);
         self.publish(machines.policy.plan(now_us));
     }
 
     /// Notes a write to the page cache that an acknowledgement has waited for.
-    pub(crate) fn on_cached_write(&self, bytes: u64, took: Duration) {
+    pub fn on_cached_write(&self, bytes: u64, began_us: u64) {
         if bytes <= SMALL_COMMIT_BYTES {
             let (mut machines, now_us) = self.lock();
-            machines.queue.on_cached_write(took.as_micros() as u64, now_us);
+            machines.queue.on_cached_write(now_us - began_us, now_us);
         }
     }
 
@@ -232,7 +232,8 @@ impl Scheduler {
         (machines, self.now_us())
     }
 
-    fn now_us(&self) -> u64 {
+    /// Returns the time on the scheduler's clock.
+    pub fn now_us(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
     }
 }

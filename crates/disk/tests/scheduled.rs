@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, IoSlice};
 use std::sync::Arc;
 
-use chronik_log::disk::{Disk, IoClass, OpenMode, RealDisk, ScheduledDisk, as_class, from_cache_only};
+use chronik_disk::{Disk, IoClass, OpenMode, RealDisk, ScheduledDisk, as_class, from_cache_only};
 
 const BYTES: usize = 3 << 20;
 

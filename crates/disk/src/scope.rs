@@ -47,12 +47,12 @@ pub fn as_class<T>(class: IoClass, work: impl FnOnce() -> T) -> T {
 }
 
 /// Runs `work` outside the caller's class, because it holds a lock that appends need.
-pub(crate) fn unscheduled<T>(work: impl FnOnce() -> T) -> T {
+pub fn unscheduled<T>(work: impl FnOnce() -> T) -> T {
     Scope::Unscheduled.run(work)
 }
 
 /// As [`as_class`], unless the caller works for producers that wait.
-pub(crate) fn as_class_unless_commit<T>(class: IoClass, work: impl FnOnce() -> T) -> T {
+pub fn as_class_unless_commit<T>(class: IoClass, work: impl FnOnce() -> T) -> T {
     if Scope::current() == Scope::Class(IoClass::Commit) { work() } else { as_class(class, work) }
 }
 
