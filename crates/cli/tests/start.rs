@@ -176,6 +176,18 @@ fn a_data_directory_without_its_identity_is_damaged() {
 }
 
 #[test]
+fn a_node_does_not_start_without_its_wal_dir() {
+    let (workplace, variables) = (Workplace::new(), [("CHRONIK_STORAGE__WAL_DIR", "second")]);
+    std::fs::create_dir(workplace.path().join("second")).expect("the directory is new");
+    let server = Server::start(&workplace, &["-d", "data"], &variables);
+    server.signal("TERM");
+    assert_eq!(server.wait().1, Some(0));
+    std::fs::rename(workplace.path().join("second"), workplace.path().join("away")).expect("the node has ended");
+    let run = workplace.run(&["start", "-d", "data", "--bind", "127.0.0.1:0"], &variables);
+    run.says(1, &["error[CHK0410]", "second", "why ", "fix "]);
+}
+
+#[test]
 fn a_node_does_not_start_without_its_audit_file() {
     let run = Workplace::new().run(&["start", "--bind", "127.0.0.1:0"], &[("CHRONIK_AUDIT__FILE", "absent/audit.log")]);
     run.says(1, &["error[CHK0401]: cannot open the audit file absent/audit.log"]);

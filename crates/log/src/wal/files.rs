@@ -106,7 +106,10 @@ impl Wal {
         }
         let mut preparing = self.preparing.lock();
         if preparing.is_none() && self.needs_spare() {
-            *preparing = Some(Preparing { spare: self.new_spare(self.options.file_bytes)?, written: 0 });
+            let is_usual = |spare: &mut Spare| spare.length == self.options.file_bytes;
+            let unwritten = self.placing.lock().spares.extract_if(.., is_usual).next();
+            let spare = unwritten.map_or_else(|| self.new_spare(self.options.file_bytes), Ok)?;
+            *preparing = Some(Preparing { spare, written: 0 });
         }
         if let Some(mut half) = preparing.take() {
             if let Err(error) = half.write_zeros(&self.pool, bytes_max) {
@@ -168,7 +171,7 @@ impl Wal {
     }
 
     fn take_back(&self, file: &WalFile) -> io::Result<()> {
-        let usual = file.length == self.options.file_bytes && (file.is_prewritten || file.handle.is_written());
+        let usual = file.length == self.options.file_bytes;
         if !usual || self.placing.lock().spares.len() >= SPARES_MAX {
             return self.disk.remove(&file.path);
         }
@@ -176,7 +179,8 @@ impl Wal {
         self.disk.rename(&file.path, &path)?;
         self.disk.sync_directory(&self.options.directory)?;
         let handle = Arc::clone(&file.handle);
-        self.placing.lock().spares.push(Spare { handle, path, length: file.length, is_prewritten: true });
+        let is_prewritten = file.is_prewritten || handle.is_written();
+        self.placing.lock().spares.push(Spare { handle, path, length: file.length, is_prewritten });
         Ok(())
     }
 

@@ -215,7 +215,7 @@ fn producers_that_are_refused_for_lack_of_space_are_not_well_served() {
 
 #[test]
 fn the_fuller_of_two_disks_is_named() {
-    for (wal_free_bytes, words) in [(1 << 30, "its `wal_dir` has 1 GiB free"), (40 << 30, "its data directory has 40 GiB free")] {
+    for (wal_free_bytes, words) in [(1 << 30, "its `wal_dir` has 1.0 GiB free"), (40 << 30, "its data directory has 40 GiB free")] {
         let mut facts = nodes(&[Up, Up, Up]);
         facts[2].shortage = Some(Shortage::of_fuller_disk(40 << 30, Some(wal_free_bytes), 100 << 30));
         let title = &Examination::new(Some(1), facts).finish().problems[0].title;
