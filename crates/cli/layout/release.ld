@@ -77,8 +77,9 @@ SECTIONS
       .text._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RINvMs0_NtNtNtCs*_5alloc11collections5btree6searchINtNtB?_4node7NodeRefNtNtB?_6marker5ImmutTReB??_ENtNtCs*_14chronik_co*
       .text._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3* .text.unlikely._RINvMs0_NtNtNtCs*_5tokio7runtime2io6driverNtB?_6Handle17deregister_sourceNtNtNtNtCs*_3mio3net3*
       .text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_4core4cell4CellTyyEEzE11get_or_initNvNvNvMNtNtB?_4hash6randomNtB??_11RandomState3new4KEYS27___rust_std_internal_init_fnECs*_10simple_dns* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_4core4cell4CellTyyEEzE11get_or_initNvNvNvMNtNtB?_4hash6randomNtB??_11RandomState3new4KEYS27___rust_std_internal_init_fnECs*_10simple_dns*
-      .text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_5alloc2rc2RcINtNtCs*_4core4cell10UnsafeCellINtNtNtNtCs*_4rand4rngs7adapte* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_5alloc2rc2RcINtNtCs*_4core4cell10UnsafeCellINtNtNtNtCs*_4rand4rngs7adapte*
+      .text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_5alloc* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageINtNtCs*_5alloc*
       .text._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNt* .text.unlikely._RINvMs0_NtNtNtNtCs*_3std3sys12thread_local6native4lazyINtB?_7StorageNtNt*
+      .text._RINvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4* .text.unlikely._RINvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4*
       .text._RINvMs16_NtCs*_3std4pathNtB?_4Pa* .text.unlikely._RINvMs16_NtCs*_3std4pathNtB?_4Pa*
       .text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcNtNtCs*_1*
       .text._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RINvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*
@@ -105,6 +106,7 @@ SECTIONS
       .text._RINvMs4_NtNtNtNtCs*_5alloc11collections* .text.unlikely._RINvMs4_NtNtNtNtCs*_5alloc11collections*
       .text._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_* .text.unlikely._RINvMs5_NtNtCs*_12clap_builder7builder7commandNtB?_7Command10aliases_toRNtNtNtCs*_3std3ffi6os_str5OsStrEB?_*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTNtNtCs*_13chronik_state3ids5LogId*
+      .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTPNtNt* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTPNtNt*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTTRelEuEE14reserve_rehashNC*
       .text._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild* .text.unlikely._RINvMs6_NtCs*_9hashbrown3rawINtB?_8RawTableTluEE14reserve_rehashNCINvNtB?_3map11make_hasherluNtCs*_10rustc_hash13FxBuild*
       .text._RINvMs7_NtNtNtCs*_5tokio7runtime9sche* .text.unlikely._RINvMs7_NtNtNtCs*_5tokio7runtime9sche*
@@ -227,7 +229,6 @@ SECTIONS
       .text._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs* .text.unlikely._RINvMsj_NtCs*_5alloc3vecINtB?_3VecyE16extend_desugaredINtNtNtNtCs*_4core4iter8adapters6cloned6ClonedINtNtNtNtCs*
       .text._RINvMsj_NtNtNtCs*_5alloc11collections5btree* .text.unlikely._RINvMsj_NtNtNtCs*_5alloc11collections5btree*
       .text._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono* .text.unlikely._RINvMsl_NtCs*_3std2fsNtB?_11OpenOptions4openRNtNtB?_4path4PathECs*_6chrono*
-      .text._RINvMsm_NtCs*_4core5arrayAINtNtNtCs*_3std6thread11join_h* .text.unlikely._RINvMsm_NtCs*_4core5arrayAINtNtNtCs*_3std6thread11join_h*
       .text._RINvMsm_NtCs*_4core5arrayARINtNtCs*_5alloc3vec3VecyEj4_7t* .text.unlikely._RINvMsm_NtCs*_4core5arrayARINtNtCs*_5alloc3vec3VecyEj4_7t*
       .text._RINvMsm_NtCs*_4core5arrayARej2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitRNtNtCs*_14chronik_config* .text.unlikely._RINvMsm_NtCs*_4core5arrayARej2_7try_mapINtNtNtB?_3ops9try_trait17NeverShortCircuitRNtNtCs*_14chronik_config*
       .text._RINvMso_NtCs*_5alloc4syncINtB?_3Arc* .text.unlikely._RINvMso_NtCs*_5alloc4syncINtB?_3Arc*
@@ -254,7 +255,7 @@ SECTIONS
       .text._RINvNtCs*_3std2io19default_read_to_endRNtNtB?_2fs4FileEB?_* .text.unlikely._RINvNtCs*_3std2io19default_read_to_endRNtNtB?_2fs4FileEB?_*
       .text._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces* .text.unlikely._RINvNtCs*_3std2rt10lang_startNtNtB?_7proces*
       .text._RINvNtCs*_3std3env6var_osReECs*_12clap_builder* .text.unlikely._RINvNtCs*_3std3env6var_osReECs*_12clap_builder*
-      .text._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_* .text.unlikely._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_*
+      .text._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_cli* .text.unlikely._RINvNtCs*_3std4path8absoluteRNtB?_4PathECs*_11chronik_cli*
       .text._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s* .text.unlikely._RINvNtCs*_4core3mem4takeINtNtCs*_4toml3map3MapINtNtCs*_13s*
       .text._RINvNtCs*_4core3ptr13drop_in_placeAINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeAINtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINCNCNCNvMs_NtNtCs*_12chronik_node4node*
@@ -321,7 +322,8 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc6borrow3CoweEECs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc6borrow3CoweEECs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc7raw_vec6RawVec* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_5alloc7raw_vec6RawVec*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_8lock_api*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableT* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableT*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcN* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc4sync3ArcN*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtCs*_9hashbrown3raw8RawTableTyuEEECs*_9quick_xml*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNCNv*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_14chronik_config10look_ali* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_3ops12control_flow11ControlFlowNtNtCs*_14chronik_config10look_ali*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtB?_4task4poll4PollINtNtB?_6result6ResultuNtNtNtNtCs*_5tokio7runtime4task5error9JoinErrorEEECs*_5tonic*
@@ -334,6 +336,7 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard8RequestsNtNtNtCs*_13chronik_state5group7message5ReplyEEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_19chronik_coordinator7runtime5shard8RequestsNtNtNtCs*_13chronik_state5group7message5ReplyEEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_3std*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc11collections*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec5drain5DrainNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec5drain5DrainNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5alloc3vec9into_iter8IntoIter*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io12poll_evented11PollEventedNtNtNtNtCs*_3mio3net3tcp* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio2io12poll_evented11PollEventedNtNtNtNtCs*_3mio3net3tcp*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio4sync5watch*
@@ -349,12 +352,14 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_5tokio6future10maybe_done9MaybeDoneNCNvMNtNtCs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtCs*_8arc_swap8strategy6hybrid16HybridProtectionINtNtCs*_5alloc4sync3ArcNtNtCs*_13chronik_kafka5quota5RulesEEECs*_12chronik_node*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtB?_5chain5ChainINtNtNtCs*_5alloc3vec9into_iter8IntoIterTINtNtB?_6result6ResultRel*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIter* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIter*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterINt*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3map3MapINtNtNtCs*_5alloc3vec9into_iter8IntoIterNtNtNtCs*_11chronik_log3wal7recover9*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters3zip3ZipIB?_INtNtNtCs*_5alloc3vec9*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters5chain5ChainINtNtB?_3map3MapINtNtNtB?_3str4iter15SplitTerminato* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters5chain5ChainINtNtB?_3map3MapINtNtNtB?_3str4iter15SplitTerminato*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6opti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters6filter6FilterINtNtB?_5chain5ChainINtNtB?_6opti*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtB?_4iter8adapters7flatten7Flat*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered18ready_to_run_queue15ReadyToRunQueueINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_12futures_util6stream17futures_unordered4task4TaskINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_3std4sync6poison5mutex10MutexGuard*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterINtNtB?_4sync3ArceENtNtB?_7set_va*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6String* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5alloc11collections5btree17dedup_sorted_iter15DedupSortedIterNtNtB?_6string6String*
@@ -378,7 +383,9 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_5tonic* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNtNtNtCs*_5tokio7runtime4task4join10JoinHandleuEECs*_5tonic*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvMsT_NtNtNtCs*_5alloc11colle*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs2_NtNtNtCs*_5alloc11collections9vec_deque5drainINtB?_5DrainppENtNtNtB?_3ops4drop4Drop4drop9DropGuardNtNt*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collecti* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collecti*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs5_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedpENtNtCs*_12futures_core6stream6Stream9poll_next4BombINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperINtNtB?_3vec3VechEEECs*_7reqwest* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperINtNtB?_3vec3VechEEECs*_7reqwest*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtNtCs*_5tokio7runtime8bloc* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXs_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeppENtNtNtB?_3ops4drop4Drop4drop7DropperNtNtNtNtCs*_5tokio7runtime8bloc*
       .text._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeINtNvXse_NtNtCs*_5alloc3vec9into_iterINtB?_8IntoIterppENtNtNtB?_3ops4drop4Drop4drop9DropGuardTNtNtNtCs*_3std3ffi6os_str8OsStringB*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_19chronik_coordinator7runtimeINtB?_18CoordinatorRuntimeNtNtCs*_13chronik_state5group*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCINvMNtCs*_21chronik_metadata_raft4r*
@@ -393,13 +400,14 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtCs*_15chronik_replica6repair4w* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtCs*_15chronik_replica6repair4w*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtNtNtCs*_13chronik_kafka3api6groups10join_group6handle0s_0EB?* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNCNvNtNtNtCs*_13chronik_kafka3api6groups10join_group6handle0s_0EB?*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_12chronik_node*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_r*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_re* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_13chronik_kafka5auditNtB?_5Audit23keep_re*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_15chronik_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_15chronik_r*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_19chronik_coordinator* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtCs*_19chronik_coordinator*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtCs*_18chronik_controller8metadata*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMNtNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNtB?_7Reading4read0EB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNtB?_7Reading4read0EB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs1_NtNtCs*_19chronik_coordinator7runtime5shardINtB?_5ShardNtNtCs*_13chronik_state5group*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtCs*_1*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4No* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNCNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4No*
@@ -422,12 +430,9 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtB?_4cell*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_10raft_proto7eraftpb*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_11chronik_*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_node* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_node*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fetch13FetchResponseECs*_13chro* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire5fetch13FetchResponseECs*_13chro*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12chronik_wire7produce1*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12clap_builder7mkeymap7MKeyMapE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12clap_builder7mkeymap7MKeyMapE*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_12c*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_kafka*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata1*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_13chronik_state8metadata10ControllerECs*_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_14chronik_config*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_15*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security15principal_rules* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtCs*_16chronik_security15principal_rules*
@@ -453,7 +458,6 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_13chronik_state*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_r* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_15chronik_r*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_16chronik_security5nodes8refusals8RefusalsEB?_*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_18chronik_controller6client7forward16CreateTopicErrorECs*_13chronik_kafka* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_18chronik_controller6client7forward16CreateTopicErrorECs*_13chronik_kafka*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator11transaction7machine18TransactionContextEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator11transaction7machine18TransactionContextEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator6groups* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_19chronik_coordinator6groups*
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtCs*_3std*
@@ -478,7 +482,12 @@ SECTIONS
       .text._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeNtNtNtNtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSINtNt* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSINtNt*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtCs*_*
-      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_12clap_builder7builder*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_13chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_13chronik_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_15chronik_runtime6config8security* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_15chronik_runtime6config8security*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_3std3ffi6os_str8OsStringE* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_3std3ffi6os_str8OsStringE*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_4toml2de5error5ErrorEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtCs*_4toml2de5error5ErrorEB?_*
+      .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_11chronik_log9partition6shared6rounds4PartEB?_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_11chronik_log9partition6shared6rounds4PartEB?_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_13chronik_* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeSNtNtNtNtCs*_13chronik_*
       .text._RINvNtCs*_4core3ptr13drop_in_placeST* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeST*
       .text._RINvNtCs*_4core3ptr13drop_in_placeTINtNtCs*_5alloc4sync3ArceEIB?_INtNtNtNtB?_11collections5btree3set8BTreeSetB?_EEEECs*_13* .text.unlikely._RINvNtCs*_4core3ptr13drop_in_placeTINtNtCs*_5alloc4sync3ArceEIB?_INtNtNtNtB?_11collections5btree3set8BTreeSetB?_EEEECs*_13*
@@ -494,7 +503,7 @@ SECTIONS
       .text._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12object_store* .text.unlikely._RINvNtCs*_5alloc3str17join_generic_copyehReECs*_12object_store*
       .text._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopINtNtCs*_5alloc3vec3VeclENCINvNtB?_6sint3214merge_repeatedQRShE0B??_ECs*_21chronik_m*
       .text._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c* .text.unlikely._RINvNtCs*_5prost8encoding10merge_loopNtNtCs*_21chronik_metadata_raft5c*
-      .text._RINvNtNtCs*_11toml_parser6parser8docume* .text.unlikely._RINvNtNtCs*_11toml_parser6parser8docume*
+      .text._RINvNtNtCs*_11* .text.unlikely._RINvNtNtCs*_11*
       .text._RINvNtNtCs*_13chronik_state8metadata10shared_map8position* .text.unlikely._RINvNtNtCs*_13chronik_state8metadata10shared_map8position*
       .text._RINvNtNtCs*_18tracing_subscriber6filte* .text.unlikely._RINvNtNtCs*_18tracing_subscriber6filte*
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceFENtNtB?_7process8ExitCod* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceFENtNtB?_7process8ExitCod*
@@ -502,7 +511,7 @@ SECTIONS
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_12chronik_node3run5close00uEB??_* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNCNvNtCs*_12chronik_node3run5close00uEB??_*
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvCs*_13chronik_admin5spawn* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvCs*_13chronik_admin5spawn*
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvMs_NtNtCs*_11chronik_cli5start* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvMs_NtNtCs*_11chronik_cli5start*
-      .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_15chronik_r* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_15chronik_r*
+      .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_1* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtCs*_1*
       .text._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_15chronik_runtime6commit6writer12spa* .text.unlikely._RINvNtNtCs*_3std3sys9backtrace28___rust_begin_short_backtraceNCNvNtNtCs*_15chronik_runtime6commit6writer12spa*
       .text._RINvNtNtCs*_3std4sync6poison10map_resultNtB?_5GuardINtNtB?_5mutex10MutexGuard* .text.unlikely._RINvNtNtCs*_3std4sync6poison10map_resultNtB?_5GuardINtNtB?_5mutex10MutexGuard*
       .text._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_12chronik_node3run5close00* .text.unlikely._RINvNtNtCs*_3std6thread9lifecycle15spawn_uncheckedNCNCNvNtCs*_12chronik_node3run5close00*
@@ -609,6 +618,7 @@ SECTIONS
       .text._RINvXs0_NtCs*_17chronik_consensus5s* .text.unlikely._RINvXs0_NtCs*_17chronik_consensus5s*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_NtNtCs*_3std3env6VarsOsNC* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapIB?_NtNtCs*_3std3env6VarsOsNC*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10skip_while9SkipWhileINtNt* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_10skip_while9SkipWhileINtNt*
+      .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtB?_5slice4iter7IterMutNtNtCs*_13chronik_state4disk9DiskWatchEINtNtB?_5chain5ChainINtNtNtB?_5array4iter8IntoIterINtNtB?_6option6OptionyEKj3_EIB??_B??_Kj1_EEENCNCNvNtCs*_18chronik_controller10disk_watch5watch0s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvXs_NtB?_* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtB?_5slice4iter7IterMutNtNtCs*_13chronik_state4disk9DiskWatchEINtNtB?_5chain5ChainINtNtNtB?_5array4iter8IntoIterINtNtB?_6option6OptionyEKj3_EIB??_B??_Kj1_EEENCNCNvNtCs*_18chronik_controller10disk_watch5watch0s_0ENtNtNtB?_6traits8iterator8Iterator8try_folduNCINvNvXs_NtB?_*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VeclEEINtNtNtB?_3ops5range9RangeFromlEENCNvMs0_NtNtCs*_13chronik_stat* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_3zip3ZipINtNtNtCs*_5alloc3vec9into_iter8IntoIterINtB??_3VeclEEINtNtNtB?_3ops5range9RangeFromlEENCNvMs0_NtNtCs*_13chronik_stat*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message15CommitPar* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_13chronik_state5group7message15CommitPar*
       .text._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6option4IterNtNt* .text.unlikely._RINvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6option4IterNtNt*
@@ -767,6 +777,7 @@ SECTIONS
       .text._RNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina* .text.unlikely._RNCNvMNtCs*_19chronik_coordinator9lifecycleNtB?_20Coordina*
       .text._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou* .text.unlikely._RNCNvMNtCs*_4core6optionINtB?_6OptionNtNtCs*_11toml_parser6sou*
       .text._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text* .text.unlikely._RNCNvMNtNtCs*_11chronik_cli5start4cardNtB?_4Card4text*
+      .text._RNCNvMNtNtCs*_11chronik_log7storage* .text.unlikely._RNCNvMNtNtCs*_11chronik_log7storage*
       .text._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio* .text.unlikely._RNCNvMNtNtCs*_11chronik_log9partition9inventoryNtB?_12Partitio*
       .text._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net8listenerNtNtB?_6server12*
       .text._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor* .text.unlikely._RNCNvMNtNtCs*_13chronik_kafka3net9processorNtB?_9Processor*
@@ -779,7 +790,7 @@ SECTIONS
       .text._RNCNvMNtNtNtCs*_11chronik_log9partition6shared6removeNtB?_6Share* .text.unlikely._RNCNvMNtNtNtCs*_11chronik_log9partition6shared6removeNtB?_6Share*
       .text._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream5ready0Cs*_13chronik_kafk* .text.unlikely._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream5ready0Cs*_13chronik_kafk*
       .text._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8readable0Cs*_13chronik_ka* .text.unlikely._RNCNvMNtNtNtCs*_5tokio3net3tcp6streamNtB?_9TcpStream8readable0Cs*_13chronik_ka*
-      .text._RNCNvMs0_NtNtCs*_15chronik_runtime7reactor1* .text.unlikely._RNCNvMs0_NtNtCs*_15chronik_runtime7reactor1*
+      .text._RNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu* .text.unlikely._RNCNvMs0_NtNtCs*_15chronik_runtime7reactor12commit_qu*
       .text._RNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt* .text.unlikely._RNCNvMs0_NtNtNtCs*_13chronik_kafka3api7consume5fetchNt*
       .text._RNCNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12R* .text.unlikely._RNCNvMs0_NtNtNtCs*_5tokio7runtime2io12registrationNtB?_12R*
       .text._RNCNvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE7changed0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs2_NtNtCs*_5tokio4sync5watchINtB?_8ReceiverbE7changed0Cs*_13chronik_kafka*
@@ -796,6 +807,7 @@ SECTIONS
       .text._RNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co* .text.unlikely._RNCNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Co*
       .text._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka* .text.unlikely._RNCNvMs_NtNtCs*_18chronik_controller6client7forwardNtB?_13ClusterClient13create_topics0Cs*_13chronik_kafka*
       .text._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group* .text.unlikely._RNCNvMs_NtNtCs*_19chronik_coordinator7runtime5freshINtB?_7BarrierNtNtCs*_13chronik_state5group*
+      .text._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared* .text.unlikely._RNCNvMs_NtNtNtCs*_11chronik_log9partition6shared*
       .text._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNCNvMs_NtNtNtCs*_13chronik_state8metadata7c*
       .text._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio* .text.unlikely._RNCNvMsc_NtNtNtCs*_10kafka_wire9generated12api_versions21api_versio*
       .text._RNCNvMsd_NtNtNtCs*_10kafka_wire9* .text.unlikely._RNCNvMsd_NtNtNtCs*_10kafka_wire9*
@@ -812,6 +824,7 @@ SECTIONS
       .text._RNCNvNtCs*_18chronik_controller10disk_watch5watch0B?_* .text.unlikely._RNCNvNtCs*_18chronik_controller10disk_watch5watch0B?_*
       .text._RNCNvNtCs*_5* .text.unlikely._RNCNvNtCs*_5*
       .text._RNCNvNtCs*_6winnow6stream7memchr30Cs*_11toml_parser* .text.unlikely._RNCNvNtCs*_6winnow6stream7memchr30Cs*_11toml_parser*
+      .text._RNCNvNtNtCs*_11chronik_log7storage6replay6replays8_0* .text.unlikely._RNCNvNtNtCs*_11chronik_log7storage6replay6replays8_0*
       .text._RNCNvNtNtCs*_11toml_parser* .text.unlikely._RNCNvNtNtCs*_11toml_parser*
       .text._RNCNvNtNtCs*_13chronik_kafka3net* .text.unlikely._RNCNvNtNtCs*_13chronik_kafka3net*
       .text._RNCNvNtNtCs*_13chronik_state8metadata7configs17valida* .text.unlikely._RNCNvNtNtCs*_13chronik_state8metadata7configs17valida*
@@ -841,6 +854,7 @@ SECTIONS
       .text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_1* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtCs*_1*
       .text._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtNtCs*_13chronik_state8met* .text.unlikely._RNCNvXs3_NtNtCs*_8arc_swap8strategy6hybridINtB?_14HybridStrategyNtB?_13DefaultConfigEINtNtB?_6sealed13InnerStrategyINtNtCs*_5alloc4sync3ArcNtNtNtNtCs*_13chronik_state8met*
       .text._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4* .text.unlikely._RNCNvXs6_NtCs*_11toml_parser6sourceRNtB?_4*
+      .text._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB* .text.unlikely._RNCNvXs_NtCs*_12chronik_disk9scheduledNtB*
       .text._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?* .text.unlikely._RNCNvXs_NtNtCs*_12chronik_node6wiring9publisherNtB?*
       .text._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7* .text.unlikely._RNCNvXs_NtNtCs*_18tracing_subscriber5layer7*
       .text._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt* .text.unlikely._RNCNvXsa_NtCs*_11toml_parser6sourceRNtNtNt*
@@ -863,6 +877,7 @@ SECTIONS
       .text._RNSNvYNCNvNtCs*_11chronik_cli5start3runs_0INtNtNtCs*_4core3ops8f* .text.unlikely._RNSNvYNCNvNtCs*_11chronik_cli5start3runs_0INtNtNtCs*_4core3ops8f*
       .text._RNSNvYNCNvNtNtCs*_18chronik_controller8metad* .text.unlikely._RNSNvYNCNvNtNtCs*_18chronik_controller8metad*
       .text._RNvCs*_11chronik_cli4main* .text.unlikely._RNvCs*_11chronik_cli4main*
+      .text._RNvCs*_12chronik_disk1* .text.unlikely._RNvCs*_12chronik_disk1*
       .text._RNvCs*_13chronik_admin5spawn* .text.unlikely._RNvCs*_13chronik_admin5spawn*
       .text._RNvCs*_14chronik_server4main* .text.unlikely._RNvCs*_14chronik_server4main*
       .text._RNvCs*_18tracing_subscriber8regis* .text.unlikely._RNvCs*_18tracing_subscriber8regis*
@@ -873,6 +888,7 @@ SECTIONS
       .text._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn* .text.unlikely._RNvMNtCs*_10raft_proto7eraftpbNtB?_8Sn*
       .text._RNvMNtCs*_11chronik_* .text.unlikely._RNvMNtCs*_11chronik_*
       .text._RNvMNtCs*_11toml_parser* .text.unlikely._RNvMNtCs*_11toml_parser*
+      .text._RNvMNtCs*_12chronik_disk* .text.unlikely._RNvMNtCs*_12chronik_disk*
       .text._RNvMNtCs*_12chronik_node* .text.unlikely._RNvMNtCs*_12chronik_node*
       .text._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5* .text.unlikely._RNvMNtCs*_12chronik_wire5frameNtB?_7Request5*
       .text._RNvMNtCs*_12chronik_wire6* .text.unlikely._RNvMNtCs*_12chronik_wire6*
@@ -928,8 +944,9 @@ SECTIONS
       .text._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc3vec3VecyE* .text.unlikely._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapNtNtCs*_13chronik_state3ids5LogIdINtNtCs*_5alloc3vec3VecyE*
       .text._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapybINtNtCs*_4core4hash18Bu* .text.unlikely._RNvMNtCs*_9hashbrown11rustc_entryINtNtB?_3map7HashMapybINtNtCs*_4core4hash18Bu*
       .text._RNvMNtNtCs*_11chronik_cli5start4httpNtB?_5Ports5serve* .text.unlikely._RNvMNtNtCs*_11chronik_cli5start4httpNtB?_5Ports5serve*
+      .text._RNvMNtNtCs*_11chronik_log13wal_directory6markerNtB?_8Location4read* .text.unlikely._RNvMNtNtCs*_11chronik_log13wal_directory6markerNtB?_8Location4read*
+      .text._RNvMNtNtCs*_11chronik_log13wal_directory8relocateNtB?_12WalDirectory12is_misplaced* .text.unlikely._RNvMNtNtCs*_11chronik_log13wal_directory8relocateNtB?_12WalDirectory12is_misplaced*
       .text._RNvMNtNtCs*_11chronik_log3wal* .text.unlikely._RNvMNtNtCs*_11chronik_log3wal*
-      .text._RNvMNtCs*_12chronik_disk5callsNtB?_9DiskCall* .text.unlikely._RNvMNtCs*_12chronik_disk5callsNtB?_9DiskCall*
       .text._RNvMNtNtCs*_11chronik_log7storage* .text.unlikely._RNvMNtNtCs*_11chronik_log7storage*
       .text._RNvMNtNtCs*_11chronik_log9partition11materialiseNtB?_12Partit* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition11materialiseNtB?_12Partit*
       .text._RNvMNtNtCs*_11chronik_log9partition12transactionsNtB?_12PartitionLog18last_stable_offset* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition12transactionsNtB?_12PartitionLog18last_stable_offset*
@@ -942,6 +959,7 @@ SECTIONS
       .text._RNvMNtNtCs*_11chronik_log9partition6sharedNtB?_6Shared1* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition6sharedNtB?_6Shared1*
       .text._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLo* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7abortedNtB?_12PartitionLo*
       .text._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLo* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7recoverNtB?_12PartitionLo*
+      .text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment15start_writeback* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment15start_writeback*
       .text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment3new* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment3new*
       .text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment5write* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment5write*
       .text._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment6length* .text.unlikely._RNvMNtNtCs*_11chronik_log9partition7segmentNtB?_7Segment6length*
@@ -1010,6 +1028,7 @@ SECTIONS
       .text._RNvMNtNtNtNtCs*_3std3sys12thread_local6native5eagerINtB?_7StorageINtNtCs*_4core4cell7RefCe* .text.unlikely._RNvMNtNtNtNtCs*_3std3sys12thread_local6native5eagerINtB?_7StorageINtNtCs*_4core4cell7RefCe*
       .text._RNvMNtNtNtNtCs*_3std3sys3pal4unix4timeNtB?_8Times* .text.unlikely._RNvMNtNtNtNtCs*_3std3sys3pal4unix4timeNtB?_8Times*
       .text._RNvMs0_NtCs*_11* .text.unlikely._RNvMs0_NtCs*_11*
+      .text._RNvMs0_NtCs*_12chronik_disk* .text.unlikely._RNvMs0_NtCs*_12chronik_disk*
       .text._RNvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api12transactions15Transactio* .text.unlikely._RNvMs0_NtCs*_13chronik_kafka7requestINtB?_7RequestNtNtNtB?_3api12transactions15Transactio*
       .text._RNvMs0_NtCs*_13chronik_state* .text.unlikely._RNvMs0_NtCs*_13chronik_state*
       .text._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1* .text.unlikely._RNvMs0_NtCs*_15kafka_wire_core3apiNtB?_1*
@@ -1017,12 +1036,12 @@ SECTIONS
       .text._RNvMs0_NtCs*_20signal_hook_registry9hal* .text.unlikely._RNvMs0_NtCs*_20signal_hook_registry9hal*
       .text._RNvMs0_NtCs*_4raft* .text.unlikely._RNvMs0_NtCs*_4raft*
       .text._RNvMs0_NtCs*_9hashbrown3mapINtB?_7HashM* .text.unlikely._RNvMs0_NtCs*_9hashbrown3mapINtB?_7HashM*
+      .text._RNvMs0_NtNtCs*_11chronik_log3wal* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log3wal*
       .text._RNvMs0_NtNtCs*_11chronik_log7records7builderNtB?_10OwnedBatch8* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log7records7builderNtB?_10OwnedBatch8*
       .text._RNvMs0_NtNtCs*_11chronik_log9partition3cutNtNtB?_6shared6Shared* .text.unlikely._RNvMs0_NtNtCs*_11chronik_log9partition3cutNtNtB?_6shared6Shared*
       .text._RNvMs0_NtNtCs*_12clap_builder* .text.unlikely._RNvMs0_NtNtCs*_12clap_builder*
       .text._RNvMs0_NtNtCs*_13chronik_* .text.unlikely._RNvMs0_NtNtCs*_13chronik_*
-      .text._RNvMs0_NtNtCs*_15chronik_replica4tier6threadNtB?_11TierManager5* .text.unlikely._RNvMs0_NtNtCs*_15chronik_replica4tier6threadNtB?_11TierManager5*
-      .text._RNvMs0_NtNtCs*_15chronik_runtime* .text.unlikely._RNvMs0_NtNtCs*_15chronik_runtime*
+      .text._RNvMs0_NtNtCs*_15chronik_r* .text.unlikely._RNvMs0_NtNtCs*_15chronik_r*
       .text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target10SizeTargetE19write_tagged_fieldsCs*_13chronik_kafka* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target10SizeTargetE19write_tagged_fieldsCs*_13chronik_kafka*
       .text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE12write_stringCs*_13chronik_kafka* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE12write_stringCs*_13chronik_kafka*
       .text._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE19write_tagged_fieldsCs*_13chronik_kafka* .text.unlikely._RNvMs0_NtNtCs*_15kafka_wire_core6encode7encoderINtB?_7EncoderNtNtB?_6target12BufferTargetE19write_tagged_fieldsCs*_13chronik_kafka*
@@ -1051,6 +1070,7 @@ SECTIONS
       .text._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa* .text.unlikely._RNvMs0_NtNtNtCs*_5tokio7runtime9scheduler14current_threa*
       .text._RNvMs0_NtNtNtNtCs*_3std* .text.unlikely._RNvMs0_NtNtNtNtCs*_3std*
       .text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextTReB??_ENtNtCs*_14chronik_co* .text.unlikely._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextTReB??_ENtNtCs*_14chronik_co*
+      .text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_* .text.unlikely._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB?_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE16bulk_steal_rightB??_*
       .text._RNvMs16_NtCs*_3std4pathNtB?_4Path* .text.unlikely._RNvMs16_NtCs*_3std4pathNtB?_4Path*
       .text._RNvMs1Q_NtCs*_10raft_proto7eraf* .text.unlikely._RNvMs1Q_NtCs*_10raft_proto7eraf*
       .text._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg* .text.unlikely._RNvMs1_Cs*_8clap_lexNtB?_9ParsedArg*
@@ -1063,9 +1083,7 @@ SECTIONS
       .text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapTRelEuNtCs*_10rustc_hash13*
       .text._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy* .text.unlikely._RNvMs1_NtCs*_9hashbrown3mapINtB?_7HashMapy*
       .text._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca* .text.unlikely._RNvMs1_NtCs*_9hashbrown3rawNtB?_11TableLayout20ca*
-      .text._RNvMs1_NtNtCs*_11chronik_log9partition4readNtB?_12PartitionLog* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition4readNtB?_12PartitionLog*
-      .text._RNvMs1_NtNtCs*_11chronik_log9partition5filesNtB?_12SegmentFiles* .text.unlikely._RNvMs1_NtNtCs*_11chronik_log9partition5filesNtB?_12SegmentFiles*
-      .text._RNvMs1_NtNtCs*_11toml_parser6parser5eventN* .text.unlikely._RNvMs1_NtNtCs*_11toml_parser6parser5eventN*
+      .text._RNvMs1_NtNtCs*_11* .text.unlikely._RNvMs1_NtNtCs*_11*
       .text._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com* .text.unlikely._RNvMs1_NtNtCs*_12clap_builder7builder7commandNtB?_7Com*
       .text._RNvMs1_NtNtCs*_13chronik_kafka3net6bufferNtB?_10Re* .text.unlikely._RNvMs1_NtNtCs*_13chronik_kafka3net6bufferNtB?_10Re*
       .text._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies* .text.unlikely._RNvMs1_NtNtCs*_13chronik_state8metadata5imageNtB?_9Partition6copies*
@@ -1080,11 +1098,12 @@ SECTIONS
       .text._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu* .text.unlikely._RNvMs1_NtNtNtNtCs*_13chronik_kafka3api7consu*
       .text._RNvMs1c_NtNtCs*_12clap_builder7* .text.unlikely._RNvMs1c_NtNtCs*_12clap_builder7*
       .text._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_* .text.unlikely._RNvMs1m_NtCs*_10raft_proto7eraftpbNtB?_*
-      .text._RNvMs2_NtCs*_11chronik_log5batchNtB?_12HeaderFields* .text.unlikely._RNvMs2_NtCs*_11chronik_log5batchNtB?_12HeaderFields*
+      .text._RNvMs2_NtCs*_11chronik_log* .text.unlikely._RNvMs2_NtCs*_11chronik_log*
       .text._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5* .text.unlikely._RNvMs2_NtCs*_12sharded_slab5shardINtB?_5*
       .text._RNvMs2_NtCs*_15* .text.unlikely._RNvMs2_NtCs*_15*
       .text._RNvMs2_NtCs*_3std2fsNtB?_4File* .text.unlikely._RNvMs2_NtCs*_3std2fsNtB?_4File*
       .text._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli* .text.unlikely._RNvMs2_NtCs*_5alloc7raw_vecNtB?_11RawVecInner10deallocateCs*_5gimli*
+      .text._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9Ope* .text.unlikely._RNvMs2_NtNtCs*_11chronik_log9partition5filesNtB?_9Ope*
       .text._RNvMs2_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs2_NtNtCs*_12clap_builder7builder*
       .text._RNvMs2_NtNtCs*_13chronik_kafka3* .text.unlikely._RNvMs2_NtNtCs*_13chronik_kafka3*
       .text._RNvMs2_NtNtCs*_13chronik_state* .text.unlikely._RNvMs2_NtNtCs*_13chronik_state*
@@ -1107,7 +1126,8 @@ SECTIONS
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeINtNtB?_4sync*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_1*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyReco* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtCs*_4raft8raw_node11ReadyReco*
-      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_13chronik_kafka3net10connection6Par* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_13chronik_kafka3net10connection6Par*
+      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtCs*_1*
+      .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6sh* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeNtNtNtNtCs*_11chronik_log9partition6sh*
       .text._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeT* .text.unlikely._RNvMs3_NtNtCs*_5alloc11collections9vec_dequeINtB?_8VecDequeT*
       .text._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr* .text.unlikely._RNvMs3_NtNtNtCs*_10kafka_wire9generated16init_producer_id25init_pr*
       .text._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream11socket_addr* .text.unlikely._RNvMs3_NtNtNtNtCs*_3std3sys3net10connection6socketNtB?_9TcpStream11socket_addr*
@@ -1116,7 +1136,6 @@ SECTIONS
       .text._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_10simple_dns* .text.unlikely._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_10simple_dns*
       .text._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_2h2* .text.unlikely._RNvMs4_NtCs*_4core3fmtNtB?_9Arguments23as_statically_known_strCs*_2h2*
       .text._RNvMs4_NtCs*_5* .text.unlikely._RNvMs4_NtCs*_5*
-      .text._RNvMs4_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk* .text.unlikely._RNvMs4_NtNtCs*_12futures_util6stream17futures_unorderedINtB?_16FuturesUnorderedINtNtB?_15futures_ordered12OrderWrapperNCNCNvMNtNtNtCs*_13chronik_kafk*
       .text._RNvMs4_NtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMs4_NtNtCs*_18tracing_subscriber6filte*
       .text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7SpannedINtNtCs*_5alloc6borrow3Co* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterINtNtCs*_13serde_spanned7spanned7SpannedINtNtCs*_5alloc6borrow3Co*
       .text._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringE3newCs*_12object_store* .text.unlikely._RNvMs4_NtNtCs*_4core5slice4iterINtB?_4IterNtNtCs*_5alloc6string6StringE3newCs*_12object_store*
@@ -1249,17 +1268,17 @@ SECTIONS
       .text._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut1* .text.unlikely._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut1*
       .text._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8split_to* .text.unlikely._RNvMs_NtCs*_5bytes9bytes_mutNtB?_8BytesMut8split_to*
       .text._RNvMs_NtCs*_7socket26socketNtB?_6Socke* .text.unlikely._RNvMs_NtCs*_7socket26socketNtB?_6Socke*
-      .text._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal5filesNtB?_3Wal*
-      .text._RNvMs_NtCs*_12chronik_disk4realNtB?_5Steps4wor* .text.unlikely._RNvMs_NtCs*_12chronik_disk4realNtB?_5Steps4wor*
+      .text._RNvMs_NtNtCs*_11chronik_log3wal* .text.unlikely._RNvMs_NtNtCs*_11chronik_log3wal*
       .text._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde* .text.unlikely._RNvMs_NtNtCs*_11chronik_log7records7builderNtB?_12BatchBuilde*
-      .text._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Prod* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Prod*
+      .text._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Produ* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition12transactionsNtB?_13Produ*
       .text._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition7abortedNtB?_5State13abort*
-      .text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog18suspend_references*
+      .text._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog1* .text.unlikely._RNvMs_NtNtCs*_11chronik_log9partition9referenceNtB?_12PartitionLog1*
       .text._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node* .text.unlikely._RNvMs_NtNtCs*_12chronik_node4node7threadsNtB?_4Node*
       .text._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6output5usageNtB?_5Usage23get_required_usage_from*
       .text._RNvMs_NtNtCs*_12clap_builder6parser* .text.unlikely._RNvMs_NtNtCs*_12clap_builder6parser*
       .text._RNvMs_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvMs_NtNtCs*_12clap_builder7builder*
       .text._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec* .text.unlikely._RNvMs_NtNtCs*_13chronik_kafka3net10connectionNtB?_10Connec*
+      .text._RNvMs_NtNtCs*_13chronik_state4disk* .text.unlikely._RNvMs_NtNtCs*_13chronik_state4disk*
       .text._RNvMs_NtNtCs*_13chronik_state4tier8settingsNtNtB?_8metadata10Controller13check_tiering* .text.unlikely._RNvMs_NtNtCs*_13chronik_state4tier8settingsNtNtB?_8metadata10Controller13check_tiering*
       .text._RNvMs_NtNtCs*_13chronik_state5group* .text.unlikely._RNvMs_NtNtCs*_13chronik_state5group*
       .text._RNvMs_NtNtCs*_13chronik_state6access5usersNtB?_5Users9decoy_key* .text.unlikely._RNvMs_NtNtCs*_13chronik_state6access5usersNtB?_5Users9decoy_key*
@@ -1273,11 +1292,12 @@ SECTIONS
       .text._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition11copy_sourceNtB?_9Partit*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition11leads_since*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition13* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4leadNtB?_9Partition13*
-      .text._RNvMs_NtNtCs*_15chronik_replica9partition4roleNtB?_9Partition6* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4roleNtB?_9Partition6*
+      .text._RNvMs_NtNtCs*_15chronik_replica9partition4r* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition4r*
       .text._RNvMs_NtNtCs*_15chronik_replica9partition7waitersNtB?_7Waiters* .text.unlikely._RNvMs_NtNtCs*_15chronik_replica9partition7waitersNtB?_7Waiters*
       .text._RNvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E5claimCs*_13chronik_ka* .text.unlikely._RNvMs_NtNtCs*_15kafka_wire_core6encode5knownINtB?_9KnownTagsKj4_E5claimCs*_13chronik_ka*
       .text._RNvMs_NtNtCs*_18* .text.unlikely._RNvMs_NtNtCs*_18*
-      .text._RNvMs_NtNtCs*_19chronik_coordinator* .text.unlikely._RNvMs_NtNtCs*_19chronik_coordinator*
+      .text._RNvMs_NtNtCs*_19chronik_coordinator6groups11coordinatorNtB?_* .text.unlikely._RNvMs_NtNtCs*_19chronik_coordinator6groups11coordinatorNtB?_*
+      .text._RNvMs_NtNtCs*_19chronik_coordinator7runtime5timerNtB?_5Clock* .text.unlikely._RNvMs_NtNtCs*_19chronik_coordinator7runtime5timerNtB?_5Clock*
       .text._RNvMs_NtNtCs*_3std6thread* .text.unlikely._RNvMs_NtNtCs*_3std6thread*
       .text._RNvMs_NtNtCs*_4raft10confchange7changerNtB* .text.unlikely._RNvMs_NtNtCs*_4raft10confchange7changerNtB*
       .text._RNvMs_NtNtCs*_5alloc3ffi5c_strNtB?_7CString19__from_vec_unchecked* .text.unlikely._RNvMs_NtNtCs*_5alloc3ffi5c_strNtB?_7CString19__from_vec_unchecked*
@@ -1317,6 +1337,7 @@ SECTIONS
       .text._RNvMsd_NtNtCs*_18tracing_subscriber6filte* .text.unlikely._RNvMsd_NtNtCs*_18tracing_subscriber6filte*
       .text._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun* .text.unlikely._RNvMsd_NtNtCs*_4core3ops5rangeINtB?_5Boun*
       .text._RNvMsd_NtNtNtCs*_* .text.unlikely._RNvMsd_NtNtNtCs*_*
+      .text._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_12chronik_disk9scheduled13S* .text.unlikely._RNvMse_NtCs*_5alloc4syncINtB?_3ArcNtNtCs*_12chronik_disk9scheduled13S*
       .text._RNvMse_NtNtCs*_18tracing_subscriber3fmt9f* .text.unlikely._RNvMse_NtNtCs*_18tracing_subscriber3fmt9f*
       .text._RNvMse_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_responseNtB* .text.unlikely._RNvMse_NtNtNtCs*_10kafka_wire9generated12offset_fetch21offset_fetch_responseNtB*
       .text._RNvMse_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo* .text.unlikely._RNvMse_NtNtNtCs*_10kafka_wire9generated8metadata17metadata_respo*
@@ -1414,12 +1435,14 @@ SECTIONS
       .text._RNvNtCs*_11chronik_cli6hangup10is_ignored* .text.unlikely._RNvNtCs*_11chronik_cli6hangup10is_ignored*
       .text._RNvNtCs*_11chronik_cli7private* .text.unlikely._RNvNtCs*_11chronik_cli7private*
       .text._RNvNtCs*_11chronik_cli7version7program* .text.unlikely._RNvNtCs*_11chronik_cli7version7program*
-      .text._RNvNtCs*_11chronik_log10checkpoint12encode_grou* .text.unlikely._RNvNtCs*_11chronik_log10checkpoint12encode_grou*
+      .text._RNvNtCs*_11chronik_log10checkpoint12encode_group* .text.unlikely._RNvNtCs*_11chronik_log10checkpoint12encode_group*
+      .text._RNvNtCs*_11chronik_log13wal_directory10configured* .text.unlikely._RNvNtCs*_11chronik_log13wal_directory10configured*
       .text._RNvNtCs*_11chronik_log4vote4read* .text.unlikely._RNvNtCs*_11chronik_log4vote4read*
       .text._RNvNtCs*_11chronik_log6gather14write_gathered* .text.unlikely._RNvNtCs*_11chronik_log6gather14write_gathered*
       .text._RNvNtCs*_11chronik_log8snapshot11read_latest* .text.unlikely._RNvNtCs*_11chronik_log8snapshot11read_latest*
       .text._RNvNtCs*_11rand_chacha4guts11* .text.unlikely._RNvNtCs*_11rand_chacha4guts11*
       .text._RNvNtCs*_11toml_parser5lexer* .text.unlikely._RNvNtCs*_11toml_parser5lexer*
+      .text._RNvNtCs*_12chronik_disk* .text.unlikely._RNvNtCs*_12chronik_disk*
       .text._RNvNtCs*_12chronik_node3run8run_node* .text.unlikely._RNvNtCs*_12chronik_node3run8run_node*
       .text._RNvNtCs*_12chronik_node9directory1* .text.unlikely._RNvNtCs*_12chronik_node9directory1*
       .text._RNvNtCs*_12chronik_wire12api_versions21api_versions_response* .text.unlikely._RNvNtCs*_12chronik_wire12api_versions21api_versions_response*
@@ -1448,7 +1471,6 @@ SECTIONS
       .text._RNvNtNtCs*_11chronik_cli5start6notify4send* .text.unlikely._RNvNtNtCs*_11chronik_cli5start6notify4send*
       .text._RNvNtNtCs*_11chronik_cli5start7logging* .text.unlikely._RNvNtNtCs*_11chronik_cli5start7logging*
       .text._RNvNtNtCs*_11chronik_log3wal5* .text.unlikely._RNvNtNtCs*_11chronik_log3wal5*
-      .text._RNvNtCs*_12chronik_disk4real9write_all* .text.unlikely._RNvNtCs*_12chronik_disk4real9write_all*
       .text._RNvNtNtCs*_11chronik_log7records5check5check* .text.unlikely._RNvNtNtCs*_11chronik_log7records5check5check*
       .text._RNvNtNtCs*_11chronik_log7records7builder9put_bytes* .text.unlikely._RNvNtNtCs*_11chronik_log7records7builder9put_bytes*
       .text._RNvNtNtCs*_11chronik_log7storage* .text.unlikely._RNvNtNtCs*_11chronik_log7storage*
@@ -1527,12 +1549,12 @@ SECTIONS
       .text._RNvNvNtCs*_5alloc3fmt6format12format* .text.unlikely._RNvNvNtCs*_5alloc3fmt6format12format*
       .text._RNvNvNtNtNtNtCs*_3std3sys* .text.unlikely._RNvNvNtNtNtNtCs*_3std3sys*
       .text._RNvXCs*_9hashbrownyINtB?_10EquivalentyE10equivalentCs*_4raft* .text.unlikely._RNvXCs*_9hashbrownyINtB?_10EquivalentyE10equivalentCs*_4raft*
+      .text._RNvXNtCs*_12chronik_disk* .text.unlikely._RNvXNtCs*_12chronik_disk*
       .text._RNvXNtCs*_15chronik_runtime8blocking* .text.unlikely._RNvXNtCs*_15chronik_runtime8blocking*
       .text._RNvXNtCs*_16chronik_security15princip* .text.unlikely._RNvXNtCs*_16chronik_security15princip*
       .text._RNvXNtCs*_17chronik_consensus6logger* .text.unlikely._RNvXNtCs*_17chronik_consensus6logger*
       .text._RNvXNtCs*_4core* .text.unlikely._RNvXNtCs*_4core*
       .text._RNvXNtCs*_8* .text.unlikely._RNvXNtCs*_8*
-      .text._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskN* .text.unlikely._RNvXNtCs*_12chronik_disk4realNtB?_8RealDiskN*
       .text._RNvXNtNtCs*_19chronik_coordinator6grou* .text.unlikely._RNvXNtNtCs*_19chronik_coordinator6grou*
       .text._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook* .text.unlikely._RNvXNtNtCs*_3std6thread9spawnhookNtB?_10SpawnHook*
       .text._RNvXNtNtCs*_4core3* .text.unlikely._RNvXNtNtCs*_4core3*
@@ -1574,6 +1596,7 @@ SECTIONS
       .text._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMap* .text.unlikely._RNvXNtNtNtCs*_5alloc11collections5btree3mapINtB?_8BTreeMap*
       .text._RNvXNtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt* .text.unlikely._RNvXNtNtNtCs*_5tokio3net3udp3sysNtB?_9UdpSocketNt*
       .text._RNvXNtNtNtNtCs*_5tokio3net3tcp* .text.unlikely._RNvXNtNtNtNtCs*_5tokio3net3tcp*
+      .text._RNvXNvMNtCs*_12chronik_disk5scopeNtB?_* .text.unlikely._RNvXNvMNtCs*_12chronik_disk5scopeNtB?_*
       .text._RNvXNvMsT_NtNtNtCs*_5alloc11colle* .text.unlikely._RNvXNvMsT_NtNtNtCs*_5alloc11colle*
       .text._RNvXNvNtNtCs*_5tokio4task4coop11with_bu* .text.unlikely._RNvXNvNtNtCs*_5tokio4task4coop11with_bu*
       .text._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j* .text.unlikely._RNvXNvNtNtNtCs*_4core4iter6traits7collect14default_extendTINtNtCs*_5alloc3vec3VecINtNtNtCs*_3std6thread11j*
@@ -1583,6 +1606,7 @@ SECTIONS
       .text._RNvXNvXse_NtNtCs*_5alloc3vec9into* .text.unlikely._RNvXNvXse_NtNtCs*_5alloc3vec9into*
       .text._RNvXs0_NtCs*_11chronik_cli* .text.unlikely._RNvXs0_NtCs*_11chronik_cli*
       .text._RNvXs0_NtCs*_11toml_parser7decoderReNtB?* .text.unlikely._RNvXs0_NtCs*_11toml_parser7decoderReNtB?*
+      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedF* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedF*
       .text._RNvXs0_NtCs*_15* .text.unlikely._RNvXs0_NtCs*_15*
       .text._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next* .text.unlikely._RNvXs0_NtCs*_3std3envNtB?_6VarsOsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next*
       .text._RNvXs0_NtCs*_4* .text.unlikely._RNvXs0_NtCs*_4*
@@ -1590,7 +1614,6 @@ SECTIONS
       .text._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte* .text.unlikely._RNvXs0_NtCs*_5bytes9bytes_mutNtB?_8Byte*
       .text._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli5start6escapeINtB?_11EscapedJsonNtNtNtCs*_3std2io5stdio6StderrENtB??_5Write5writeB?_*
       .text._RNvXs0_NtNtCs*_11chronik_cli7cluster* .text.unlikely._RNvXs0_NtNtCs*_11chronik_cli7cluster*
-      .text._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate* .text.unlikely._RNvXs0_NtCs*_12chronik_disk4realNtB?_12BufferedFileNtB?_8DiskFile8allocate*
       .text._RNvXs0_NtNtCs*_12clap_builder7builder* .text.unlikely._RNvXs0_NtNtCs*_12clap_builder7builder*
       .text._RNvXs0_NtNtCs*_13chronik_* .text.unlikely._RNvXs0_NtNtCs*_13chronik_*
       .text._RNvXs0_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs0_NtNtCs*_18tracing_subscriber*
@@ -1615,7 +1638,7 @@ SECTIONS
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapIB?_INtNtNtB?_5slice4iter4IterNtNtNtNtCs*_13chronik_state8metadata7c*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtB?_4take4TakeINtNtB?_7flatten7FlatMapINtNtB?_6*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10filter_mapINtB?_9FilterMapINtNtNtB?_5array4iter8IntoIterTReRINtNtB?_6option6Option*
-      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvNtC* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvNtC*
+      .text._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvCs** .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters10take_whileINtB?_9TakeWhileNtNtCs*_3std4path9AncestorsNCNvCs**
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6copied6CopiedINtNtNtB?_5slice4iter4IterReEEINvMNtNtCs*_12clap_bu*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_11chronik_cli4exit4ExitKjd* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5array4iter8IntoIterNtNtCs*_11chronik_cli4exit4ExitKjd*
       .text._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM* .text.unlikely._RNvXs0_NtNtNtCs*_4core4iter8adapters3mapINtB?_3MapINtNtB?_6filter6FilterINtNtNtB?_5slice4iter4IterNtNtNtCs*_12clap_builder7builder9arg_group8ArgGroupENCNvM*
@@ -1644,7 +1667,7 @@ SECTIONS
       .text._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc* .text.unlikely._RNvXs1_NtCs*_10serde_json3serQINtB?_10SerializerNtNtNtCs*_18tracing_subsc*
       .text._RNvXs1_NtCs*_11chronik_cli1* .text.unlikely._RNvXs1_NtCs*_11chronik_cli1*
       .text._RNvXs1_NtCs*_11to* .text.unlikely._RNvXs1_NtCs*_11to*
-      .text._RNvXs1_NtCs*_12clap_builder7mkeymapNtB?_7* .text.unlikely._RNvXs1_NtCs*_12clap_builder7mkeymapNtB?_7*
+      .text._RNvXs1_NtCs*_12c* .text.unlikely._RNvXs1_NtCs*_12c*
       .text._RNvXs1_NtCs*_15kafka_wire_core6stringNtB?_8StrBytesINtN* .text.unlikely._RNvXs1_NtCs*_15kafka_wire_core6stringNtB?_8StrBytesINtN*
       .text._RNvXs1_NtCs*_17chronik_consensus10membe* .text.unlikely._RNvXs1_NtCs*_17chronik_consensus10membe*
       .text._RNvXs1_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik_* .text.unlikely._RNvXs1_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik_*
@@ -1653,7 +1676,7 @@ SECTIONS
       .text._RNvXs1_NtCs*_5alloc7raw_vecINtB?_6RawVe* .text.unlikely._RNvXs1_NtCs*_5alloc7raw_vecINtB?_6RawVe*
       .text._RNvXs1_NtCs*_5bytes5bytesNtB?_5BytesNtNtNtCs*_4core3ops4drop4Drop4dropCs*_10kafka_wire* .text.unlikely._RNvXs1_NtCs*_5bytes5bytesNtB?_5BytesNtNtNtCs*_4core3ops4drop4Drop4dropCs*_10kafka_wire*
       .text._RNvXs1_NtCs*_7socket28sockaddrNtB?_8Soc* .text.unlikely._RNvXs1_NtCs*_7socket28sockaddrNtB?_8Soc*
-      .text._RNvXs1_NtNtCs*_11chronik_cli* .text.unlikely._RNvXs1_NtNtCs*_11chronik_cli*
+      .text._RNvXs1_NtNtCs*_11chronik_* .text.unlikely._RNvXs1_NtNtCs*_11chronik_*
       .text._RNvXs1_NtNtCs*_12clap_builder* .text.unlikely._RNvXs1_NtNtCs*_12clap_builder*
       .text._RNvXs1_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8Re* .text.unlikely._RNvXs1_NtNtCs*_18tracing_subscriber8registry7shardedNtB?_8Re*
       .text._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStr* .text.unlikely._RNvXs1_NtNtCs*_3std3net3tcpRNtB?_9TcpStr*
@@ -1712,6 +1735,7 @@ SECTIONS
       .text._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_* .text.unlikely._RNvXs2J_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_*
       .text._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9next_backCs*_1* .text.unlikely._RNvXs2K_NtNtCs*_4core5slice4iterINtB?_4IterhENtNtNtNtB?_4iter6traits12double_ended19DoubleEndedIterator9next_backCs*_1*
       .text._RNvXs2_NtCs*_11chronik_* .text.unlikely._RNvXs2_NtCs*_11chronik_*
+      .text._RNvXs2_NtCs*_12chronik_disk4realNtB?_10C* .text.unlikely._RNvXs2_NtCs*_12chronik_disk4realNtB?_10C*
       .text._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN* .text.unlikely._RNvXs2_NtCs*_14chronik_config5valueNtB?_5ValueNtN*
       .text._RNvXs2_NtCs*_15kafka_wire_core6stringNtB* .text.unlikely._RNvXs2_NtCs*_15kafka_wire_core6stringNtB*
       .text._RNvXs2_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik* .text.unlikely._RNvXs2_NtCs*_21chronik_metadata_raft5codecNtNtNtCs*_13chronik*
@@ -1737,12 +1761,12 @@ SECTIONS
       .text._RNvXs2_NtNtNtCs*_5* .text.unlikely._RNvXs2_NtNtNtCs*_5*
       .text._RNvXs2_NtNtNtNt* .text.unlikely._RNvXs2_NtNtNtNt*
       .text._RNvXs3_NtCs*_11chronik_cli* .text.unlikely._RNvXs3_NtCs*_11chronik_cli*
+      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10D*
       .text._RNvXs3_NtCs*_15* .text.unlikely._RNvXs3_NtCs*_15*
       .text._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt* .text.unlikely._RNvXs3_NtCs*_3std4timeNtB?_7InstantNtNt*
       .text._RNvXs3_NtCs*_4core* .text.unlikely._RNvXs3_NtCs*_4core*
       .text._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN* .text.unlikely._RNvXs3_NtCs*_9once_cell3impNtB?_5GuardN*
       .text._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B* .text.unlikely._RNvXs3_NtNtCs*_11chronik_cli6backup9argumentsNtB?_13B*
-      .text._RNvXs3_NtCs*_12chronik_disk4realNtB?_10Direc* .text.unlikely._RNvXs3_NtCs*_12chronik_disk4realNtB?_10Direc*
       .text._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag* .text.unlikely._RNvXs3_NtNtCs*_13chronik_state8metadata5imageNtB?_5Imag*
       .text._RNvXs3_NtNtCs*_18tracing_subscriber* .text.unlikely._RNvXs3_NtNtCs*_18tracing_subscriber*
       .text._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store* .text.unlikely._RNvXs3_NtNtCs*_3std3ffi6os_strNtB?_8OsStringINtNtNtCs*_4core3ops5index5IndexNtNtB?_5range9RangeFullE5indexCs*_12object_store*
@@ -1882,7 +1906,6 @@ SECTIONS
       .text._RNvXsT_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsT_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXsU_NtCs*_4core5arrayAINtNtCs*_8lock_api5mutex5Mutex* .text.unlikely._RNvXsU_NtCs*_4core5arrayAINtNtCs*_8lock_api5mutex5Mutex*
       .text._RNvXsV_NtNtCs*_12clap_builder7builder12v* .text.unlikely._RNvXsV_NtNtCs*_12clap_builder7builder12v*
-      .text._RNvXsW_NtCs*_3std4pathNtB?_7PathBufNtN* .text.unlikely._RNvXsW_NtCs*_3std4pathNtB?_7PathBufNtN*
       .text._RNvXsX_Nt* .text.unlikely._RNvXsX_Nt*
       .text._RNvXsY_NtCs*_* .text.unlikely._RNvXsY_NtCs*_*
       .text._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_6chrono* .text.unlikely._RNvXsY_NtNtCs*_4core5slice4iterINtB?_7WindowshENtNtNtNtB?_4iter6traits8iterator8Iterator4nextCs*_6chrono*
@@ -1890,6 +1913,7 @@ SECTIONS
       .text._RNvXsZ_NtNtCs*_12clap_builder7builder12va* .text.unlikely._RNvXsZ_NtNtCs*_12clap_builder7builder12va*
       .text._RNvXs_NtCs*_11chronik_log7storageNtB?_7StorageN* .text.unlikely._RNvXs_NtCs*_11chronik_log7storageNtB?_7StorageN*
       .text._RNvXs_NtCs*_11toml_parser5lexerNtB?_5Lexe* .text.unlikely._RNvXs_NtCs*_11toml_parser5lexerNtB?_5Lexe*
+      .text._RNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche* .text.unlikely._RNvXs_NtCs*_12chronik_disk9scheduledNtB?_13Sche*
       .text._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal* .text.unlikely._RNvXs_NtCs*_12tracing_core8callsiteNtB?_15DefaultCal*
       .text._RNvXs_NtCs*_13chronik_* .text.unlikely._RNvXs_NtCs*_13chronik_*
       .text._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs** .text.unlikely._RNvXs_NtCs*_17chronik_consensus5entryNtB?_5EntryINtNtCs**
