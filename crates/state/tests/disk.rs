@@ -223,8 +223,16 @@ fn only_a_busy_disk_writes_smaller_batches_once() {
         Some(1024 * KIB),
         "it measures"
     );
-    assert_eq!(commit(&mut policy, now_us, 50, 9_200, 1_000_000, 9_200).write_once_bytes, Some(32 * KIB));
+    assert_eq!(commit(&mut policy, now_us, 50, 9_200, 1_000_000, 9_200).write_once_bytes, Some(32_608), "109 MB/s");
     assert_eq!(commit(&mut policy, now_us, 5, SECOND_US, KIB, 1_200).write_once_bytes, None);
+}
+
+#[test]
+fn a_fast_disk_does_not_try_to_write_small_batches_once() {
+    assert_eq!(
+        commit(&mut CommitPolicy::default(), &mut 0, 1_000, 500, 1_000_000, 500).write_once_bytes,
+        Some(600_000)
+    );
 }
 
 #[test]
@@ -241,6 +249,6 @@ fn the_size_from_which_writing_once_pays_follows_the_cost_of_a_round() {
         }
         let found = policy.plan(*now_us).write_once_bytes.unwrap();
         assert!(found.abs_diff(bytes) < 100, "{found} bytes after rounds of {took_us} µs");
-        assert_eq!(commit(&mut policy, now_us, 1_500, 8_000, 1_000_000, 8_000).write_once_bytes, Some(32 * KIB));
+        assert_eq!(commit(&mut policy, now_us, 1_500, 8_000, 1_000_000, 8_000).write_once_bytes, Some(37_500));
     }
 }

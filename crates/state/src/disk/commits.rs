@@ -23,10 +23,11 @@ const MEASURED_PERIODS: u32 = 2;
 const MEASURE_PAUSE_US_MIN: u64 = 4_000_000;
 const MEASURE_PAUSE_US_MAX: u64 = 60_000_000;
 
-/// The limits of the size from which writing once pays on a busy disk, and its value before the first round.
+/// The limits of the size from which writing once pays on a busy disk.
 const BREAK_EVEN_BYTES_MIN: u64 = 16 << 10;
 const BREAK_EVEN_BYTES_MAX: u64 = 1 << 20;
-const BREAK_EVEN_BYTES_AT_FIRST: u64 = 32 << 10;
+/// A partition's part of a round beside its transfer, until rounds have been measured.
+const GUESSED_SYNC_US: u64 = 300;
 /// Without rounds that size cannot be measured, so after this time writing once is tried again.
 const BREAK_EVEN_LASTS_US: u64 = 10_000_000;
 /// Rounds are judged together, because the bytes of other work cannot be assigned to a single one.
@@ -171,7 +172,7 @@ impl CommitPolicy {
             let lost_bytes =
                 (self.bandwidth.bytes_per_ms * took_us / 1_000).saturating_sub(moved_bytes) / partitions.max(1);
             let bytes = (3 * self.break_even_bytes(now_us) + lost_bytes) / 4;
-            self.break_even_bytes = Some(bytes.clamp(BREAK_EVEN_BYTES_MIN, BREAK_EVEN_BYTES_MAX));
+            self.break_even_bytes = Some(bytes);
             self.break_even_until_us = now_us + BREAK_EVEN_LASTS_US;
         }
     }
@@ -195,7 +196,9 @@ impl CommitPolicy {
     }
 
     fn break_even_bytes(&self, now_us: u64) -> u64 {
-        self.break_even_bytes.filter(|_| now_us < self.break_even_until_us).unwrap_or(BREAK_EVEN_BYTES_AT_FIRST)
+        let guessed_bytes = self.bandwidth.bytes_per_ms * GUESSED_SYNC_US / 1_000;
+        let bytes = self.break_even_bytes.filter(|_| now_us < self.break_even_until_us).unwrap_or(guessed_bytes);
+        bytes.clamp(BREAK_EVEN_BYTES_MIN, BREAK_EVEN_BYTES_MAX)
     }
 
     /// A disk is busy if it nearly always has a commit, and most bytes come in large ones.
