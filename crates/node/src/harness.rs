@@ -54,11 +54,11 @@ async fn live(disk: Arc<dyn Disk>, config: Config, connections: &[&[u8]]) -> Res
         .map_err(|error| error.to_string())?;
     let (dealt, accepted) = mpsc::unbounded_channel();
     let running = tokio::task::spawn_local(node.serve_clients(0, accepted));
-    // The coordinators load on reader threads. The paused clock advances only when these have ended.
-    tokio::time::sleep(std::time::Duration::from_millis(1)).await;
     let mut answers = Vec::new();
     for (index, requests) in connections.iter().enumerate() {
         if index > 0 {
+            // A coordinator may still be loading, on a reader thread. The paused clock advances only when that has ended.
+            tokio::time::sleep(std::time::Duration::from_millis(1)).await;
             tidy_up(&node)?;
         }
         let answer = timeout(PATIENCE, talk(&node, &dealt, requests)).await;
