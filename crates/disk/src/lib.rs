@@ -1,4 +1,4 @@
-//! What the log asks of a disk: the one seam between it and files.
+//! The log reaches its files only through the traits of this crate.
 //!
 //! Two implementations: [`RealDisk`] here, and the simulator's, which loses what was not synced.
 //! The contract every implementation keeps, and the log relies on:
@@ -59,7 +59,7 @@ pub struct DiskSpace {
     pub usable_bytes: u64,
 }
 
-/// What direct I/O is aligned to, in bytes.
+/// Direct I/O is aligned to this many bytes.
 pub const BLOCK_BYTES: usize = 4096;
 
 /// A file system, or something that behaves like one.
@@ -87,7 +87,11 @@ pub trait Disk: Send + Sync {
     ///
     /// # Errors
     /// That of a step, with its number.
-    fn for_each(&self, count: usize, step: &(dyn Fn(usize) -> io::Result<()> + Sync)) -> Result<(), (usize, io::Error)> {
+    fn for_each(
+        &self,
+        count: usize,
+        step: &(dyn Fn(usize) -> io::Result<()> + Sync),
+    ) -> Result<(), (usize, io::Error)> {
         (0..count).try_for_each(|index| step(index).map_err(|error| (index, error)))
     }
     /// Returns the scheduler, if the disk has one.
@@ -238,7 +242,8 @@ pub fn is_bad_sector(error: &io::Error) -> bool {
 
 /// Syncs the directory of a log, unless it was removed from outside: the log then finds its files missing.
 pub fn sync_if_there(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
-    disk.sync_directory(directory).or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
+    disk.sync_directory(directory)
+        .or_else(|error| if error.kind() == io::ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }
 
 /// True if the process, or the system, has no file descriptor left. That passes when others are closed.

@@ -62,7 +62,11 @@ impl Disk for RealDisk {
         File::open(path)?.sync_all()
     }
 
-    fn for_each(&self, count: usize, step: &(dyn Fn(usize) -> io::Result<()> + Sync)) -> Result<(), (usize, io::Error)> {
+    fn for_each(
+        &self,
+        count: usize,
+        step: &(dyn Fn(usize) -> io::Result<()> + Sync),
+    ) -> Result<(), (usize, io::Error)> {
         workers::for_each(count, step)
     }
 
