@@ -202,10 +202,19 @@ pub fn total_bytes(buffers: &[IoSlice<'_>]) -> u64 {
 
 /// Creates a directory and its parents so that a power cut does not take them back; fine if it exists.
 pub fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    let missing: Vec<_> = path.ancestors().take_while(|path| is_missing(disk, path)).collect();
     disk.create_directory(path)?;
-    for parent in missing.iter().filter_map(|path| path.parent()) {
-        disk.sync_directory(if parent.as_os_str().is_empty() { Path::new(".") } else { parent })?;
+    // An interrupted call leaves an empty directory, whose name may be in the page cache only.
+    if disk.list(path)?.is_empty() { sync_ancestors(disk, path) } else { Ok(()) }
+}
+
+/// Makes the names of `path` and of its parents durable. It skips directories in which this process cannot have created one.
+pub fn sync_ancestors(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
+    for parent in path.ancestors().skip(1) {
+        match disk.sync_directory(if parent.as_os_str().is_empty() { Path::new(".") } else { parent }) {
+            Err(error) if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => {}
+            synced => synced?,
+        }
     }
     Ok(())
 }
@@ -215,10 +224,6 @@ pub fn create_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
 pub fn create_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     disk.create_directory(path)?;
     path.ancestors().skip(1).take(2).try_for_each(|parent| disk.sync_directory(parent))
-}
-
-fn is_missing(disk: &dyn Disk, path: &Path) -> bool {
-    !path.as_os_str().is_empty() && disk.list(path).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }
 
 /// True for the errors that mean "no space", which pass by themselves, unlike all others.

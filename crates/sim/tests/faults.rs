@@ -84,6 +84,18 @@ fn the_directory_of_a_new_node_outlives_the_power() {
 }
 
 #[test]
+fn a_directory_that_a_killed_start_has_created_outlives_the_power() {
+    for seed in 0..16 {
+        let disk = SimDisk::new(Random::new(seed));
+        disk.create_directory(Path::new("/data")).unwrap();
+        let disk = disk.restart(Stop::Kill);
+        let _storage = filled(&disk, 1);
+        let (_, recovered) = open(&disk.restart(Stop::PowerCut)).unwrap();
+        assert!(recovered.entries > 0, "seed {seed}");
+    }
+}
+
+#[test]
 fn a_failed_sync_stops_the_storage_and_is_never_tried_again() {
     let disk = new_disk();
     let storage = filled(&disk, 3);

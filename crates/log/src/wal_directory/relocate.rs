@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use super::marker::{Location, OWNER_FILE, Owner, Place, Stamp, TEMPORARY_FILE};
 use super::{LOCK_FILE, WalDirectory, absolute, configured, is_ignored, lock, sync_directory};
-use crate::disk::{Disk, OpenMode, is_full, sync_if_there};
+use crate::disk::{Disk, OpenMode, is_full, sync_ancestors, sync_if_there};
 use crate::errors::{StorageError, WalDirectoryError};
 use crate::mutation::Mutation;
 use crate::options::StorageOptions;
@@ -155,14 +155,8 @@ fn claim(disk: &dyn Disk, directory: &Path, root: &Path) -> Result<super::Lock, 
     }
     let lock = lock(disk, directory)?;
     check_empty(disk, directory, root)?;
-    // An interrupted start may have created any of them, though none that this process cannot read or write.
-    for parent in directory.ancestors().skip(1) {
-        use io::ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem};
-        match disk.sync_directory(parent) {
-            Err(error) if matches!(error.kind(), PermissionDenied | ReadOnlyFilesystem | InvalidInput) => {}
-            synced => synced.map_err(StorageError::io("syncing", parent))?,
-        }
-    }
+    // An interrupted start may have created any of them.
+    sync_ancestors(disk, directory).map_err(StorageError::io("syncing the parents of", directory))?;
     Ok(lock)
 }
 
