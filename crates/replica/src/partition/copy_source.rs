@@ -14,7 +14,7 @@ use tracing::warn;
 use super::Partition;
 use super::follow::{FollowError, Followed, Following};
 
-/// A source that keeps growing is saved this often: each time costs two syncs on the thread of all followers.
+/// A source that keeps growing is saved this often: each time costs two syncs, for which all partitions of that leader wait.
 const SAVE_EVERY_MS: i64 = 5_000;
 
 /// A follower's knowledge of its source in one leadership.
@@ -29,6 +29,10 @@ impl Copying {
     /// Returns the question to send in the place of `asked`.
     pub(super) fn question(&self, asked: Replicate) -> Replicate {
         self.unchecked.map_or(asked, |source| source.check(asked))
+    }
+
+    pub(super) fn is_save_due(&self) -> bool {
+        self.saved_ms.is_none_or(|saved_ms| steady_ms() - saved_ms >= SAVE_EVERY_MS)
     }
 }
 
@@ -49,19 +53,25 @@ impl Partition {
         }
     }
 
-    /// Notes the source of `batches` if they are compacted. Only a follower that is behind the high watermark can get such batches.
+    /// Returns whether `batches` are compacted. Only a follower that is behind the high watermark can get such batches.
+    pub(super) fn needs_copy_source(&self, frame: &Frame, batches: &[ValidBatch<'_>]) -> bool {
+        frame.expected_end_offset < frame.high_watermark
+            && batches.iter().any(|batch| batch.is_compacted())
+            && self.settings().compact
+    }
+
+    /// Notes the source of `batches` if they are compacted.
     pub(super) fn note_copy_source(
         &self,
         following: &mut Following,
         frame: &Frame,
         batches: &[ValidBatch<'_>],
     ) -> Result<(), AppendError> {
-        let is_behind = frame.expected_end_offset < frame.high_watermark;
-        if !(is_behind && batches.iter().any(|batch| batch.is_compacted()) && self.settings().compact) {
+        if !self.needs_copy_source(frame, batches) {
             return Ok(());
         }
         let source = CopySource { end_offset: frame.high_watermark, leader_epoch: frame.session.leader_epoch };
-        let is_due = following.copying.saved_ms.is_none_or(|saved_ms| steady_ms() - saved_ms >= SAVE_EVERY_MS);
+        let is_due = following.copying.is_save_due();
         self.log.note_copy_source(source, is_due, now_ms()).map_err(|error| match error {
             CompactError::Write(UpkeepError::Fatal(fatal)) => AppendError::Fatal(fatal),
             CompactError::Write(UpkeepError::Full) => AppendError::Full,

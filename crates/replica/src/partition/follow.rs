@@ -303,6 +303,19 @@ impl Partition {
         true
     }
 
+    /// Returns whether [`Partition::on_frame`] would sync a file: it resets the log, or saves the source of a compacted log.
+    pub(crate) fn syncs_before_append(&self, frame: &Frame, batches: &[ValidBatch<'_>]) -> bool {
+        let is_save_due = || matches!(&*self.role.lock(), Role::Follower(following) if following.copying.is_save_due());
+        batches.first().is_some_and(|batch| batch.base_offset() < frame.expected_end_offset)
+            || self.needs_copy_source(frame, batches) && is_save_due()
+    }
+
+    /// Holds the role, as a truncation does while it waits for the disk.
+    #[cfg(test)]
+    pub(crate) fn hold_role(&self) -> impl Sized + '_ {
+        self.role.lock()
+    }
+
     /// Records, or news. `batches` are those that `frame` speaks of, each found whole.
     pub(crate) fn on_frame(
         self: &Arc<Self>,

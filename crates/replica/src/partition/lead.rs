@@ -257,6 +257,10 @@ impl Partition {
     /// Time has passed.
     pub(crate) fn on_tick(self: &Arc<Self>) {
         let Some(link) = self.link.get() else { return };
+        // A follower holds its role while it truncates on another thread. The next tick makes up for this one.
+        if self.role.try_lock_for(std::time::Duration::from_millis(1)).is_none() {
+            return;
+        }
         self.confirm_rest();
         let lost = link.lost_proposal.swap(NO_PROPOSAL, Ordering::AcqRel);
         let mut repeats_probes = false;

@@ -27,7 +27,7 @@ use super::echo::Echoes;
 use super::frame::{self, Damaged, Message, Speaker};
 use super::thread::Hub;
 use crate::partition::Partition;
-use crate::partition::follow::{FollowError, Followed, Says};
+use crate::partition::follow::{FollowError, Says};
 use crate::partition::lead::{Fed, Shipment};
 use crate::partition::load_frame::FrameLoads;
 
@@ -225,7 +225,7 @@ impl Channel {
         }
     }
 
-    async fn read(&self, hub: &Hub, mut stream: ReadHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
+    async fn read(&self, hub: &Rc<Hub>, mut stream: ReadHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
         let mut buffer = BytesMut::new();
         let mut turn_began = Instant::now();
         // A frame holds one batch at least, and a batch came as one request.
@@ -235,7 +235,7 @@ impl Channel {
                 frame::frame_bytes(&buffer, records_bytes_max)?.filter(|length| buffer.len() >= *length)
             {
                 self.wait_for_room(hub, length).await;
-                self.take(hub, &buffer[..length])?;
+                self.take(hub, &buffer[..length]).await?;
                 buffer.advance(length);
                 if turn_began.elapsed() >= TURN {
                     tokio::task::yield_now().await;
@@ -265,7 +265,7 @@ impl Channel {
         }
     }
 
-    fn take(&self, hub: &Hub, frame: &[u8]) -> Result<(), Ended> {
+    async fn take(&self, hub: &Rc<Hub>, frame: &[u8]) -> Result<(), Ended> {
         let speaker = Speaker { broker_id: self.peer, broker_epoch: self.peer_epoch };
         match (frame::decode(frame, speaker)?, self.direction) {
             (Message::Heartbeat | Message::Later(_), _) => Ok(()),
@@ -286,15 +286,21 @@ impl Channel {
                 Ok(())
             }
             (Message::Answer(id, answer), Direction::Follows) => {
-                let Some(partition) = hub.partition(id) else { return Ok(()) };
-                let followed = partition.on_answer(self.peer, answer);
-                self.on_followed(hub, &partition, followed)
+                let (Some(partition), peer) = (hub.partition(id), self.peer) else { return Ok(()) };
+                if matches!(answer.verdict, Verdict::Diverged { .. } | Verdict::OutOfRange { .. }) {
+                    // The leader sends nothing for this partition until the follower has truncated and asked again.
+                    hub.hand_off(partition, peer, move |partition| partition.on_answer(peer, answer));
+                    return Ok(());
+                }
+                hub.on_followed(&partition, peer, partition.on_answer(peer, answer)).map_err(Ended::Failed)
             }
             (Message::Purged(id, session, offset), Direction::Follows) => {
-                let Some(partition) = hub.partition(id) else { return Ok(()) };
-                self.on_followed(hub, &partition, partition.on_purged_offset(self.peer, session, offset))
+                let (Some(partition), peer) = (hub.partition(id), self.peer) else { return Ok(()) };
+                // The next frames wait: their records must not reach the disk before this offset.
+                let _ = hub.hand_off(partition, peer, move |partition| partition.on_purged_offset(peer, session, offset)).await;
+                Ok(())
             }
-            (Message::Records(id, frame, bytes), Direction::Follows) => self.on_records(hub, id, &frame, bytes),
+            (Message::Records(id, frame, bytes), Direction::Follows) => self.on_records(hub, id, frame, bytes).await,
             (Message::Over(id, session), Direction::Follows) => {
                 hub.partition(id).into_iter().for_each(|partition| partition.on_session_over(self.peer, session));
                 Ok(())
@@ -365,36 +371,19 @@ impl Channel {
         }
     }
 
-    fn on_records(&self, hub: &Hub, id: LogId, frame: &Frame, bytes: &[u8]) -> Result<(), Ended> {
+    async fn on_records(&self, hub: &Rc<Hub>, id: LogId, frame: Frame, bytes: &[u8]) -> Result<(), Ended> {
         // Whatever becomes of it: a connection that damages what it carries is not to be trusted with the next frame.
         let batches = frame::verified(bytes)?;
-        let Some(partition) = hub.partition(id) else { return Ok(()) };
-        let followed = partition.on_frame(self.peer, frame, &batches);
-        self.on_followed(hub, &partition, followed)
-    }
-
-    fn on_followed(
-        &self,
-        hub: &Hub,
-        partition: &Arc<Partition>,
-        followed: Result<Followed, FollowError>,
-    ) -> Result<(), Ended> {
-        let followed = followed.map_err(|error| {
-            hub.shutdown.fail(&error);
-            Ended::Failed(error)
-        })?;
-        if let Some((position, end_offset)) = followed.appended {
-            hub.appender.confirm_at(position, partition, end_offset);
+        let (Some(partition), peer) = (hub.partition(id), self.peer) else { return Ok(()) };
+        if !partition.syncs_before_append(&frame, &batches) {
+            return hub.on_followed(&partition, peer, partition.on_frame(peer, &frame, &batches)).map_err(Ended::Failed);
         }
-        if let Some(misfit) = followed.misfit {
-            tracing::warn!(partition = %partition.id, node = self.peer, "restarting replication from the leader: {misfit}");
-        }
-        if followed.rests {
-            hub.rests(partition);
-        }
-        if followed.waits {
-            hub.waits(partition);
-        }
+        let bytes = bytes.to_vec();
+        let append = move |partition: &Arc<Partition>| {
+            partition.on_frame(peer, &frame, &frame::verified(&bytes).expect("these bytes were verified"))
+        };
+        // The next frames wait, because they follow these records.
+        let _ = hub.hand_off(partition, peer, append).await;
         Ok(())
     }
 

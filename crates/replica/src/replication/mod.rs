@@ -19,6 +19,7 @@ mod echo;
 mod followers;
 mod frame;
 mod guide;
+mod hand_off;
 mod observations;
 mod receiver;
 pub mod requests;

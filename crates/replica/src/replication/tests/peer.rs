@@ -202,6 +202,23 @@ fn a_follower_that_is_told_to_wait_asks_again_by_itself() {
     assert_eq!(led.log_end_offset(), 1);
 }
 
+#[test]
+fn a_truncation_that_waits_for_the_disk_delays_no_other_partition() {
+    let mut led = led();
+    let (session, other) = (led.session, led.cluster.create("other", &[1, 2], &[]));
+    let (_, asked) = led.leader.hears_replicate();
+    let partition = led.cluster.partition(2, other);
+    let role = partition.hold_role();
+    led.leader.say(&Message::Answer(other, asked.answer(Verdict::OutOfRange { log_start_offset: 7 })));
+    // A tick falls into this time.
+    std::thread::sleep(Duration::from_millis(1_100));
+    led.say_records(session, 0, "first");
+    assert_eq!(led.leader.hears_ack(), Ack { session, written_end_offset: 1, durable_end_offset: 1 });
+    drop(role);
+    let (log, asked) = led.leader.hears_replicate();
+    assert_eq!((log, asked.log_end_offset), (other, 7));
+}
+
 /// However much else there is to do.
 #[test]
 fn a_busy_node_asks_again_too() {
