@@ -1,6 +1,7 @@
 //! Brokers as processes, and what /proc says about them.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -196,14 +197,20 @@ impl Broker {
         Ok(user_and_system.map(str::parse::<f64>).sum::<Result<f64, _>>()? / 100.0)
     }
 
-    /// How often its threads went to sleep by themselves so far: each is followed by a wake-up.
-    pub(crate) fn sleeps(&self) -> Result<u64> {
-        let mut total = 0;
+    /// Returns how often each thread has gone to sleep by itself: each time is followed by a wake-up.
+    pub(crate) fn sleeps(&self) -> Result<BTreeMap<OsString, u64>> {
+        let mut threads = BTreeMap::new();
         for task in fs::read_dir(format!("/proc/{}/task", self.id()))? {
-            let Ok(status) = fs::read_to_string(task?.path().join("status")) else { continue };
-            total += machine::status_number(&status, "voluntary_ctxt_switches:")?;
+            let task = task?;
+            let Ok(status) = fs::read_to_string(task.path().join("status")) else { continue };
+            threads.insert(task.file_name(), machine::status_number(&status, "voluntary_ctxt_switches:")?);
         }
-        Ok(total)
+        Ok(threads)
+    }
+
+    /// Returns the sleeps since `before`. Those of a thread that has ended meanwhile are unknown.
+    pub(crate) fn sleeps_since(&self, before: &BTreeMap<OsString, u64>) -> Result<u64> {
+        Ok(self.sleeps()?.iter().map(|(thread, count)| count - before.get(thread).unwrap_or(&0)).sum())
     }
 
     /// Resident memory, in MiB.

@@ -47,7 +47,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         std::thread::sleep(WINDOW);
         let seconds = WINDOW.as_secs_f64();
         for (at, (_, broker)) in brokers.iter().enumerate() {
-            wakeups[at].add((broker.sleeps()? - before[at].0) as f64 / seconds);
+            wakeups[at].add(broker.sleeps_since(&before[at].0)? as f64 / seconds);
             cpu[at].add((broker.cpu_seconds()? - before[at].1) / seconds * 100.0);
             resident[at].add(broker.resident_mib()?);
         }

@@ -53,7 +53,7 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
     let (cpu, sleeps) = (broker.cpu_seconds()?, broker.sleeps()?);
     thread::sleep(if lab.small { Duration::from_secs(1) } else { IDLE });
     let idle_percent = (broker.cpu_seconds()? - cpu) / IDLE.as_secs_f64() * 100.0;
-    let sleeps = (broker.sleeps()? - sleeps) as f64 / IDLE.as_secs_f64();
+    let sleeps = broker.sleeps_since(&sleeps)? as f64 / IDLE.as_secs_f64();
     let mut idle_mib = Samples::default();
     idle_mib.add(broker.resident_mib()? - before);
     let descriptors_added = descriptors(&broker)? as f64 - descriptors_before as f64;

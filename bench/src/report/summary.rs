@@ -299,9 +299,7 @@ mod tests {
     #[test]
     fn the_stored_results_have_every_line() {
         let records = Record::read_all(&Path::new(env!("CARGO_MANIFEST_DIR")).join("results")).unwrap();
-        let is_stored = |figure| records.iter().any(|record| record.figure == figure);
-        let lines = SECTIONS.iter().flat_map(|section| section.lines);
-        for line in lines.filter(|line| is_stored(line.figure) || !DISK_FIGURES.contains(&line.figure)) {
+        for line in SECTIONS.iter().flat_map(|section| section.lines) {
             assert!(line.find(&records).is_some(), "{} has no row `{}` in {}", line.figure, line.row, line.unit);
         }
     }
