@@ -1,47 +1,28 @@
 //! `chronik-server`: reads arguments, environment and configuration files, and composes the process. It holds no logic
-//! of the broker.
+//! of the broker. The parts that commands share are in [`chronik_command`], and are imported here under their own names.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `arguments`, `exit`, `hangup`, `patterns`, `position`, `private`, `start_failure`, `text`
-//! - `interrupt`, `print`
-//! - `connection`, `refuse`, `version`
-//! - `broker_error`, `configuration`, `confirm`, `files`, `listing`, `members_note`, `nearest`, `outcome`, `store`
-//! - `acl`, `certs`, `compact`, `consume`, `named_topics`, `produce`, `setting`, `user`
-//! - `backup`, `bench`, `partitions`, `repair`, `topic`
+//! - `members_note`, `refuse`, `start_failure`, `version`
+//! - `configuration`
+//! - `acl`, `certs`, `compact`, `consume`, `produce`, `setting`, `user`
+//! - `bench`, `partitions`, `repair`, `topic`
 //! - `cluster`, `group`, `transaction`
 //! - `complete`, `quota`, `start`
 //! - `command_line`
 
 mod acl;
-mod arguments;
-mod backup;
 mod bench;
-mod broker_error;
 mod certs;
 mod cluster;
 mod command_line;
 mod compact;
 mod complete;
 mod configuration;
-mod confirm;
-mod connection;
 mod consume;
-mod exit;
-mod files;
 mod group;
-mod hangup;
-mod interrupt;
-mod listing;
 mod members_note;
-mod named_topics;
-mod nearest;
-mod outcome;
 mod partitions;
-mod patterns;
-mod position;
-mod print;
-mod private;
 mod produce;
 mod quota;
 mod refuse;
@@ -49,14 +30,17 @@ mod repair;
 mod setting;
 mod start;
 mod start_failure;
-mod store;
-mod text;
 mod topic;
 mod transaction;
 mod user;
 mod version;
 
 use std::process::ExitCode;
+
+use chronik_command::{
+    arguments, broker_error, confirm, connection, exit, files, hangup, interrupt, listing, named_topics, nearest,
+    outcome, patterns, position, print, private, store, text,
+};
 
 use arguments::{NodeArguments, OldFlags};
 use cluster::arguments::{ClusterArguments, ClusterCommand};
@@ -98,7 +82,7 @@ pub fn main() -> ExitCode {
         Command::Transaction(command) => transaction::run(&command, &old),
         Command::Produce(arguments) => produce::run(&arguments, &old),
         Command::Consume(arguments) => consume::run(&arguments, &old),
-        Command::Backup(command) => backup::run(&command, &old),
+        Command::Backup(command) => chronik_backup::run(&command, &old),
         Command::Bench(command) => bench::run(&command, &old),
         Command::Version { output } => version::print(output.output),
         Command::Completions { shell } => complete::script(shell, &command_line()),

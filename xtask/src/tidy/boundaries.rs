@@ -55,6 +55,8 @@ const EDGES: &[(&str, &[&str], &str)] = &[
     ),
     ("chronik-admin", &["chronik-client", "chronik-cli"], "admin asks the broker of its own process and nobody else"),
     ("chronik-config", &["clap", "chronik-cli"], "config is handed the flags, and parses no command line"),
+    ("chronik-command", &["chronik-controller", "chronik-backup"], "commands reach a node only through its ports"),
+    ("chronik-backup", &["chronik-controller"], "a backup is made by a Kafka client"),
     ("chronik-cli", &["chronik-sim"], "nobody depends on the simulator"),
     ("chronik-sim", &["tokio", "chronik-runtime", "chronik-wire"], "the simulator drives log, metadata-raft and state"),
 ];

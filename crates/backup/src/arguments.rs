@@ -1,0 +1,215 @@
+//! The arguments of `backup`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use chronik_command::arguments::{NodeArguments, OutputArgument};
+use chronik_command::connection::{ConnectionArguments, Failure};
+use chronik_command::position;
+use chronik_tier::Location;
+use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+
+#[derive(Debug, Subcommand)]
+pub enum BackupCommand {
+    /// Back up topics, group offsets, settings, users, ACLs and quotas of a running cluster. Only new records are uploaded
+    #[command(after_help = "Examples:
+  chronik-server backup create -c chronik.toml
+  chronik-server backup create 'orders.*' --store /mnt/backups --dry-run")]
+    Create(CreateArguments),
+    /// List the backups in a store, or the topics in one backup
+    List(ListArguments),
+    /// Read all objects of a backup, and name those that are missing or damaged
+    Verify(VerifyArguments),
+    /// Restore a backup with its original offsets. After an interruption, the same command continues
+    #[command(after_help = "Examples:
+  chronik-server backup restore -c chronik.toml
+  chronik-server backup restore orders --prefix restored. --until 2026-12-20T10:00:00Z")]
+    Restore(RestoreArguments),
+    /// Delete backups, and the objects that no other backup needs
+    #[command(after_help = "Examples:
+  chronik-server backup delete --before -30d --keep 7 --yes")]
+    Delete(DeleteArguments),
+}
+
+/// The options of all subcommands.
+#[derive(Debug, Args)]
+pub(crate) struct CommonArguments {
+    /// s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX, or a directory on this machine [default: `tier.url` of the configuration]
+    #[arg(short, long, value_name = "URL", value_parser = location)]
+    pub(super) store: Option<Location>,
+    #[command(flatten)]
+    pub(super) output: OutputArgument,
+}
+
+/// The options of subcommands that need no cluster.
+#[derive(Debug, Args)]
+pub(crate) struct OfflineArguments {
+    /// Configuration file with a [tier] table [env: CHRONIK_CONFIG]
+    #[arg(short, long, value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+    /// Time for which a request is repeated while the store is unavailable [default: 30s]
+    #[arg(long, value_name = "TIME", value_parser = chronik_command::connection::settings::time)]
+    pub(super) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(super) common: CommonArguments,
+}
+
+/// The options of `create` and `restore`.
+#[derive(Debug, Args)]
+pub(crate) struct TransferArguments {
+    /// Names of topics, or patterns with * and ? [default: all topics]
+    #[arg(value_name = "TOPIC")]
+    pub(super) topics: Vec<String>,
+    /// Parts to leave out
+    #[arg(long, value_name = "PART,…", value_delimiter = ',')]
+    pub(super) skip: Vec<Part>,
+    /// Estimate the requests and bytes, and change nothing
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Partitions to copy at the same time. Each takes up to 25 MiB of memory [default: as many as fit into 100 MiB, up
+    /// to `tier.concurrency`]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
+    pub(super) parallel: Option<u8>,
+    #[command(flatten)]
+    pub(super) common: CommonArguments,
+    #[command(flatten)]
+    pub(super) connection: ConnectionArguments,
+}
+
+/// The contents of a backup besides topics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Part {
+    Groups,
+    Settings,
+    Users,
+    Acls,
+    Quotas,
+}
+
+#[derive(Debug, Args)]
+pub struct CreateArguments {
+    /// Read and upload all records again, which replaces damaged objects
+    #[arg(long)]
+    pub(super) full: bool,
+    #[command(flatten)]
+    pub(super) transfer: TransferArguments,
+}
+
+#[derive(Debug, Args)]
+pub struct ListArguments {
+    /// List the topics of this backup
+    pub(super) backup: Option<String>,
+    #[command(flatten)]
+    pub(super) offline: OfflineArguments,
+}
+
+#[derive(Debug, Args)]
+pub struct VerifyArguments {
+    /// ID of the backup [default: the newest]
+    pub(super) backup: Option<String>,
+    /// Count the requests and bytes, and read no records
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    #[command(flatten)]
+    pub(super) offline: OfflineArguments,
+}
+
+#[derive(Debug, Args)]
+pub struct RestoreArguments {
+    /// ID of the backup [default: the newest that has the topics; with --until the first after that time]
+    #[arg(long, value_name = "ID")]
+    pub(super) backup: Option<String>,
+    /// End each partition before its first record that is later than this: 2026-12-20T10:00:00Z, milliseconds, or -2h
+    #[arg(long, value_name = "TIME", value_parser = position::time, allow_hyphen_values = true)]
+    pub(super) until: Option<i64>,
+    /// Put this before the names of restored topics and groups
+    #[arg(long, value_name = "TEXT")]
+    pub(super) prefix: Option<String>,
+    /// Put this before the names of groups instead. It may be empty
+    #[arg(long, value_name = "TEXT")]
+    pub(super) group_prefix: Option<String>,
+    /// Restore a topic under another name (repeatable)
+    #[arg(long, value_name = "OLD=NEW", value_parser = pair)]
+    pub(super) rename: Vec<(String, String)>,
+    /// Set a config on all restored topics, such as retention.ms=-1 (repeatable)
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    pub(super) set: Vec<(String, String)>,
+    /// Replicas of each partition [default: as in the backup, at most the number of nodes]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    pub(super) replication_factor: Option<i16>,
+    /// Parts to restore although topics are named or renamed [default: groups]
+    #[arg(long, value_name = "PART,…", value_delimiter = ',')]
+    pub(super) include: Vec<Part>,
+    #[command(flatten)]
+    pub(super) transfer: TransferArguments,
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("which").required(true).multiple(true).args(["backups", "keep", "before"])))]
+pub struct DeleteArguments {
+    /// IDs of backups
+    #[arg(value_name = "BACKUP", conflicts_with_all = ["keep", "before"])]
+    pub(super) backups: Vec<String>,
+    /// Keep the N newest backups of each cluster and choice of topics [default: 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(super) keep: Option<u16>,
+    /// Delete only backups from before this time: 2026-12-20, or -30d
+    #[arg(long, value_name = "TIME", value_parser = position::time, allow_hyphen_values = true)]
+    pub(super) before: Option<i64>,
+    /// Show what would be deleted
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Do not ask for confirmation
+    #[arg(short, long)]
+    pub(super) yes: bool,
+    #[command(flatten)]
+    pub(super) offline: OfflineArguments,
+}
+
+impl BackupCommand {
+    /// Takes the configuration file that was given before the command.
+    pub fn complete(&mut self, before: &mut NodeArguments) {
+        match self {
+            Self::Create(CreateArguments { transfer, .. }) | Self::Restore(RestoreArguments { transfer, .. }) => {
+                transfer.connection.complete(before);
+            }
+            Self::List(ListArguments { offline, .. })
+            | Self::Verify(VerifyArguments { offline, .. })
+            | Self::Delete(DeleteArguments { offline, .. }) => {
+                offline.config = offline.config.take().or(before.config.take())
+            }
+        }
+    }
+}
+
+impl Part {
+    pub(super) fn name(self) -> String {
+        format!("{self:?}").to_ascii_lowercase()
+    }
+}
+
+impl RestoreArguments {
+    /// The restore of a single topic must not bring back a deleted user or permission unasked.
+    pub(super) fn restores(&self, part: Part) -> bool {
+        let is_whole = self.transfer.topics.is_empty() && self.prefix.is_none() && self.rename.is_empty();
+        !self.transfer.skip.contains(&part) && (is_whole || part == Part::Groups || self.include.contains(&part))
+    }
+}
+
+fn location(text: &str) -> Result<Location, String> {
+    match text.contains(":/") {
+        true => text.parse().map_err(str::to_owned),
+        false => std::path::absolute(text).map(Location::Directory).map_err(|error| error.to_string()),
+    }
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned())).ok_or("`=` is missing")
+}
+
+/// Adds the advice that a part which fails can be left out.
+pub(crate) fn skippable(part: Part, mut failure: Failure) -> Failure {
+    let fix = format!("{}\nto continue without the {1}, add --skip {1}", failure.problem.fix, part.name());
+    failure.problem.fix = fix.trim_start().to_owned();
+    failure
+}

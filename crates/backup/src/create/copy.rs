@@ -1,0 +1,166 @@
+//! Copies the records of one partition that no earlier backup has.
+
+use bytes::Bytes;
+use chronik_command::connection::Failure;
+use chronik_command::exit::Exit;
+use chronik_state::backup::{end_of_backup, reusable_chunks};
+use chronik_tier::backup::{CHUNK_BYTES, Chunk, ChunkWriter, Inventory, LastBatch, Partition, Repository, Topic};
+
+use super::source::Source;
+use crate::budget::{Budget, Memory};
+use crate::failure;
+use crate::progress::Progress;
+
+const FETCH_BYTES: i32 = 2 << 20;
+/// A smaller last chunk is written again with the new records, so that frequent backups do not pile up tiny objects.
+const REUSED_BYTES_MIN: u64 = 64 << 10;
+
+pub(super) struct Destination<'a> {
+    pub(super) repository: &'a Repository,
+    pub(super) inventory: Inventory,
+    pub(super) budget: Budget,
+    /// The fetches that estimate the size of a partition.
+    pub(super) samples: i64,
+    pub(super) progress: Progress,
+}
+
+pub(super) struct PartitionCopy<'a> {
+    pub(super) source: Source<'a>,
+    pub(super) partition: Partition,
+    pub(super) estimated_bytes: u64,
+    destination: &'a Destination<'a>,
+    writer: ChunkWriter,
+    /// The rest of the last response.
+    fetched: Bytes,
+    last_batch: Option<LastBatch>,
+    memory: Memory<'a>,
+    /// The bytes that may still be fetched with `memory`.
+    allowed_bytes: u64,
+}
+
+impl<'a> PartitionCopy<'a> {
+    /// Finds the chunks of `earlier` that are still valid, and estimates the rest.
+    pub(super) async fn plan(
+        source: Source<'a>,
+        earlier: Option<&Topic>,
+        destination: &'a Destination<'a>,
+    ) -> Result<Self, Failure> {
+        let Partition { start_offset, end_offset, .. } = source.topic.partitions[source.index as usize];
+        let saved = earlier.and_then(|topic| topic.partitions.get(source.index as usize)).into_iter();
+        let stored: Vec<_> =
+            saved.flat_map(|saved| &saved.chunks).filter(|chunk| destination.has(source, chunk)).cloned().collect();
+        let ranges: Vec<_> = stored.iter().map(|chunk| chunk.start_offset..chunk.end_offset).collect();
+        let is_compacted = source.topic.is_compacted() || earlier.is_some_and(Topic::is_compacted);
+        let mut chunks = stored[reusable_chunks(&ranges, &(start_offset..end_offset), is_compacted)].to_vec();
+        chunks.pop_if(|last| last.size_bytes < REUSED_BYTES_MIN && last.end_offset < end_offset);
+        while let Some(last) = chunks.last()
+            && source.has_replaced(last.last_batch).await?
+        {
+            chunks.pop();
+        }
+        let next_offset = chunks.last().map_or(start_offset, |last| last.end_offset);
+        let estimated_bytes = source.estimate_bytes(next_offset..end_offset, destination.samples).await?;
+        destination.progress.revise(0, estimated_bytes);
+        Ok(PartitionCopy {
+            source,
+            last_batch: chunks.last().map(|last| last.last_batch),
+            partition: Partition { start_offset, end_offset, chunks },
+            estimated_bytes,
+            destination,
+            writer: ChunkWriter::new(next_offset),
+            fetched: Bytes::new(),
+            memory: None,
+            allowed_bytes: 0,
+        })
+    }
+
+    /// Reads each chunk while the one before it is uploaded.
+    pub(super) async fn run(mut self) -> Result<Self, Failure> {
+        let (source, destination) = (self.source, self.destination);
+        self.allowed_bytes = match self.estimated_bytes + self.estimated_bytes / 4 {
+            bytes if bytes < CHUNK_BYTES as u64 => bytes,
+            _ => u64::MAX,
+        };
+        self.memory = destination.budget.for_copy(self.allowed_bytes).await;
+        let (mut next, mut copied_bytes) = (self.read_chunk().await?, 0);
+        while let Some((chunk, bytes)) = next {
+            copied_bytes += chunk.size_bytes;
+            self.partition.chunks.push(chunk.clone());
+            (next, ()) = tokio::try_join!(self.read_chunk(), destination.write(source, &chunk, bytes))?;
+        }
+        destination.progress.revise(self.estimated_bytes, copied_bytes);
+        // It would keep the whole response in memory until all partitions are copied.
+        (self.fetched, self.memory) = (Bytes::new(), None);
+        Ok(self)
+    }
+
+    async fn read_chunk(&mut self) -> Result<Option<(Chunk, Bytes)>, Failure> {
+        while !self.writer.is_full() && self.writer.next_offset() < self.partition.end_offset {
+            if self.fetched.is_empty() {
+                self.fetch().await?;
+            }
+            self.last_batch = self.writer.append(&mut self.fetched, self.partition.end_offset).map_err(|error| {
+                let what =
+                    format!("cannot read {} at offset {}: {error}", self.source.name(), self.writer.next_offset());
+                failure(Exit::Failed, &what, "look at the log of its leader, and repeat the command")
+            })?;
+        }
+        Ok(self.writer.take())
+    }
+
+    async fn fetch(&mut self) -> Result<(), Failure> {
+        if self.allowed_bytes == 0 {
+            // The estimate was too low. Waiting with the old share could block all copies.
+            (self.memory, self.allowed_bytes) = (None, u64::MAX);
+            self.memory = self.destination.budget.for_copy(self.allowed_bytes).await;
+        }
+        let Some(fetched) = self.source.fetch(self.writer.next_offset(), FETCH_BYTES).await? else {
+            return self.skip_deleted_records().await;
+        };
+        let is_compacted = self.source.topic.is_compacted();
+        let epoch = LastBatch::of(&fetched.records).map(|first| first.leader_epoch);
+        if let Some(last) = self.last_batch.filter(|last| !is_compacted && Some(last.leader_epoch) != epoch)
+            && self.source.has_replaced(last).await?
+        {
+            return Err(self.truncated());
+        }
+        self.partition.end_offset = end_of_backup(self.partition.end_offset, fetched.high_watermark, is_compacted);
+        self.allowed_bytes = self.allowed_bytes.saturating_sub(fetched.records.len() as u64);
+        self.fetched = fetched.records;
+        Ok(())
+    }
+
+    /// Retention has overtaken the copy. The partition begins anew at the start of the log, so that it has no hole.
+    async fn skip_deleted_records(&mut self) -> Result<(), Failure> {
+        let start_offset = self.source.start_offset().await?;
+        if start_offset <= self.writer.next_offset() {
+            return Err(self.truncated());
+        }
+        let name = self.source.name();
+        chronik_command::print::remark(&format!(
+            "note: the records of {name} before offset {start_offset} were deleted during the backup"
+        ));
+        self.partition =
+            Partition { start_offset, end_offset: self.partition.end_offset.max(start_offset), chunks: Vec::new() };
+        self.writer = ChunkWriter::new(start_offset);
+        Ok(())
+    }
+
+    fn truncated(&self) -> Failure {
+        failure(Exit::Failed, &format!("{} was truncated during the backup", self.source.name()), "repeat the command")
+    }
+}
+
+impl Destination<'_> {
+    fn has(&self, source: Source<'_>, chunk: &Chunk) -> bool {
+        self.inventory.get(&chunk.key(&source.topic.id, source.index)) == Some(&chunk.size_bytes)
+    }
+
+    async fn write(&self, source: Source<'_>, chunk: &Chunk, bytes: Bytes) -> Result<(), Failure> {
+        if !self.has(source, chunk) {
+            self.repository.write_chunk(&chunk.key(&source.topic.id, source.index), bytes).await?;
+        }
+        self.progress.advance(chunk.size_bytes);
+        Ok(())
+    }
+}

@@ -1,0 +1,142 @@
+//! Reads everything but the records: a manifest without chunks.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use chronik_client::messages::describe_quorum_request::{PartitionData, TopicData};
+use chronik_client::messages::{DescribeQuorumRequest, ListTransactionsRequest};
+use chronik_client::{Cluster, OffsetQuery, To, Topics, Versions, leader_silence, message};
+use chronik_command::connection::Failure;
+use chronik_command::exit::Exit;
+use chronik_command::named_topics::select;
+use chronik_command::position::now_ms;
+use chronik_lines::timestamp::rfc3339;
+use chronik_state::backup::RESTORE_CONFIG;
+use chronik_state::metadata::topic_name::{METADATA_TOPIC, TRANSACTION_STATE};
+use chronik_tier::backup::{Contents, Manifest, Partition, Summary, Topic};
+use clap::ValueEnum;
+
+use crate::arguments::{Part, TransferArguments, skippable};
+use crate::requests::{ask_coordinators, check, not_yet, offsets, patiently};
+use crate::{access, configs, failure, groups};
+
+pub(super) async fn take(arguments: &TransferArguments, cluster: &Cluster) -> Result<Manifest, Failure> {
+    if is_read_only_follower(cluster).await? {
+        let what = "the node is a read-only follower, and may lack acknowledged records";
+        return Err(failure(Exit::Refused, what, "connect to its leader"));
+    }
+    if let Some((_, failure)) = select(cluster, &arguments.topics).await?.missing.pop() {
+        return Err(failure);
+    }
+    let point_ms = now_ms();
+    // A topic that is deleted meanwhile makes this start again.
+    let contents = patiently(cluster, async || contents(arguments, cluster).await).await?;
+    let sorted = |names: BTreeSet<String>| Vec::from_iter(names);
+    let summary = Summary {
+        version: Summary::VERSION,
+        id: rfc3339(point_ms).replace(['-', ':'], ""),
+        point_ms,
+        cluster_id: cluster.metadata(Topics::None).await?.cluster_id.unwrap_or_default(),
+        selection: sorted(arguments.topics.iter().cloned().collect()),
+        skipped: sorted(arguments.skip.iter().map(|part| part.name()).collect()),
+        topics: 0,
+        size_bytes: 0,
+    };
+    Ok(Manifest { summary, contents })
+}
+
+/// Such a node advertises itself as the only broker and the leader of all partitions, however far it is behind.
+async fn is_read_only_follower(cluster: &Cluster) -> Result<bool, Failure> {
+    if cluster.metadata(Topics::None).await?.brokers.len() > 1 {
+        return Ok(false);
+    }
+    let partitions = vec![message!(PartitionData { partition_index: 0 })];
+    let topics = vec![message!(TopicData { topic_name: METADATA_TOPIC.into(), partitions })];
+    let request = message!(DescribeQuorumRequest { topics });
+    let response = access::if_served(cluster.ask(To::Any, &request, Versions::new(0, 2), |_| 0).await)?;
+    let mut partitions = response.iter().flat_map(|response| &response.topics).flat_map(|topic| &topic.partitions);
+    Ok(partitions.any(|partition| leader_silence(&partition.unknown_tagged_fields).is_some()))
+}
+
+/// Reads the offsets of groups before the ends of the logs, so that the backup has the output of every consumed record.
+async fn contents(arguments: &TransferArguments, cluster: &Cluster) -> Result<Contents, Failure> {
+    let chosen = select(cluster, &arguments.topics).await?.topics;
+    let mut contents = Contents::default();
+    wait_for_commits(cluster).await?;
+    for part in Part::value_variants().iter().filter(|part| !arguments.skip.contains(part)) {
+        let result = match part {
+            Part::Groups => groups::read(cluster).await.map(|groups| contents.groups = groups),
+            Part::Settings => configs::read_settings(cluster).await.map(|settings| contents.settings = settings),
+            Part::Users => access::read_users(cluster).await.map(|users| contents.users = users),
+            Part::Acls => access::read_acls(cluster).await.map(|acls| contents.acls = acls),
+            Part::Quotas => access::read_quotas(cluster).await.map(|quotas| contents.quotas = quotas),
+        };
+        result.map_err(|failure| skippable(*part, failure))?;
+    }
+    wait_for_commits(cluster).await?;
+    contents.topics = topics(cluster, &chosen).await?;
+    let names: BTreeSet<_> = contents.topics.iter().map(|topic| &topic.name).collect();
+    contents.groups.iter_mut().for_each(|group| group.offsets.retain(|offset| names.contains(&offset.topic)));
+    contents.groups.retain(|group| !group.offsets.is_empty());
+    Ok(contents)
+}
+
+async fn topics(cluster: &Cluster, chosen: &[chronik_client::Topic]) -> Result<Vec<Topic>, Failure> {
+    let names: Vec<&str> = chosen.iter().map(|topic| topic.name.as_str()).collect();
+    let starts = offsets(cluster, chosen, OffsetQuery::EARLIEST).await?;
+    let ends = offsets(cluster, chosen, OffsetQuery::LATEST).await?;
+    let mut topics = Vec::new();
+    for (topic, configs) in chosen.iter().zip(configs::describe(cluster, configs::TOPIC, &names).await?) {
+        let name = topic.name.clone();
+        if topic.is_internal {
+            let fix = "leave it out: a backup has the offsets of groups without it";
+            return Err(failure(Exit::Usage, &format!("topic `{name}` is internal"), fix));
+        }
+        if configs.own.contains_key(RESTORE_CONFIG) {
+            chronik_command::print::remark(&format!(
+                "warning: topic `{name}` is left out, because its restore is not complete"
+            ));
+            continue;
+        }
+        let partitions = topic.partitions.iter().map(|partition| {
+            let key = (name.clone(), partition.index);
+            Partition { start_offset: starts[&key].min(ends[&key]), end_offset: ends[&key], chunks: Vec::new() }
+        });
+        topics.push(Topic {
+            partitions: partitions.collect(),
+            name,
+            id: format!("{:032x}", u128::from_be_bytes(topic.id.to_bytes())),
+            // A partition that is being moved has additional replicas.
+            replication_factor: topic
+                .partitions
+                .iter()
+                .map(|partition| partition.replicas.len() as i16)
+                .min()
+                .unwrap_or(1),
+            configs: configs.own,
+            retention: configs.retention,
+        });
+    }
+    Ok(topics)
+}
+
+/// Waits for the markers of the transactions that are committed now. A producer gets its response before they are written.
+async fn wait_for_commits(cluster: &Cluster) -> Result<(), Failure> {
+    let request = message!(ListTransactionsRequest { state_filters: vec!["PrepareCommit".into()] });
+    let waiting: RefCell<Option<BTreeSet<String>>> = RefCell::default();
+    patiently(cluster, async || {
+        let listed = ask_coordinators(cluster, TRANSACTION_STATE, async |id| {
+            let response = cluster.ask(To::Broker(id), &request, Versions::new(0, 0), |_| 0).await;
+            let response = access::if_served(response)?.unwrap_or_default();
+            check("list the transactions", response.error_code, None).map(|()| response.transaction_states)
+        });
+        let now: BTreeSet<_> = listed.await?.iter().map(|found| found.transactional_id.to_string()).collect();
+        let mut waiting = waiting.borrow_mut();
+        let waiting = waiting.get_or_insert_with(|| now.clone());
+        waiting.retain(|id| now.contains(id));
+        waiting
+            .first()
+            .map_or(Ok(()), |id| Err(not_yet(&format!("the commit of transaction `{id}` does not complete"))))
+    })
+    .await
+}

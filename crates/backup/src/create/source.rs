@@ -1,0 +1,135 @@
+//! Reads one partition of the cluster.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use chronik_client::messages::fetch_request::{FetchPartition, FetchTopic};
+use chronik_client::messages::{FetchRequest, FetchResponse};
+use chronik_client::{Cluster, ClusterError, ErrorCode, OffsetQuery, To, Uuid, Versions, message};
+use chronik_command::connection::Failure;
+use chronik_command::exit::Exit;
+use chronik_log::batch::batches;
+use chronik_tier::backup::{LastBatch, Topic};
+use futures_util::future::LocalBoxFuture;
+
+use crate::requests::{check, not_yet, patiently};
+
+/// These versions name a topic by its ID, so they never read a later topic of the same name.
+const FETCH: Versions = Versions::new(13, 14);
+/// With this replica id a fetch returns the batches as they are stored, so that each keeps its checksum (ADR 0043).
+const AS_STORED: i32 = -2;
+const SAMPLE_BYTES: i32 = 64 << 10;
+
+#[derive(Clone, Copy)]
+pub(super) struct Source<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) topic: &'a Topic,
+    pub(super) index: i32,
+}
+
+pub(super) struct Fetched {
+    /// At least one batch.
+    pub(super) records: Bytes,
+    pub(super) high_watermark: i64,
+}
+
+impl Source<'_> {
+    pub(super) fn name(self) -> String {
+        format!("{}-{}", self.topic.name, self.index)
+    }
+
+    /// Fetches at an offset that was below the high watermark. Returns `None` if the log no longer has it.
+    pub(super) async fn fetch(self, fetch_offset: i64, max_bytes: i32) -> Result<Option<Fetched>, Failure> {
+        let partitions =
+            vec![message!(FetchPartition { partition: self.index, fetch_offset, partition_max_bytes: max_bytes })];
+        let topics = vec![message!(FetchTopic { topic_id: self.topic_id(), partitions })];
+        let request =
+            message!(FetchRequest { replica_id: AS_STORED, max_wait_ms: 500, min_bytes: 1, max_bytes, topics });
+        let code = |response: &FetchResponse| {
+            response
+                .responses
+                .first()
+                .and_then(|topic| topic.partitions.first())
+                .map_or(response.error_code, |found| found.error_code)
+        };
+        let attempt = async || {
+            let leader = To::Leader { topic: &self.topic.name, partition: self.index };
+            let mut response = self.cluster.ask(leader, &request, FETCH, code).await?;
+            if code(&response) == ErrorCode::OffsetOutOfRange.code() {
+                return Ok(None);
+            }
+            check(&format!("read {} at offset {fetch_offset}", self.name()), code(&response), None)?;
+            let found = response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
+            // The leader is new, or is loading tiered records.
+            let empty =
+                || not_yet(&format!("the leader of {} returns no records at offset {fetch_offset}", self.name()));
+            let records = found.records.filter(|records| !records.is_empty()).ok_or_else(empty)?;
+            Ok::<_, Failure>(Some(Fetched { records, high_watermark: found.high_watermark }))
+        };
+        patiently(self.cluster, async || match attempt().await {
+            // This ends the retries.
+            Err(failure) if failure.exit == Exit::NotFound && self.is_deleted().await => Ok(Err(failure)),
+            result => result.map(Ok),
+        })
+        .await?
+    }
+
+    /// Returns whether the log has another batch in the place of this one, as after an unclean election.
+    pub(super) async fn has_replaced(self, batch: LastBatch) -> Result<bool, Failure> {
+        match self.fetch(batch.last_offset, 1).await? {
+            Some(fetched) => Ok(LastBatch::of(&fetched.records) != Some(batch)),
+            None => Ok(self.start_offset().await? <= batch.last_offset),
+        }
+    }
+
+    pub(super) async fn start_offset(self) -> Result<i64, Failure> {
+        let wanted = [((self.topic.name.clone(), self.index), OffsetQuery::EARLIEST)];
+        let listed = self.cluster.offsets(wanted.into()).await.into_values().next().transpose()?;
+        Ok(listed.and_then(|listed| listed.offset).unwrap_or_default())
+    }
+
+    /// Estimates the size of a range from samples. No API tells it, and the size of the log omits tiered segments.
+    pub(super) async fn estimate_bytes(self, mut offsets: Range<i64>, samples: i64) -> Result<u64, Failure> {
+        let mut total_bytes = 0.0;
+        for samples_left in (1..=samples).rev() {
+            if offsets.is_empty() {
+                break;
+            }
+            let mut step = (offsets.end - offsets.start) / samples_left;
+            let records =
+                self.fetch(offsets.start, SAMPLE_BYTES).await?.map(|fetched| fetched.records).unwrap_or_default();
+            let sample: Vec<_> = batches(&records).flatten().collect();
+            if let Some((first, last)) = sample.first().zip(sample.last()) {
+                step = step.max(offsets.end.min(last.last_offset() + 1) - offsets.start);
+                let bytes: usize = sample.iter().map(|batch| batch.bytes().len()).sum();
+                total_bytes += bytes as f64 * step as f64 / (last.last_offset() + 1 - first.base_offset()) as f64;
+            }
+            offsets.start += step;
+        }
+        Ok(total_bytes as u64)
+    }
+
+    /// Returns `None` if `work` fails because the topic was deleted.
+    pub(super) async fn unless_deleted<T>(
+        self,
+        work: LocalBoxFuture<'_, Result<T, Failure>>,
+    ) -> Result<Option<T>, Failure> {
+        match work.await {
+            Err(failure) if failure.exit == Exit::NotFound => {
+                let confirm =
+                    async || if self.is_deleted().await { Ok(None) } else { Err(not_yet(&failure.problem.what)) };
+                patiently(self.cluster, confirm).await
+            }
+            result => result.map(Some),
+        }
+    }
+
+    async fn is_deleted(self) -> bool {
+        let found = self.cluster.topic(&self.topic.name).await;
+        found.map_or_else(|error| matches!(error, ClusterError::UnknownTopic(_)), |topic| topic.id != self.topic_id())
+    }
+
+    fn topic_id(self) -> Uuid {
+        Uuid::from_bytes(u128::from_str_radix(&self.topic.id, 16).unwrap_or_default().to_be_bytes())
+    }
+}

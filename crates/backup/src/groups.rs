@@ -1,0 +1,146 @@
+//! Reads and writes the committed offsets of groups, and the start offsets of share groups.
+
+use chronik_client::messages::alter_share_group_offsets_request as alter;
+use chronik_client::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use chronik_client::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use chronik_client::messages::{
+    AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ListGroupsRequest, OffsetCommitRequest,
+    OffsetCommitResponse, OffsetFetchRequest,
+};
+use chronik_client::{Cluster, ErrorCode, To, Versions, message};
+use chronik_command::connection::Failure;
+use chronik_command::exit::Exit;
+use chronik_state::metadata::topic_name::CONSUMER_OFFSETS;
+use chronik_tier::backup::{Group, GroupOffset};
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use super::failure;
+use super::requests::{ask_coordinators, check, patiently};
+
+const PARALLEL_GROUPS: usize = 8;
+/// So many offsets with the longest metadata fit into one batch of the coordinator.
+const OFFSETS_PER_REQUEST: usize = 200;
+
+pub(super) async fn read(cluster: &Cluster) -> Result<Vec<Group>, Failure> {
+    let listed = ask_coordinators(cluster, CONSUMER_OFFSETS, async |id| {
+        let response = cluster.ask(To::Broker(id), &message!(ListGroupsRequest {}), Versions::new(0, 5), |_| 0).await?;
+        check("list the groups", response.error_code, None).map(|()| response.groups)
+    });
+    let groups = stream::iter(listed.await?).map(|listed| async move {
+        let (name, is_share_group) = (listed.group_id.to_string(), listed.group_type.eq_ignore_ascii_case("share"));
+        let mut offsets =
+            if is_share_group { start_offsets(cluster, &name).await? } else { committed(cluster, &name).await? };
+        offsets.retain(|found| found.offset >= 0);
+        Ok(Group { name, is_share_group, offsets })
+    });
+    groups.buffered(PARALLEL_GROUPS).try_collect().await
+}
+
+pub(super) async fn restore(cluster: &Cluster, groups: &[Group]) -> Result<(), Failure> {
+    let requests = groups.iter().flat_map(|group| {
+        let topics = group.offsets.chunk_by(|a, b| a.topic == b.topic);
+        topics.flat_map(|offsets| offsets.chunks(OFFSETS_PER_REQUEST)).map(move |offsets| (group, offsets))
+    });
+    let results = stream::iter(requests)
+        .map(|(group, offsets)| patiently(cluster, async move || write(cluster, group, offsets).await));
+    results.buffer_unordered(PARALLEL_GROUPS).try_collect().await
+}
+
+async fn committed(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, Failure> {
+    let request = message!(OffsetFetchRequest { group_id: group.into(), topics: None });
+    let response =
+        cluster.ask(To::Coordinator(group), &request, Versions::new(2, 7), |response| response.error_code).await?;
+    let (action, mut offsets) = (format!("read the offsets of group `{group}`"), Vec::new());
+    check(&action, response.error_code, None)?;
+    for topic in response.topics {
+        for found in topic.partitions {
+            check(&action, found.error_code, None)?;
+            let (topic, metadata) = (topic.name.to_string(), found.metadata.as_deref().unwrap_or_default().to_owned());
+            offsets.push(GroupOffset {
+                topic,
+                partition: found.partition_index,
+                offset: found.committed_offset,
+                metadata,
+            });
+        }
+    }
+    Ok(offsets)
+}
+
+async fn start_offsets(cluster: &Cluster, group: &str) -> Result<Vec<GroupOffset>, Failure> {
+    let groups = vec![message!(DescribeShareGroupOffsetsRequestGroup { group_id: group.into(), topics: None })];
+    let request = message!(DescribeShareGroupOffsetsRequest { groups });
+    let asked = cluster.ask(To::Coordinator(group), &request, Versions::new(0, 0), |response| {
+        response.groups.first().map_or(-1, |group| group.error_code)
+    });
+    let (action, mut offsets) = (format!("read the offsets of share group `{group}`"), Vec::new());
+    for described in asked.await?.groups {
+        check(&action, described.error_code, None)?;
+        for (topic, found) in
+            described.topics.iter().flat_map(|topic| topic.partitions.iter().map(move |found| (topic, found)))
+        {
+            check(&action, found.error_code, None)?;
+            let (topic, metadata) = (topic.topic_name.to_string(), String::new());
+            offsets.push(GroupOffset { topic, partition: found.partition_index, offset: found.start_offset, metadata });
+        }
+    }
+    Ok(offsets)
+}
+
+/// All `offsets` belong to one topic.
+async fn write(cluster: &Cluster, group: &Group, offsets: &[GroupOffset]) -> Result<(), Failure> {
+    let name = &group.name;
+    let code = if group.is_share_group {
+        set_start_offsets(cluster, name, offsets).await?
+    } else {
+        commit(cluster, name, offsets).await?
+    };
+    if let Some(ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) = ErrorCode::from_code(code) {
+        let what = format!("cannot restore the offsets of group `{name}`, because it has members");
+        return Err(failure(
+            Exit::Refused,
+            &what,
+            "stop its consumers, or restore the groups under other names with --group-prefix",
+        ));
+    }
+    check(&format!("restore the offsets of group `{name}`"), code, None)
+}
+
+async fn commit(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, Failure> {
+    // Without a leader epoch: those of the old cluster would make consumers suspect a truncation.
+    let partitions = offsets.iter().map(|saved| {
+        let committed_metadata = Some(saved.metadata.as_str().into());
+        message!(OffsetCommitRequestPartition {
+            partition_index: saved.partition,
+            committed_offset: saved.offset,
+            committed_metadata
+        })
+    });
+    let topic =
+        message!(OffsetCommitRequestTopic { name: offsets[0].topic.as_str().into(), partitions: partitions.collect() });
+    let request = message!(OffsetCommitRequest { group_id: group.into(), topics: vec![topic] });
+    let code = |response: &OffsetCommitResponse| {
+        first_error(response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code))
+    };
+    Ok(code(&cluster.ask(To::Coordinator(group), &request, Versions::new(5, 9), code).await?))
+}
+
+async fn set_start_offsets(cluster: &Cluster, group: &str, offsets: &[GroupOffset]) -> Result<i16, Failure> {
+    let mut topic =
+        message!(alter::AlterShareGroupOffsetsRequestTopic { topic_name: offsets[0].topic.as_str().into() });
+    topic.partitions.extend(offsets.iter().map(|saved| {
+        message!(alter::AlterShareGroupOffsetsRequestPartition {
+            partition_index: saved.partition,
+            start_offset: saved.offset
+        })
+    }));
+    let request = message!(AlterShareGroupOffsetsRequest { group_id: group.into(), topics: vec![topic] });
+    let response =
+        cluster.ask(To::Coordinator(group), &request, Versions::new(0, 0), |response| response.error_code).await?;
+    let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    Ok(first_error(partitions.map(|partition| partition.error_code).chain([response.error_code])))
+}
+
+fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {
+    codes.find(|code| *code != 0).unwrap_or_default()
+}

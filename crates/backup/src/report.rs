@@ -1,0 +1,77 @@
+//! The result of a command, with its requests and bytes at the store.
+
+use chronik_command::arguments::Output;
+use chronik_command::print;
+use chronik_command::text::escaped;
+use chronik_tier::Operation;
+use chronik_tier::backup::Contents;
+use serde_json::{Map, Value as Json, json};
+
+pub(super) struct Report {
+    facts: Vec<(&'static str, Json)>,
+    /// The requests and bytes that a dry run has left out.
+    planned: Vec<(Operation, u64, u64)>,
+}
+
+impl Report {
+    pub(super) fn new(result: &str) -> Report {
+        Report { facts: vec![("result", result.into())], planned: Vec::new() }
+    }
+
+    pub(super) fn with(mut self, name: &'static str, value: impl Into<Json>) -> Report {
+        self.facts.push((name, value.into()));
+        self
+    }
+
+    pub(super) fn with_contents(self, contents: &Contents) -> Report {
+        let users = contents.users.chunk_by(|a, b| a.user == b.user).count();
+        let report = self.with("topics", contents.topics.len()).with("groups", contents.groups.len());
+        let report =
+            report.with("settings", contents.settings.iter().map(|settings| settings.configs.len()).sum::<usize>());
+        report.with("users", users).with("acls", contents.acls.len()).with("quotas", contents.quotas.len())
+    }
+
+    pub(super) fn planning(mut self, operation: Operation, requests: u64, bytes: u64) -> Report {
+        self.planned.push((operation, requests, bytes));
+        self
+    }
+
+    /// Adds the requests that acquire and release a lease.
+    pub(super) fn planning_lease(self) -> Report {
+        let operations = [Operation::Put, Operation::Head, Operation::List, Operation::Delete];
+        operations.into_iter().fold(self, |report, operation| report.planning(operation, 1, 0))
+    }
+
+    pub(super) fn print(self, output: Output) {
+        let total = |operation: Operation| {
+            let (made, planned) = (operation.usage(), self.planned.iter().filter(|planned| planned.0 == operation));
+            planned.fold((made.requests, made.bytes), |sum, planned| (sum.0 + planned.1, sum.1 + planned.2))
+        };
+        let requests: Map<_, _> =
+            Operation::ALL.iter().map(|kind| (kind.name().to_owned(), json!(total(*kind).0))).collect();
+        let (uploaded, downloaded) = (total(Operation::Put).1, total(Operation::Get).1);
+        let facts =
+            self.with("requests", requests).with("upload_bytes", uploaded).with("download_bytes", downloaded).facts;
+        match output {
+            Output::Table => facts.iter().for_each(|(name, value)| print::out(&line(name, value))),
+            output => print::document(&facts.into_iter().collect(), output),
+        }
+    }
+}
+
+fn line(name: &str, value: &Json) -> String {
+    let text = match value {
+        Json::String(text) => escaped(text),
+        Json::Array(items) if items.is_empty() => "none".to_owned(),
+        Json::Array(items) => {
+            items.iter().filter_map(Json::as_str).map(escaped).collect::<Vec<_>>().join("\n          ")
+        }
+        Json::Object(counts) => {
+            let counts = counts.iter().filter(|(_, count)| **count != 0);
+            counts.map(|(kind, count)| format!("{count} {kind}")).collect::<Vec<_>>().join(", ")
+        }
+        _ if name.ends_with("_bytes") => print::bytes(value.as_u64().unwrap_or_default()),
+        _ => value.to_string(),
+    };
+    format!("{:<9} {text}\n", name.trim_end_matches("_bytes"))
+}

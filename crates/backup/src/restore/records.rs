@@ -1,0 +1,134 @@
+//! Writes the records of a backup to the leaders, from where each log ends.
+
+use bytes::Bytes;
+use chronik_client::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use chronik_client::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use chronik_client::messages::{DeleteRecordsRequest, DeleteRecordsResponse, ProduceRequest, ProduceResponse};
+use chronik_client::{Cluster, OffsetQuery, To, Uuid, Versions, message};
+use chronik_command::connection::Failure;
+use chronik_tier::backup::{BackupError, Chunk, Partition, Replay, Repository, Topic};
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use crate::budget::Budget;
+use crate::progress::Progress;
+use crate::requests::{check, not_yet, offsets, patiently};
+
+/// This version names a topic by its ID.
+const PRODUCE: Versions = Versions::new(13, 13);
+const TIMEOUT_MS: i32 = 15_000;
+
+/// A partition that is being restored.
+struct Target<'a> {
+    cluster: &'a Cluster,
+    topic: &'a Topic,
+    /// In the cluster. `topic` has the ID in the backup.
+    topic_id: Uuid,
+    index: i32,
+    saved: &'a Partition,
+    /// The end of the log before this run.
+    first_offset: i64,
+}
+
+/// Returns when all records are committed. `created` has the order of `topics`.
+pub(super) async fn restore(
+    cluster: &Cluster,
+    repository: &Repository,
+    topics: &[Topic],
+    created: &[chronik_client::Topic],
+    budget: &Budget,
+) -> Result<(), Failure> {
+    let ends = patiently(cluster, async || offsets(cluster, created, OffsetQuery::LATEST).await).await?;
+    let mut targets = Vec::new();
+    for (topic, created) in topics.iter().zip(created) {
+        for (index, saved) in (0..).zip(&topic.partitions) {
+            let first_offset = ends[&(topic.name.clone(), index)];
+            targets.push(Target { cluster, topic, topic_id: created.id, index, saved, first_offset });
+        }
+    }
+    let progress = Progress::default();
+    progress.revise(0, targets.iter().flat_map(Target::chunks).map(|chunk| chunk.size_bytes).sum());
+    let fills = stream::iter(&targets).map(|target| target.fill(repository, budget, &progress));
+    progress.during(Box::pin(fills.buffer_unordered(budget.parallel).try_collect::<()>())).await?;
+    patiently(cluster, async || {
+        let ends = offsets(cluster, created, OffsetQuery::LATEST).await?;
+        match targets.iter().find(|target| ends[&(target.topic.name.clone(), target.index)] != target.saved.end_offset)
+        {
+            Some(target) => {
+                Err(not_yet(&format!("{} does not end at offset {}", target.name(), target.saved.end_offset)))
+            }
+            None => Ok(()),
+        }
+    })
+    .await?;
+    let raised = targets.iter().filter(|target| target.saved.start_offset > 0).map(Target::raise_start);
+    stream::iter(raised).buffer_unordered(budget.parallel).try_collect().await
+}
+
+impl Target<'_> {
+    fn name(&self) -> String {
+        format!("{}-{}", self.topic.name, self.index)
+    }
+
+    fn leader(&self) -> To<'_> {
+        To::Leader { topic: &self.topic.name, partition: self.index }
+    }
+
+    fn chunks(&self) -> impl Iterator<Item = &Chunk> {
+        self.saved.chunks.iter().filter(|chunk| chunk.end_offset.min(self.saved.end_offset) > self.first_offset)
+    }
+
+    /// Downloads each chunk while the one before it is written.
+    async fn fill(&self, repository: &Repository, budget: &Budget, progress: &Progress) -> Result<(), Failure> {
+        let _memory = budget.for_copy(self.chunks().map(|chunk| chunk.size_bytes).sum()).await;
+        let mut replay = Replay::new(self.saved, self.saved.end_offset, self.first_offset);
+        let mut requests = Vec::new();
+        for chunk in self.chunks() {
+            let key = chunk.key(&self.topic.id, self.index);
+            let download = async { Ok(repository.read_chunk(&key, chunk).await?) };
+            let (bytes, ()) = tokio::try_join!(download, self.produce(requests))?;
+            requests = replay.requests(&bytes).map_err(|error| BackupError::damaged(&key, error))?;
+            progress.advance(chunk.size_bytes);
+        }
+        requests.extend(replay.finish());
+        self.produce(requests).await
+    }
+
+    async fn produce(&self, requests: Vec<Bytes>) -> Result<(), Failure> {
+        let result = |response: &ProduceResponse| {
+            let found = response.responses.first().and_then(|topic| topic.partition_responses.first());
+            found.map_or((-1, None), |found| (found.error_code, found.error_message.clone()))
+        };
+        for records in requests {
+            let partition_data = vec![message!(PartitionProduceData { index: self.index, records: Some(records) })];
+            let topic_data = vec![message!(TopicProduceData { topic_id: self.topic_id, partition_data })];
+            let request = message!(ProduceRequest { acks: -1, timeout_ms: TIMEOUT_MS, topic_data });
+            patiently(self.cluster, async || {
+                let (code, message) =
+                    result(&self.cluster.ask(self.leader(), &request, PRODUCE, |response| result(response).0).await?);
+                check(&format!("write to {}", self.name()), code, message.as_deref())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the fillers before the start offset.
+    async fn raise_start(&self) -> Result<(), Failure> {
+        let partitions =
+            vec![message!(DeleteRecordsPartition { partition_index: self.index, offset: self.saved.start_offset })];
+        let topics = vec![message!(DeleteRecordsTopic { name: self.topic.name.as_str().into(), partitions })];
+        let request = message!(DeleteRecordsRequest { topics, timeout_ms: TIMEOUT_MS });
+        let code = |response: &DeleteRecordsResponse| {
+            response.topics.first().and_then(|topic| topic.partitions.first()).map_or(-1, |found| found.error_code)
+        };
+        patiently(self.cluster, async || {
+            match code(&self.cluster.ask(self.leader(), &request, Versions::new(0, 2), code).await?) {
+                code if code == chronik_client::ErrorCode::OffsetOutOfRange.code() => {
+                    Err(not_yet(&format!("the new leader of {} has not reached its start offset", self.name())))
+                }
+                code => check(&format!("set the start offset of {}", self.name()), code, None),
+            }
+        })
+        .await
+    }
+}

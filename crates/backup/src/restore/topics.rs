@@ -1,0 +1,104 @@
+//! Creates the topics of a restore, or finds those of its earlier run. Other topics are never changed.
+
+use chronik_client::messages::CreateTopicsRequest;
+use chronik_client::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use chronik_client::{Cluster, ErrorCode, To, Topics, Versions, message};
+use chronik_command::connection::Failure;
+use chronik_command::exit::Exit;
+use chronik_command::text::escaped;
+use chronik_state::backup::RESTORE_CONFIG;
+use chronik_tier::backup::Topic;
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use crate::configs::{self, Described, TOPIC};
+use crate::failure;
+use crate::requests::{check, not_yet, patiently};
+
+const PARALLEL_TOPICS: usize = 8;
+
+/// Returns the topics that have to be created.
+pub(super) async fn missing<'a>(cluster: &Cluster, topics: &'a [Topic]) -> Result<Vec<&'a Topic>, Failure> {
+    patiently(cluster, async || {
+        let known = cluster.metadata(Topics::All).await?.topics;
+        let (existing, missing): (Vec<_>, _) = topics.iter().partition(|topic| known.contains_key(&topic.name));
+        describe_own(cluster, &existing).await.map(|_| missing)
+    })
+    .await
+}
+
+pub(super) async fn create(cluster: &Cluster, topics: &[&Topic], validate_only: bool) -> Result<(), Failure> {
+    let results = stream::iter(topics)
+        .map(|topic| patiently(cluster, async move || create_one(cluster, topic, validate_only).await));
+    results.buffer_unordered(PARALLEL_TOPICS).try_collect().await
+}
+
+/// Returns the created topics in the order of `topics`. Sets the retention where the defaults of this cluster differ.
+pub(super) async fn prepare(cluster: &Cluster, topics: &[Topic]) -> Result<Vec<chronik_client::Topic>, Failure> {
+    patiently(cluster, async || {
+        // The IDs are read before the check, so that no other topic can take a name in between.
+        let mut known = cluster.metadata(Topics::All).await?.topics;
+        let described = describe_own(cluster, &Vec::from_iter(topics)).await?;
+        let changes = topics.iter().zip(&described).map(|(topic, found)| {
+            let own = topic.configs.iter().filter(|(name, value)| found.own.get(*name) != Some(value));
+            let inherited = topic.retention.iter().filter(|(name, value)| {
+                !topic.configs.contains_key(*name) && found.retention.get(*name) != Some(value)
+            });
+            (&*topic.name, own.chain(inherited).map(|(name, value)| (&**name, Some(&**value))).collect())
+        });
+        configs::alter(cluster, TOPIC, &changes.collect::<Vec<_>>()).await?;
+        let created = topics.iter().map(|topic| {
+            let found = known.remove(&topic.name).filter(|found| found.partitions.len() >= topic.partitions.len());
+            found.ok_or_else(|| not_yet(&format!("topic `{}` does not appear", topic.name)))
+        });
+        created.collect()
+    })
+    .await
+}
+
+async fn create_one(cluster: &Cluster, topic: &Topic, validate_only: bool) -> Result<(), Failure> {
+    let configs = topic.configs.iter().map(|(name, value)| {
+        message!(CreatableTopicConfig { name: name.as_str().into(), value: Some(value.as_str().into()) })
+    });
+    let topics = vec![message!(CreatableTopic {
+        name: topic.name.as_str().into(),
+        num_partitions: topic.partitions.len() as i32,
+        replication_factor: topic.replication_factor,
+        configs: configs.collect(),
+    })];
+    let request = message!(CreateTopicsRequest { topics, validate_only });
+    for result in cluster.ask(To::Any, &request, Versions::new(2, 7), |_| 0).await?.topics {
+        let checked =
+            check(&format!("create topic `{}`", topic.name), result.error_code, result.error_message.as_deref());
+        match (ErrorCode::from_code(result.error_code), checked) {
+            // The response to an earlier attempt may have been lost. `prepare` checks whose topic it is.
+            (Some(ErrorCode::TopicAlreadyExists), _) => {}
+            (Some(ErrorCode::InvalidConfig), Err(mut failure)) if failure.problem.fix.is_empty() => {
+                failure.problem.fix = "--set NAME=VALUE overrides a config of the backup".to_owned();
+                return Err(failure);
+            }
+            (_, checked) => checked?,
+        }
+    }
+    Ok(())
+}
+
+/// Describes existing topics, and fails unless this restore has created all of them.
+async fn describe_own(cluster: &Cluster, topics: &[&Topic]) -> Result<Vec<Described>, Failure> {
+    let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+    let described = configs::describe(cluster, TOPIC, &names).await?;
+    for (topic, found) in topics.iter().zip(&described) {
+        let (what, fix) = match found.own.get(RESTORE_CONFIG) {
+            same if same == topic.configs.get(RESTORE_CONFIG) => continue,
+            Some(other) => {
+                ("belongs to another unfinished restore", format!("continue that restore ({})", escaped(other)))
+            }
+            None => ("exists", "restore it under another name with --prefix or --rename".to_owned()),
+        };
+        return Err(failure(
+            Exit::Refused,
+            &format!("topic `{}` {what}", topic.name),
+            &format!("{fix}, or delete the topic"),
+        ));
+    }
+    Ok(described)
+}

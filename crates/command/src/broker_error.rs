@@ -1,0 +1,36 @@
+//! Turns an error code in a response into the failure of a command.
+
+use chronik_client::{ErrorCode, code_text};
+use chronik_config::{Code, Problem};
+use chronik_lines::suggest::closest;
+use chronik_state::metadata::configs::TOPIC_CONFIGS;
+
+use crate::connection::Failure;
+use crate::text::escaped;
+
+/// An error that a broker gave for one topic or group, in its own words.
+pub fn refusal(what: String, code: i16, message: Option<&str>) -> Failure {
+    let what = format!("{what}: {}", escaped(&code_text(code, message)));
+    let mut problem = Problem::error(Code::Refused, what);
+    // Apache Kafka names the unknown config, and suggests none.
+    let unknown = message.and_then(|message| message.strip_prefix("Unknown topic config name: "));
+    let known = || TOPIC_CONFIGS.iter().filter(|config| !config.internal).map(|config| config.name);
+    if let Some(nearest) = unknown.and_then(|name| closest(name, known())) {
+        problem = problem.fix(format!("did you mean `{nearest}`?"));
+    }
+    Failure::refused(problem, ErrorCode::from_code(code))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_misspelled_config_is_answered_with_the_right_name() {
+        let invalid = ErrorCode::InvalidConfig.code();
+        let fix = |message| refusal("refused".to_owned(), invalid, Some(message)).problem.fix;
+        assert_eq!(fix("Unknown topic config name: retentoin.ms"), "did you mean `retention.ms`?");
+        assert_eq!(fix("Unknown topic config name: retentoin.ms (did you mean retention.ms?)"), "");
+        assert_eq!(fix("Invalid value abc for configuration retention.ms"), "");
+    }
+}

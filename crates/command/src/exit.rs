@@ -1,0 +1,148 @@
+//! Exit codes: what scripts may rely on. The help of each command ends with those that it can return.
+
+use std::process::ExitCode;
+
+/// How a command ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exit {
+    Done = 0,
+    Failed = 1,
+    Usage = 2,
+    Configuration = 3,
+    Unreachable = 4,
+    Denied = 5,
+    NotFound = 6,
+    Refused = 7,
+    Partly = 8,
+    StillRunning = 9,
+    Unhealthy = 10,
+    Incomplete = 11,
+    Interrupted = 130,
+}
+
+use Exit::{
+    Configuration, Denied, Done, Failed, Incomplete, Interrupted, NotFound, Partly, Refused, StillRunning, Unhealthy,
+    Unreachable, Usage,
+};
+
+/// In the order in which they are listed.
+const ALL: [Exit; 13] = [
+    Done,
+    Failed,
+    Usage,
+    Configuration,
+    Unreachable,
+    Denied,
+    NotFound,
+    Refused,
+    Partly,
+    StillRunning,
+    Unhealthy,
+    Incomplete,
+    Interrupted,
+];
+
+/// Codes of all commands that talk to brokers.
+const REMOTE: &[Exit] = &[Done, Failed, Usage, Configuration, Unreachable, Denied, Interrupted];
+const LOCAL: &[Exit] = &[Done, Usage];
+const MEMBER_CHANGE: &[Exit] = &[Denied, Refused, StillRunning, Unhealthy];
+
+/// Commands, and the codes that each can return. A command with subcommands has the codes of all of them.
+const CODES: &[(&str, &[&[Exit]])] = &[
+    ("start", &[LOCAL, &[Failed, Configuration]]),
+    ("cluster status", &[REMOTE, &[Unhealthy]]),
+    ("cluster list-nodes", &[REMOTE, &[Denied, Refused, Unhealthy]]),
+    ("cluster add-node", &[REMOTE, MEMBER_CHANGE]),
+    ("cluster remove-node", &[REMOTE, MEMBER_CHANGE, &[NotFound]]),
+    ("cluster replace-node", &[REMOTE, MEMBER_CHANGE, &[NotFound]]),
+    ("cluster rebalance", &[REMOTE, MEMBER_CHANGE]),
+    ("cluster move", &[REMOTE, MEMBER_CHANGE, &[NotFound, Partly]]),
+    ("cluster elect", &[REMOTE, &[NotFound, Refused, Partly, StillRunning, Unhealthy]]),
+    ("cluster upgrade", &[REMOTE, &[NotFound, Refused, Unhealthy]]),
+    ("cluster downgrade", &[REMOTE, &[NotFound, Refused, Unhealthy]]),
+    ("cluster recover", &[LOCAL, &[Failed, Denied, NotFound, Refused, Interrupted]]),
+    ("topic list", &[REMOTE]),
+    ("topic describe", &[REMOTE, &[Denied, NotFound, Partly]]),
+    ("topic create", &[REMOTE, &[Denied, Partly, StillRunning, Unhealthy]]),
+    ("topic delete", &[REMOTE, &[Denied, NotFound, Refused, Partly, Unhealthy]]),
+    ("topic set", &[REMOTE, &[Denied, NotFound, Partly, Unhealthy]]),
+    ("group list", &[REMOTE, &[Denied, Incomplete]]),
+    ("group describe", &[REMOTE, &[Denied, NotFound, Partly, Unhealthy, Incomplete]]),
+    ("group delete", &[REMOTE, &[Denied, NotFound, Refused, Partly, Unhealthy]]),
+    ("group reset", &[REMOTE, &[Denied, NotFound, Refused, Partly, Unhealthy]]),
+    ("acl list", &[REMOTE, &[Denied]]),
+    ("acl add", &[REMOTE, &[Denied]]),
+    ("acl remove", &[REMOTE, &[Denied, NotFound, Refused]]),
+    ("quota list", &[REMOTE]),
+    ("quota set", &[REMOTE, &[Unhealthy]]),
+    ("quota delete", &[REMOTE, &[NotFound, Unhealthy]]),
+    ("setting list", &[REMOTE, &[NotFound, Unhealthy]]),
+    ("setting set", &[REMOTE, &[Unhealthy]]),
+    ("setting unset", &[REMOTE, &[NotFound, Unhealthy]]),
+    ("transaction list", &[REMOTE, &[NotFound, Unhealthy, Incomplete]]),
+    ("transaction describe", &[REMOTE, &[NotFound, Unhealthy, Incomplete]]),
+    ("transaction abort", &[REMOTE, &[NotFound, Refused, Partly, StillRunning, Unhealthy, Incomplete]]),
+    ("produce", &[REMOTE, &[Denied, NotFound, Partly, Unhealthy]]),
+    ("consume", &[REMOTE, &[Denied, NotFound, Unhealthy, Incomplete]]),
+    ("user add", &[REMOTE, &[Refused, Partly, Unhealthy]]),
+    ("user list", &[REMOTE]),
+    ("user passwd", &[REMOTE, &[NotFound, Refused, Partly, Unhealthy]]),
+    ("user delete", &[REMOTE, &[NotFound, Refused, Partly, Unhealthy]]),
+    ("certs create", &[LOCAL, &[Failed, Refused]]),
+    ("certs add", &[LOCAL, &[Failed, NotFound, Refused]]),
+    ("certs renew", &[LOCAL, &[Failed, NotFound]]),
+    ("certs revoke", &[LOCAL, &[Failed, NotFound, Refused]]),
+    ("certs show", &[LOCAL, &[Failed, NotFound]]),
+    ("config check", &[LOCAL, &[Failed, Configuration, Unreachable, Denied]]),
+    ("config show", &[LOCAL, &[Configuration]]),
+    ("config env", &[LOCAL]),
+    ("compact", &[LOCAL, &[Failed, Configuration, Denied, NotFound, Refused, Interrupted]]),
+    ("repair", &[LOCAL, &[Failed, Configuration, Denied, NotFound, Refused, Interrupted]]),
+    ("backup create", &[REMOTE, &[Denied, NotFound, Refused, Unhealthy]]),
+    ("backup list", &[REMOTE, &[Denied, NotFound, Incomplete]]),
+    ("backup verify", &[REMOTE, &[Denied, NotFound]]),
+    ("backup restore", &[REMOTE, &[Denied, NotFound, Refused, Unhealthy]]),
+    ("backup delete", &[REMOTE, &[Denied, NotFound, Refused]]),
+    ("bench produce", &[REMOTE, &[Denied, NotFound, Unhealthy]]),
+    ("bench consume", &[REMOTE, &[Denied, NotFound, Unhealthy]]),
+    ("bench end-to-end", &[REMOTE, &[Denied, NotFound, Unhealthy]]),
+    ("version", &[LOCAL]),
+    ("completions", &[LOCAL]),
+];
+
+impl Exit {
+    fn meaning(self) -> &'static str {
+        match self {
+            Done => "success",
+            Failed => "other failure",
+            Usage => "usage error",
+            Configuration => "invalid configuration",
+            Unreachable => "cannot reach server",
+            Denied => "authentication or permission error",
+            NotFound => "not found",
+            Refused => "refused by a safety check (nothing changed)",
+            Partly => "partially completed",
+            StillRunning => "timed out waiting (the cluster continues the work)",
+            Unhealthy => "server reached, but cluster unhealthy",
+            Incomplete => "incomplete answer",
+            Interrupted => "interrupted",
+        }
+    }
+}
+
+impl From<Exit> for ExitCode {
+    fn from(exit: Exit) -> ExitCode {
+        ExitCode::from(exit as u8)
+    }
+}
+
+/// Returns the table for the help of a command, such as `topic create`; empty for a command that is not listed. The empty name
+/// stands for the whole program.
+pub fn table(command: &str) -> String {
+    let is_part = |name: &str| command.is_empty() || name == command || name.starts_with(&format!("{command} "));
+    let returned: Vec<Exit> =
+        CODES.iter().filter(|(name, _)| is_part(name)).flat_map(|(_, codes)| codes.concat()).collect();
+    let listed = ALL.into_iter().filter(|exit| returned.contains(exit));
+    let lines: Vec<String> = listed.map(|exit| format!("  {:>3}  {}", exit as u8, exit.meaning())).collect();
+    if lines.is_empty() { String::new() } else { format!("Exit codes:\n{}", lines.join("\n")) }
+}

@@ -1,0 +1,103 @@
+//! The object store on the command line: `config check --online`, and the advice for a store's errors.
+
+use chronik_config::{Code, Problem};
+use chronik_tier::backup::{BackupError, LEASE_DURATION};
+use chronik_tier::{ErrorKind, Store, StoreConfig, StoreError};
+
+use crate::connection::Failure;
+use crate::exit::Exit;
+use crate::print;
+use crate::text::escaped;
+
+/// Tries each kind of request, and prints a line for each.
+pub fn check_online(config: Option<&StoreConfig>) -> Exit {
+    let Some(config) = config else {
+        print::remark("note: `tier.url` is not set, so there is no object store to check");
+        return Exit::Done;
+    };
+    crate::private::restrict_new_files();
+    block_on(Box::pin(async {
+        let mut exit = Exit::Done;
+        for (request, operation, result) in Store::open(config)?.check().await {
+            print::out(&format!("{}: {request}: {}\n", config.location, if result.is_ok() { "ok" } else { "failed" }));
+            let Err(error) = result else { continue };
+            let mut failure = Failure::from(error);
+            if let Some(permission) = config.location.permission(operation).filter(|_| failure.exit == Exit::Denied) {
+                failure.problem.fix =
+                    format!("use valid credentials with the permission {permission} for {}", config.location);
+            }
+            exit = failure.print();
+        }
+        Ok(exit)
+    }))
+}
+
+/// Runs a command that needs no cluster, and prints its error.
+pub fn block_on(command: std::pin::Pin<Box<dyn Future<Output = Result<Exit, Failure>> + '_>>) -> Exit {
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => {
+            let exit = runtime.block_on(command).unwrap_or_else(Failure::print);
+            // A thread may hang in a file system.
+            runtime.shutdown_background();
+            exit
+        }
+        Err(error) => Failure::machine(&error).print(),
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Failure {
+        let (fix, exit) = match error.kind {
+            ErrorKind::Forbidden => {
+                ("check the credentials and permissions: chronik-server config check --online", Exit::Denied)
+            }
+            ErrorKind::Full => ("free space in the store, or raise its quota", Exit::Failed),
+            ErrorKind::Invalid => {
+                ("check the bucket, the keys of [tier], and the provider's variables", Exit::Configuration)
+            }
+            ErrorKind::Unavailable => {
+                ("check that the store runs or is mounted, and repeat the command", Exit::Unreachable)
+            }
+            ErrorKind::NotFound | ErrorKind::AlreadyExists | ErrorKind::Changed => {
+                ("check that no other program changes these objects, and repeat the command", Exit::Failed)
+            }
+        };
+        Failure::new(Problem::error(Code::Store, error.to_string()).fix(fix), exit)
+    }
+}
+
+/// Returns the failure of a `backup` command.
+pub fn backup_failure(exit: Exit, what: &str, fix: &str) -> Failure {
+    Failure::new(Problem::error(Code::BackupFailed, escaped(what)).fix(fix), exit)
+}
+
+/// Returns the failure for a backup that is missing, damaged, or of an unknown format.
+pub fn unreadable_backup(exit: Exit, what: &str, fix: &str) -> Failure {
+    Failure::new(Problem::error(Code::Backup, escaped(what)).fix(fix), exit)
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Failure {
+        let what = error.to_string();
+        match error {
+            BackupError::Store(error) => error.into(),
+            BackupError::Missing(_) | BackupError::Damaged { .. } => unreadable_backup(
+                Exit::Failed,
+                &what,
+                "use another backup; if the cluster still has the records, run: chronik-server backup create --full",
+            ),
+            BackupError::Version { .. } => {
+                unreadable_backup(Exit::Failed, &what, "use a newer version of chronik-server")
+            }
+            BackupError::Busy(_) => {
+                let minutes = LEASE_DURATION.as_secs() / 60;
+                backup_failure(
+                    Exit::Refused,
+                    &what,
+                    &format!("wait until it ends; the lease of a killed command ends after {minutes} minutes"),
+                )
+            }
+            BackupError::LeaseExpired(_) => backup_failure(Exit::Failed, &what, "repeat the command"),
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Text that users gave to topics and groups, made fit for a terminal.
+
+use chronik_runtime::text::is_unprintable;
+
+/// Escapes what moves a terminal's cursor or turns the direction of writing: `\n`, `\u{1b}`, `\u{202e}`.
+pub fn escaped(text: &str) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match letter {
+            '\n' | '\r' | '\t' => safe.extend(letter.escape_default()),
+            letter if is_unprintable(letter) => safe.extend(letter.escape_unicode()),
+            letter => safe.push(letter),
+        }
+    }
+    safe
+}
+
+/// Like [`escaped`] for finished output, which keeps its line feeds and tabs.
+pub(crate) fn escaped_lines(text: &str) -> String {
+    replace_unprintable(text, |letter| letter.escape_unicode().to_string())
+}
+
+/// Escapes the unprintable characters that JSON and YAML allow in their strings. The document keeps its values.
+pub fn escaped_json(document: &str) -> String {
+    replace_unprintable(document, |letter| format!("\\u{:04x}", u32::from(letter)))
+}
+
+fn replace_unprintable(text: &str, replacement: fn(char) -> String) -> String {
+    let mut safe = String::with_capacity(text.len());
+    for letter in text.chars() {
+        match is_unprintable(letter) && !matches!(letter, '\n' | '\t') {
+            true => safe.push_str(&replacement(letter)),
+            false => safe.push(letter),
+        }
+    }
+    safe
+}
+
+/// `1 topic`, `2 topics`.
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Names that [`listed`] spells out; of more it says only how many there are.
+const LISTED: usize = 10;
+
+/// ``topic `a` ``, ``2 topics (`a`, `b`)``.
+pub fn listed(noun: &str, names: &[&str]) -> String {
+    let quoted: Vec<String> = names.iter().take(LISTED).map(|name| format!("`{}`", escaped(name))).collect();
+    match names.len() {
+        1 => format!("{noun} {}", quoted[0]),
+        count if count <= LISTED => format!("{} ({})", counted(count, noun), quoted.join(", ")),
+        count => format!("{} ({}, …)", counted(count, noun), quoted.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_moves_a_terminal_is_escaped() {
+        assert_eq!(escaped("a\u{1b}[2J\n\u{202e}é"), r"a\u{1b}[2J\n\u{202e}é");
+        assert_eq!(escaped(r"C:\x"), r"C:\x");
+    }
+
+    #[test]
+    fn a_long_list_is_cut() {
+        assert_eq!(listed("topic", &["a"]), "topic `a`");
+        assert_eq!(listed("topic", &["a", "b"]), "2 topics (`a`, `b`)");
+        assert!(
+            listed("topic", &["a"; 12]).starts_with("12 topics (`a`, ")
+                && listed("topic", &["a"; 12]).ends_with(", …)")
+        );
+    }
+}
