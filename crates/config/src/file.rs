@@ -3,6 +3,7 @@
 pub(crate) mod encoding;
 mod listeners;
 mod older;
+mod older_tables;
 mod peers;
 
 use std::ops::Range;
@@ -109,6 +110,9 @@ impl Reader<'_> {
                 // Read with its table.
                 continue;
             }
+            if older_tables::is_older_table(table, name.get_ref()) {
+                continue;
+            }
             if path == PEERS_TABLE {
                 self.peers(name, value);
             } else if path == LISTENERS_TABLE {
@@ -131,7 +135,11 @@ impl Reader<'_> {
             if path == older::TABLE && older::is_older(entries) {
                 self.older(name, entries);
             }
-            return self.table(path, entries);
+            self.table(path, entries);
+            if path == older_tables::PARENT {
+                self.older_tables(entries);
+            }
+            return;
         }
         let span = name.span();
         let problem =

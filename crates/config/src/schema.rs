@@ -239,9 +239,10 @@ pub(crate) const MAX_INFLIGHT_MESSAGES: Key = Key {
     ..cluster_key("raft", "max_inflight_messages")
 };
 pub(crate) const MAX_APPEND_ENTRIES_SIZE: Key = Key {
-    kind: Kind::Integer { min: 1024, max: 128 << 20, unit: BYTES },
+    kind: Kind::Integer { min: 0, max: 128 << 20, unit: BYTES },
     default: Some("1048576"),
-    about: "Maximum size of the entries in one Raft message. A single larger entry is sent on its own.",
+    about: "Maximum size of the entries in one Raft message. A single larger entry is sent on its own; with 0, \
+            every entry is.",
     ..cluster_key("raft", "max_append_entries_size")
 };
 pub(crate) const RPC_TIMEOUT: Key = Key {

@@ -503,6 +503,24 @@ fn a_second_change_waits_for_the_first() {
 }
 
 #[test]
+fn a_size_limit_of_zero_sends_one_entry_per_message() {
+    let mut group = Group::new(5, 3);
+    group.heal();
+    let leader = group.leader().unwrap();
+    let settings = Settings::new(group.nodes[leader].id, 20, 7, 5);
+    group.start_with(leader, Settings { message_bytes_max: 0, in_flight_max: 2, ..settings });
+    (0..3).filter(|at| *at != leader).for_each(|at| group.nodes[at].member.as_mut().unwrap().leader_gone());
+    group.stand(leader);
+    (0..10).for_each(|_| group.propose("small"));
+    while !group.network.is_empty() {
+        assert!(group.network.iter().all(|message| message.entries.len() <= 1));
+        group.deliver();
+    }
+    let matched = group.nodes[leader].member.as_ref().unwrap().matched();
+    assert!(matched.iter().all(|(_, index)| *index > 10 && *index == matched[0].1), "{matched:?}");
+}
+
+#[test]
 fn a_leader_says_as_much_and_as_often_as_it_was_set() {
     use raft::eraftpb::MessageType::{MsgAppend, MsgHeartbeat};
 
