@@ -62,6 +62,7 @@ pub fn main() -> ExitCode {
     let exit = match command {
         Command::Start(arguments) if arguments.dev.dev => start::dev::run(&arguments, &old),
         Command::Start(arguments) => match arguments.dev.child_of.map_or(Ok(()), start::child::bind_to) {
+            Ok(()) if arguments.cluster => start::run(&arguments.node, &old, Mode::OldCluster("start --cluster")),
             Ok(()) => start::run(&arguments.node, &old, Mode::AsConfigured),
             Err(exit) => exit,
         },
@@ -95,7 +96,10 @@ pub fn main() -> ExitCode {
             ClusterCommand::Move(arguments) => cluster::reassign::run(&arguments, &old),
             ClusterCommand::Recover(arguments) => cluster::recover::run(&arguments),
             ClusterCommand::ListNodes(arguments) => cluster::members::list(&arguments, &old, command_line),
-            ClusterCommand::AddNode(arguments) => cluster::members::change(&arguments.to_change(), &old, command_line),
+            ClusterCommand::AddNode(arguments) => {
+                print::problems(arguments.old_form_warning().as_slice());
+                cluster::members::change(&arguments.to_change(), &old, command_line)
+            }
             ClusterCommand::RemoveNode(arguments) => {
                 cluster::members::change(&arguments.to_change(), &old, command_line)
             }

@@ -14,7 +14,7 @@ pub(crate) fn warn_standalone() {
     print::problems(&[warning]);
 }
 
-/// `cluster` without a command, and `raft-cluster`, are `start` with peers.
+/// `cluster` without a command, `raft-cluster` and `start --cluster` are `start` with peers.
 pub(crate) fn warn_old_cluster(command: &str) {
     let warning = Problem::warning(Code::OldName, format!("`{command}` is an old name of `start`; it still works"))
         .at(Place::flag(command, ""))

@@ -67,3 +67,53 @@ fn mistakes_in_the_older_tables_are_errors() {
         show_file(text).says(3, &[expected]);
     }
 }
+
+#[test]
+fn start_with_cluster_needs_peers() {
+    Workplace::new()
+        .run(&["start", "--cluster"], &[])
+        .says(3, &["error[CHK0302]: `start --cluster` cannot start: no peers are listed"]);
+    // The node starts, and fails at a port that is in use.
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("binds");
+    let address = taken.local_addr().expect("bound").to_string();
+    let warning = "warning[CHK0301]: `start --cluster` is an old name of `start`; it still works";
+    Workplace::new()
+        .run(&["start", "--cluster", "--bind", &address], &PEERS)
+        .says(1, &[warning, &format!("cannot listen on {address}")]);
+}
+
+#[test]
+fn file_metadata_is_refused_with_the_reason() {
+    let workplace = Workplace::new();
+    for arguments in [["start", "--file-metadata"], ["--file-metadata", "standalone"]] {
+        let texts = ["error[CHK0302]: --file-metadata is not supported", "write-ahead log", "remove --file-metadata"];
+        workplace.run(&arguments, &[]).says(3, &texts);
+    }
+    assert!(!workplace.path().join("data").exists());
+}
+
+#[test]
+fn a_number_is_the_port_of_a_receiver() {
+    let show =
+        |flags: &[&str], variables: &[(&str, &str)]| Workplace::new().run(&[&SHOW[..], flags].concat(), variables);
+    let by_flag = show(&["--wal-receiver", "9192"], &[]);
+    assert_eq!(shown(&by_flag)["replication"]["receiver"], "0.0.0.0:9192");
+    by_flag.says(0, &["--wal-receiver is an old name", "`receiver` in [replication]"]);
+    assert_eq!(shown(&show(&[], &[("CHRONIK_WAL_RECEIVER_ADDR", "9192")]))["replication"]["receiver"], "0.0.0.0:9192");
+    assert_eq!(shown(&show(&["--wal-receiver", "127.0.0.1"], &[]))["replication"]["receiver"], "127.0.0.1:9291");
+    show(&["--wal-receiver", "91920"], &[]).says(3, &["`91920` is not a port"]);
+
+    let with_peers = shown(&show(&["--wal-receiver", "9192", "--raft-addr", "5005"], &PEERS));
+    assert_eq!(with_peers["node"]["addresses"]["wal"], "0.0.0.0:9192");
+    assert_eq!(with_peers["node"]["addresses"]["raft"], "0.0.0.0:5005");
+}
+
+#[test]
+fn add_node_refuses_incomplete_addresses() {
+    let add = |arguments: &[&str]| Workplace::new().run(&[&["cluster", "add-node", "4"], arguments].concat(), &[]);
+    add(&["node4:9092:9291"]).says(2, &["must end in three ports", "give --kafka HOST:PORT"]);
+    add(&["5@node4:9092:9291:5001"]).says(2, &["must begin with a host"]);
+    add(&["0.0.0.0:9092:9291:5001"]).says(2, &["other nodes cannot connect to it"]);
+    add(&["node4:9092:9291:5001", "--wal", "node4:1"]).says(2, &["cannot be used with"]);
+    add(&["--kafka", "node4:9092"]).says(2, &["required arguments", "--wal <HOST:PORT>", "--raft <HOST:PORT>"]);
+}

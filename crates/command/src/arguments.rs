@@ -11,6 +11,9 @@ pub struct StartArguments {
     pub node: NodeArguments,
     #[command(flatten)]
     pub dev: DevArguments,
+    /// Old form: refuse to start without peers
+    #[arg(long, hide = true, conflicts_with = "dev")]
+    pub cluster: bool,
 }
 
 /// A cluster on one machine, to be tried and thrown away.
@@ -105,6 +108,8 @@ pub struct OldFlags {
     pub wal_followers: Option<String>,
     #[arg(long, global = true, hide = true, value_name = "ADDR")]
     pub wal_receiver: Option<String>,
+    #[arg(long, global = true, hide = true)]
+    pub file_metadata: bool,
 }
 
 impl OldFlags {
@@ -126,6 +131,7 @@ impl OldFlags {
             ("--bootstrap", &self.bootstrap.then(String::new)),
             ("--wal-followers", &self.wal_followers),
             ("--wal-receiver", &self.wal_receiver),
+            ("--file-metadata", &self.file_metadata.then(String::new)),
         ];
         flags.into_iter().filter_map(|(flag, value)| Some((flag, value.clone()?))).collect()
     }

@@ -24,6 +24,8 @@ pub(crate) enum Fate {
     Switch(&'static str),
     /// Cannot be honoured; the text is the fix.
     Refused(&'static str),
+    /// Selects a function that the server does not have; the text is the reason.
+    Removed(&'static str),
 }
 
 /// Which part of an address an old name set.
@@ -31,9 +33,11 @@ pub(crate) enum Fate {
 pub(crate) enum Part {
     Whole,
     Port,
+    /// A number is a port; any other text is a host or a whole address.
+    WholeOrPort,
 }
 
-use Fate::{NamesFile, Needless, RaftPeers, Refused, Sets, SetsQuietly, Switch};
+use Fate::{NamesFile, Needless, RaftPeers, Refused, Removed, Sets, SetsQuietly, Switch};
 
 const PEERS_HERE: &str = "[[peers]] in the file, the same on all nodes, each with kafka, wal and raft, or CHRONIK_CLUSTER_PEERS=host:kafka:wal:raft,…";
 const BY_THEMSELVES: &str = "the nodes elect a leader by majority, at the first start as well";
@@ -55,11 +59,15 @@ pub(crate) static OLD_FLAGS: &[OldName] = &[
     old("--advertised-port", Sets(ADVERTISE, Part::Port, "--advertise HOST:PORT")),
     old("--node-id", Sets("node_id", Part::Whole, "CHRONIK_NODE_ID, or node_id in the file,")),
     old("--cluster-config", NamesFile("--config")),
-    old("--raft-addr", Sets(LISTEN_RAFT, Part::Whole, "`raft` in [node.addresses] of the file")),
+    old("--raft-addr", Sets(LISTEN_RAFT, Part::WholeOrPort, "`raft` in [node.addresses] of the file")),
     old("--peers", RaftPeers(PEERS_HERE)),
     old("--bootstrap", Needless(BY_THEMSELVES)),
     old("--wal-followers", Sets(FOLLOWERS, Part::Whole, "`followers` in [replication] of the file")),
-    old("--wal-receiver", Sets(RECEIVER, Part::Whole, "`receiver` in [replication] of the file")),
+    old("--wal-receiver", Sets(RECEIVER, Part::WholeOrPort, "`receiver` in [replication] of the file")),
+    old(
+        "--file-metadata",
+        Removed("metadata is always stored in the write-ahead log, which makes it durable and lets Raft replicate it"),
+    ),
     old("--metrics-port", Sets(LISTEN_METRICS, Part::Port, "`metrics` in [node.addresses] of the file")),
     old("--admin-port", Sets(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),
     old("--search-port", SetsQuietly(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),
@@ -68,9 +76,9 @@ pub(crate) static OLD_FLAGS: &[OldName] = &[
 pub(crate) static OLD_VARIABLES: &[OldName] = &[
     old("CHRONIK_KAFKA_PORT", Sets(LISTEN, Part::Port, "CHRONIK_BIND=HOST:PORT")),
     old("CHRONIK_REPLICATION_FOLLOWERS", Sets(FOLLOWERS, Part::Whole, "CHRONIK_REPLICATION__FOLLOWERS=HOST:PORT,…")),
-    old("CHRONIK_WAL_RECEIVER_ADDR", Sets(RECEIVER, Part::Whole, RECEIVER_NOW)),
+    old("CHRONIK_WAL_RECEIVER_ADDR", Sets(RECEIVER, Part::WholeOrPort, RECEIVER_NOW)),
     old("CHRONIK_WAL_RECEIVER_PORT", Sets(RECEIVER, Part::Port, RECEIVER_NOW)),
-    old("CHRONIK_RAFT_ADDR", Sets(LISTEN_RAFT, Part::Whole, "CHRONIK_NODE__ADDRESSES__RAFT=HOST:PORT")),
+    old("CHRONIK_RAFT_ADDR", Sets(LISTEN_RAFT, Part::WholeOrPort, "CHRONIK_NODE__ADDRESSES__RAFT=HOST:PORT")),
     old("CHRONIK_RAFT_PEERS", RaftPeers(PEERS_HERE)),
     old("CHRONIK_RAFT_ELECTION_TIMEOUT_MS", Sets("raft.election_timeout_ms", Part::Whole, "CHRONIK_RAFT__ELECTION_TIMEOUT_MS")),
     old("CHRONIK_RAFT_SNAPSHOT_SIZE_MB", Sets("raft.snapshot_max_log_size_mb", Part::Whole, "CHRONIK_RAFT__SNAPSHOT_MAX_LOG_SIZE_MB")),

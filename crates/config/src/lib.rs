@@ -65,7 +65,7 @@ pub use load::{
     CheckedText, ClientAddresses, LoadedConfig, check_text, client_addresses, invalid_flag, load, load_store,
 };
 pub use log_targets::renamed_log_targets;
-pub use peers::{PEER_ID_FIELD, PEERS_TABLE, PEERS_VARIABLE, SERVICES, peers_as_toml};
+pub use peers::{PEER_ID_FIELD, PEERS_TABLE, PEERS_VARIABLE, SERVICES, node_addresses, peers_as_toml};
 pub use problem::{Code, FilePlace, Place, Problem, Severity};
 pub use secret_file::{exposed_secret, unusable_file};
 pub use settings::{Entry, Listener, Located, Origin, Peer, Settings};

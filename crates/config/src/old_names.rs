@@ -70,6 +70,12 @@ pub(crate) fn apply(layer: &mut Layer, old: &OldName, by: By, value: &str) {
             }
             layer.problems.push(needless(name, place, by, why));
         }
+        Fate::Removed(why) => layer.problems.push(
+            Problem::error(Code::OldNameRefused, format!("{name} is not supported"))
+                .at(place)
+                .why(why)
+                .fix(format!("{} {name}", by.verb_of_removal())),
+        ),
         Fate::Refused(fix) => layer.problems.push(
             Problem::error(Code::OldNameRefused, format!("{name} is no longer supported"))
                 .at(place)
@@ -122,7 +128,8 @@ impl By {
 
 /// The value, or the part of an address, that an old name gives.
 fn part_of(key: &Key, part: Part, text: &str) -> Result<Value, Problem> {
-    if part == Part::Port {
+    let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    if part == Part::Port || (part == Part::WholeOrPort && is_number) {
         return match text.parse::<u16>() {
             Ok(port) => Ok(Value::Address(Address { host: None, port: Some(port) })),
             Err(_) => Err(Problem::error(Code::Malformed, format!("`{text}` is not a port (0 to 65535)"))),

@@ -15,9 +15,9 @@ const USUAL: (&str, u16) = ("0.0.0.0", 9291);
 
 /// Earlier servers had one name for where a node listens for records, whoever sends them: with peers it is `node.addresses.wal`.
 pub(crate) fn of_a_cluster(assignment: &mut Assignment) {
-    let is_old = |name: &str| name.starts_with("CHRONIK_WAL_RECEIVER");
-    if assignment.key.path() == RECEIVER.path() && matches!(&assignment.origin, Origin::Variable(name) if is_old(name))
-    {
+    let is_old = |name: &str| name.starts_with("CHRONIK_WAL_RECEIVER") || name == "--wal-receiver";
+    let by_old_name = matches!(&assignment.origin, Origin::Variable(name) | Origin::Flag(name) if is_old(name));
+    if assignment.key.path() == RECEIVER.path() && by_old_name {
         assignment.key = &schema::LISTEN_WAL;
     }
 }

@@ -54,6 +54,17 @@ pub(crate) fn of_variable(text: &str) -> (Vec<Peer>, Vec<Problem>) {
     (peers.collect(), problems)
 }
 
+/// Parses `host:kafka:wal:raft` into the three addresses of a node, in the order of [`SERVICES`].
+///
+/// # Errors
+/// The part of `text` that is wrong.
+pub fn node_addresses(text: &str) -> Result<[Address; 3], String> {
+    if text.contains('@') {
+        return Err(format!("`{text}` must begin with a host"));
+    }
+    of_node(text, 0).map(|(_, addresses)| addresses)
+}
+
 fn of_node(node: &str, position: usize) -> Result<(i32, [Address; 3]), String> {
     let (id, rest) = match node.split_once('@') {
         Some((id, rest)) => (id.to_owned(), rest),

@@ -90,6 +90,7 @@ fn old_names() -> String {
             Fate::RaftPeers(replacement) => format!("works, with a warning: use {replacement}"),
             Fate::Needless(why) => format!("has no effect, with a warning: {why}"),
             Fate::Switch(why) => format!("has no effect, with a warning: {why}; `false` together with a list of peers stops the start"),
+            Fate::Removed(why) => format!("stops the start: {why}"),
             Fate::Refused(fix) => format!("stops the start: {}", fix.replace('\n', " ")),
         };
         let _ = writeln!(page, "| `{}` | {fate} |", old.name);

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use chronik_client::members::{Action, Address, Addresses, MemberCommand};
-use chronik_config::{Kind, Value, ValueError};
+use chronik_config::{Code, Kind, Problem, Value, ValueError};
 use clap::Args;
 
 use crate::arguments::OutputArgument;
@@ -57,15 +57,19 @@ pub(crate) struct AddArguments {
     /// Number of the new node
     #[arg(value_parser = node_id, allow_negative_numbers = true)]
     id: i32,
+    /// Old form of --kafka, --wal and --raft
+    #[arg(value_name = "HOST:KAFKA:WAL:RAFT", value_parser = addresses, hide = true)]
+    #[arg(conflicts_with_all = ["kafka", "wal", "raft"])]
+    addresses: Option<Addresses>,
     /// Address at which clients and nodes reach the new node
-    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
-    kafka: Address,
+    #[arg(long, value_name = "HOST:PORT", value_parser = address, required = true)]
+    kafka: Option<Address>,
     /// Address at which nodes reach it to replicate records
-    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
-    wal: Address,
+    #[arg(long, value_name = "HOST:PORT", value_parser = address, required = true)]
+    wal: Option<Address>,
     /// Address at which nodes reach it to replicate metadata
-    #[arg(long, value_name = "HOST:PORT", value_parser = address)]
-    raft: Address,
+    #[arg(long, value_name = "HOST:PORT", value_parser = address, required = true)]
+    raft: Option<Address>,
     /// Rack or zone of the new node
     #[arg(long)]
     rack: Option<String>,
@@ -155,8 +159,22 @@ impl ChangeArguments {
 }
 
 impl AddArguments {
+    /// Returns a warning with the present form, if the addresses are given in one argument.
+    pub(crate) fn old_form_warning(&self) -> Option<Problem> {
+        let Addresses { kafka, wal, raft } = self.addresses.as_ref()?;
+        let [kafka, wal, raft] = [kafka, wal, raft].map(|Address { host, port }| chronik_config::Address {
+            host: Some(host.clone()),
+            port: u16::try_from(*port).ok(),
+        });
+        let fix =
+            format!("use `chronik-server cluster add-node {} --kafka {kafka} --wal {wal} --raft {raft}`", self.id);
+        Some(Problem::warning(Code::OldName, "HOST:KAFKA:WAL:RAFT is an old form; it still works").fix(fix))
+    }
+
     pub(crate) fn to_change(&self) -> Change<'_> {
-        let addresses = Some(Addresses { kafka: self.kafka.clone(), wal: self.wal.clone(), raft: self.raft.clone() });
+        let from_flags =
+            || Some(Addresses { kafka: self.kafka.clone()?, wal: self.wal.clone()?, raft: self.raft.clone()? });
+        let addresses = self.addresses.clone().or_else(from_flags);
         let command = MemberCommand { node_id: self.id, addresses, rack: self.rack.clone(), ..Default::default() };
         Change {
             prints_only_config: self.print_config,
@@ -194,8 +212,18 @@ fn node_id(text: &str) -> Result<i32, String> {
     id.ok_or_else(|| "nodes have numbers from 0: `chronik-server cluster list-nodes` shows those in use".to_owned())
 }
 
+fn addresses(text: &str) -> Result<Addresses, String> {
+    let fix = "give --kafka HOST:PORT --wal HOST:PORT --raft HOST:PORT";
+    let parsed = chronik_config::node_addresses(text.trim()).map_err(|what| format!("{what}: {fix}"))?;
+    let [kafka, wal, raft] = parsed.map(reachable);
+    Ok(Addresses { kafka: kafka?, wal: wal?, raft: raft? })
+}
+
 fn address(text: &str) -> Result<Address, String> {
-    let parsed = chronik_config::Address::parse(text.trim(), false).map_err(explain)?;
+    reachable(chronik_config::Address::parse(text.trim(), false).map_err(explain)?)
+}
+
+fn reachable(parsed: chronik_config::Address) -> Result<Address, String> {
     let (host, port) = (parsed.host.unwrap_or_default(), parsed.port.unwrap_or_default());
     if port == 0 || host.parse().is_ok_and(|ip: std::net::IpAddr| ip.is_unspecified()) {
         return Err("other nodes cannot connect to it: give the host name of the machine and a fixed port".to_owned());
