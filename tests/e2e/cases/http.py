@@ -214,6 +214,11 @@ def check_metrics_of(cx, topic):
     for name in ("chronik_raft_follower_lag_entries", "chronik_raft_follower_lag_ms", "chronik_replica_lag_seconds", "chronik_replica_lag_bytes"):
         lags = [labels for scrape in scrapes for labels in scrape.all(name) if ("topic", topic) in labels]
         equal(len(lags), 6, f"{name}: two followers of each of three partitions")
+    for scrape in scrapes:
+        present = {tuple(sorted((name.replace("follower", "follower_id"), value) for name, value in labels)): lag
+                   for labels, lag in scrape.all("chronik_raft_follower_lag_entries").items()}
+        old = {tuple(sorted(labels)): lag for labels, lag in scrape.all("chronik_raft_follower_lag").items()}
+        equal(old, present, "the old name of the lag in records")
     assert sum(scrape("chronik_raft_commit_duration_seconds_count") for scrape in scrapes) >= 1
     assert all(scrape("chronik_raft_elections_total") >= 1 for scrape in scrapes)
     check_heartbeats(cx.cluster.nodes)

@@ -522,6 +522,13 @@ pub(crate) const FOLLOWER_LAG_ENTRIES: Metric = Metric {
     help: "Records that a follower lacks, for partitions that this node leads.",
     ..gauge("chronik_raft_follower_lag_entries")
 };
+pub(crate) const FOLLOWER_LAG: Metric = Metric {
+    labels: &["topic", "partition", "follower_id"],
+    unit: RECORDS,
+    detail: Detail::Partition,
+    help: "Old name of chronik_raft_follower_lag_entries.",
+    ..gauge("chronik_raft_follower_lag")
+};
 pub(crate) const FOLLOWER_LAG_MS: Metric = Metric {
     labels: &["topic", "partition", "follower"],
     unit: MS,
@@ -827,6 +834,7 @@ pub static METRICS: &[&Metric] = &[
     &REPLICA_LAG_BYTES,
     &FOLLOWER_LAG_ENTRIES,
     &FOLLOWER_LAG_MS,
+    &FOLLOWER_LAG,
     &EXPORTED_BROKERS,
     &EXPORTED_PARTITIONS,
     &EXPORTED_END,

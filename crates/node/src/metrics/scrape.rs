@@ -56,13 +56,18 @@ pub(crate) async fn scrape(exporter: &Exporter, restart_required: bool, usage: O
         topics(&mut text, exporter, &image);
         lags::groups(&mut text, exporter, &image).await;
     }
-    if text.tells(Detail::Partition) {
-        partitions(&mut text, exporter, &image);
+    let led = text.tells(Detail::Partition).then(|| led(exporter, &image));
+    if let Some(led) = &led {
+        partitions(&mut text, led);
     }
     super::tier::write(&mut text, &exporter.tier);
     super::transactions::write(&mut text, &exporter.partitions, &image);
     if exporter.live.load().metrics.exporter_names {
         exporters::cluster(&mut text, exporter, &image);
+    }
+    if let Some(led) = &led {
+        // Last, so that the limit of series drops this duplicate first.
+        lag_lines(&mut text, &FOLLOWER_LAG, led, |lag, _| Some(lag.records as f64));
     }
     let (series, dropped) = (text.series(), text.dropped());
     text.one(&SERIES, series as f64);
@@ -230,8 +235,7 @@ struct Led {
     followers: Vec<(String, Lag, u64)>,
 }
 
-fn partitions(text: &mut Text, exporter: &Exporter, image: &Image) {
-    let led = led(exporter, image);
+fn partitions(text: &mut Text, led: &[Led]) {
     let mut sizes = text.family(&ISR_SIZE);
     led.iter().for_each(|led| sizes.sample(&[&led.topic, &led.partition], led.in_sync as f64));
     for metric in [&ELECTION_COUNT, &LEADER_EPOCH] {
@@ -239,10 +243,10 @@ fn partitions(text: &mut Text, exporter: &Exporter, image: &Image) {
         led.iter().for_each(|led| elections.sample(&[&led.topic, &led.partition], f64::from(led.elections)));
     }
     let behind_ms = |lag: &Lag, _| lag.behind_ms.map(|ms| ms as f64);
-    lag_lines(text, &REPLICA_LAG, &led, |lag, _| Some(behind_ms(lag, 0)? / 1e3));
-    lag_lines(text, &REPLICA_LAG_BYTES, &led, |_, bytes| Some(bytes as f64));
-    lag_lines(text, &FOLLOWER_LAG_ENTRIES, &led, |lag, _| Some(lag.records as f64));
-    lag_lines(text, &FOLLOWER_LAG_MS, &led, behind_ms);
+    lag_lines(text, &REPLICA_LAG, led, |lag, _| Some(behind_ms(lag, 0)? / 1e3));
+    lag_lines(text, &REPLICA_LAG_BYTES, led, |_, bytes| Some(bytes as f64));
+    lag_lines(text, &FOLLOWER_LAG_ENTRIES, led, |lag, _| Some(lag.records as f64));
+    lag_lines(text, &FOLLOWER_LAG_MS, led, behind_ms);
 }
 
 fn lag_lines(text: &mut Text, metric: &'static Metric, led: &[Led], value: impl Fn(&Lag, u64) -> Option<f64>) {
