@@ -117,3 +117,19 @@ fn add_node_refuses_incomplete_addresses() {
     add(&["node4:9092:9291:5001", "--wal", "node4:1"]).says(2, &["cannot be used with"]);
     add(&["--kafka", "node4:9092"]).says(2, &["required arguments", "--wal <HOST:PORT>", "--raft <HOST:PORT>"]);
 }
+
+#[test]
+fn nodes_on_one_host_have_separate_data_directories() {
+    let workplace = Workplace::new();
+    let show = |flags: &[&str]| {
+        shown(&workplace.run(&[&SHOW[..], &["--node-id", "1", "--raft-addr", "0.0.0.0:5001"], flags].concat(), &[]))
+    };
+    let local = show(&["--peers", "2@localhost:5002"]);
+    assert_eq!(local["data_dir"], "./data/node-1");
+    assert_eq!(local["node"]["advertise"]["raft"], "localhost:5001");
+    assert_eq!(show(&["--peers", "2@localhost:5002", "--data-dir", "own"])["data_dir"], "own");
+    assert_eq!(show(&["--peers", "2@b:5001", "--advertise", "localhost"])["data_dir"], "./data");
+
+    drop(common::server::Server::start(&workplace, &[], &[]));
+    assert_eq!(show(&["--peers", "2@localhost:5002"])["data_dir"], "./data", "stored data stays in use");
+}

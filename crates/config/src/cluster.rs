@@ -63,6 +63,7 @@ pub(crate) fn config(
         restore_copies_after_ms: settings.delay_ms(&schema::RESTORE_COPIES_AFTER),
         move_bytes_per_second: settings.bytes(&schema::MOVE_THROTTLE),
         finalize_after_ms: settings.delay_ms(&schema::FINALIZE_AFTER),
+        has_default_wal_port: settings.has_default_wal_port,
         shared_settings: shared::as_toml(settings),
         ..ClusterConfig::new(nodes(settings, listed)?, wal_listen?, raft_listen?)
     })

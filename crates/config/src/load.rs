@@ -54,7 +54,11 @@ pub fn load(
     program_version: String,
 ) -> Result<LoadedConfig, Vec<Problem>> {
     let (layers, file) = layers(flags, variables);
+    let has_raft_peers = layers.iter().any(|layer| layer.raft_peers.is_some());
     let (mut settings, mut problems) = lay_on_this_machine(layers);
+    if has_raft_peers {
+        crate::one_host::separate_data_directory(&mut settings);
+    }
     developers_log_filter(&mut settings, variables);
     let mut broker = node::config(&mut settings, &mut problems, addresses::resolve);
     broker.program = program_version;

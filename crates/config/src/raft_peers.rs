@@ -2,6 +2,7 @@
 //! address that Raft needs. Nodes tell each other the rest when they meet for the first time, so that much is enough to start.
 
 use crate::addresses::is_wildcard;
+use crate::one_host::is_loopback;
 use crate::problem::{Code, Place, Problem};
 use crate::settings::{Located, Origin, Peer, Settings};
 use crate::value::{self, Address, Value};
@@ -63,7 +64,9 @@ pub(crate) fn complete(settings: &mut Settings, listed: RaftPeers) -> Option<Pro
         None => None,
         Some(id) => {
             let raft = others.iter().find(|(other, _)| *other == id).map(|(_, raft)| raft.clone());
-            match own(settings, id, raft, &place, &origin) {
+            let hosts: Option<Vec<&str>> =
+                others.iter().map(|(_, raft)| raft.host.as_deref().filter(|host| is_loopback(host))).collect();
+            match own(settings, id, raft, hosts.and_then(|hosts| hosts.first().copied()), &place, &origin) {
                 Ok(peer) => {
                     nodes.push(peer);
                     None
@@ -72,6 +75,8 @@ pub(crate) fn complete(settings: &mut Settings, listed: RaftPeers) -> Option<Pro
             }
         }
     };
+    settings.has_default_wal_port =
+        [&schema::LISTEN_WAL, &schema::ADVERTISE_WAL].iter().all(|key| settings.address(key).is_none());
     for assignment in peers::of_itself(&nodes, own_id.map(i64::from)) {
         settings.lay_under(assignment);
     }
@@ -93,8 +98,16 @@ fn other(id: i32, raft: &Address, place: &Place, origin: &Origin) -> Peer {
     }
 }
 
-/// This node, under the name that clients are told, or the one it listens on.
-fn own(settings: &Settings, id: i32, raft: Option<Address>, place: &Place, origin: &Origin) -> Result<Peer, Problem> {
+/// This node, under the name that clients are told, or the one it listens on, or else `loopback`: the host of peers that
+/// all run on this machine.
+fn own(
+    settings: &Settings,
+    id: i32,
+    raft: Option<Address>,
+    loopback: Option<&str>,
+    place: &Place,
+    origin: &Origin,
+) -> Result<Peer, Problem> {
     let listen = settings.address(&schema::LISTEN_KAFKA).expect("there is a default");
     let advertise = settings.address(&schema::ADVERTISE_KAFKA);
     let listen_raft = settings.address(&schema::LISTEN_RAFT);
@@ -108,7 +121,7 @@ fn own(settings: &Settings, id: i32, raft: Option<Address>, place: &Place, origi
         .into_iter()
         .flatten()
         .filter_map(|address| address.host.clone());
-    let Some(host) = hosts.into_iter().find(|host| !is_wildcard(host)) else {
+    let Some(host) = hosts.chain(loopback.map(str::to_owned)).find(|host| !is_wildcard(host)) else {
         return Err(Problem::error(Code::AdvertisedAddress, "the address at which the other nodes reach this node is not set")
             .at(place.clone())
             .why("this node listens on a wildcard address, and the other nodes cannot connect to a wildcard")

@@ -42,6 +42,8 @@ pub struct Settings {
     pub member_of: Option<String>,
     /// Whether `node_id` was left to detection, which reports its own errors.
     pub(crate) detects_node_id: bool,
+    /// The peers are listed by their Raft addresses, and no setting gives this node's port for records.
+    pub(crate) has_default_wal_port: bool,
 }
 
 /// A key's value and its origin.
@@ -66,6 +68,7 @@ impl Settings {
             listeners: Vec::new(),
             member_of: None,
             detects_node_id: false,
+            has_default_wal_port: false,
         }
     }
 

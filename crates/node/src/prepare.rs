@@ -1,6 +1,7 @@
 //! The first steps of a start: the ports, the data directory, and the wait for a cluster.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
@@ -60,7 +61,7 @@ impl Prepared {
         let listening: Vec<_> =
             listeners.iter().take(config.listen.len()).filter_map(|(_, socket)| socket.local_addr().ok()).collect();
         let peers = config.cluster.as_ref().map(|cluster| bind(cluster.raft_listen, ListenerKind::Raft)).transpose()?;
-        let replication = Replication::new(&config).map_err(|ListenError { address, source }| {
+        let replication = bind_replication(&mut config).map_err(|ListenError { address, source }| {
             let listener = if config.cluster.is_some() { ListenerKind::Wal } else { ListenerKind::Receiver };
             StartError::Listen { address, listener, source }
         })?;
@@ -109,4 +110,27 @@ impl Prepared {
         .await?;
         Ok(Some(founded))
     }
+}
+
+/// Binds the port for records. If it is a default that another process uses, takes a free port and writes it to `config`.
+fn bind_replication(config: &mut Config) -> Result<Replication, ListenError> {
+    let default = match (Replication::new(config), &mut config.cluster) {
+        (Err(error), Some(cluster)) if cluster.has_default_wal_port && error.source.kind() == ErrorKind::AddrInUse => {
+            cluster.wal_listen.set_port(0);
+            error.address.port()
+        }
+        (result, _) => return result,
+    };
+    let replication = Replication::new(config)?;
+    if let Some((cluster, address)) = config.cluster.as_mut().zip(replication.listening()) {
+        cluster.wal_listen = address;
+        let own = cluster.peers.iter_mut().filter(|peer| peer.id == config.node_id);
+        own.for_each(|peer| peer.wal.port = address.port());
+        info!(
+            "port {default} is in use, so this node receives records on port {}. For a fixed port, set `wal` in \
+             [node.addresses], or CHRONIK_NODE__ADDRESSES__WAL",
+            address.port()
+        );
+    }
+    Ok(replication)
 }

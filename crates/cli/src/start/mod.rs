@@ -112,7 +112,10 @@ pub(crate) fn run(node: &NodeArguments, old: &OldFlags, mode: Mode) -> Exit {
 }
 
 fn tell_ready(loaded: &LoadedConfig, config: &Config, ready: &Ready, http: &str) {
-    let config = &Config { node_id: ready.node_id, ..config.clone() };
+    let config = &mut Config { node_id: ready.node_id, ..config.clone() };
+    if let Some((cluster, address)) = config.cluster.as_mut().zip(ready.wal_listening) {
+        cluster.wal_listen = address;
+    }
     let card = Card { http: http.to_owned(), ..Card::new(config, &ready.listening, &ready.cluster_id, print::source(loaded)) };
     if logging::is_json(&loaded.settings) || child::is_one() {
         // The card as one line of the log: what reads the log expects nothing else.

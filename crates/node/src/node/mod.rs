@@ -48,6 +48,8 @@ pub(crate) struct Node {
 pub struct Ready {
     /// The bound addresses, with the ports that the system chose.
     pub listening: Vec<SocketAddr>,
+    /// The bound address for records from other nodes, if there is one.
+    pub wal_listening: Option<SocketAddr>,
     /// The cluster this data directory belongs to.
     pub cluster_id: String,
     /// The node id, also if the configuration sets none.
@@ -149,6 +151,7 @@ impl Node {
         });
         let ready = Ready {
             listening,
+            wal_listening: replica.replication.listening(),
             cluster_id: controller.cluster_id.clone(),
             node_id: runtime.config.node_id,
             recovered_entries: recovered.entries,

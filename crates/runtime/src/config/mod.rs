@@ -142,6 +142,8 @@ pub struct ClusterConfig {
     pub peers: Vec<Peer>,
     /// The address on which this node receives records from leaders.
     pub wal_listen: SocketAddr,
+    /// No setting gives the port of `wal_listen`. If it is in use, the node takes a free port and registers that.
+    pub has_default_wal_port: bool,
     /// The address for the metadata's Raft group and for other nodes' requests.
     pub raft_listen: SocketAddr,
     /// The DNS service that is asked for peers' addresses before the list; none if only the list applies.
@@ -248,6 +250,7 @@ impl ClusterConfig {
         ClusterConfig {
             peers,
             wal_listen,
+            has_default_wal_port: false,
             raft_listen,
             dns: None,
             rack: None,
