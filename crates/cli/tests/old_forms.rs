@@ -133,3 +133,21 @@ fn nodes_on_one_host_have_separate_data_directories() {
     drop(common::server::Server::start(&workplace, &[], &[]));
     assert_eq!(show(&["--peers", "2@localhost:5002"])["data_dir"], "./data", "stored data stays in use");
 }
+
+#[test]
+fn version_compat_sets_the_level_of_that_version() {
+    let show = |version| Workplace::new().run(&[&SHOW[..], &["--version-compat", version]].concat(), &[]);
+    let run = show("0.7");
+    assert_eq!(shown(&run)["cluster"]["max_level"], 5);
+    run.says(0, &["warning[CHK0301]: --version-compat is an old name", "use `max_level` in [cluster]"]);
+    show("v1.x").says(3, &["`v1.x` is not a released version; these are 0.1 (level 0), 0.7 (level 5)"]);
+}
+
+#[test]
+fn version_compat_refuses_newer_data() {
+    let workplace = Workplace::new();
+    drop(common::server::Server::start(&workplace, &[], &[]));
+    workplace
+        .run(&["start", "--bind", "127.0.0.1:0", "--version-compat", "0.7"], &[("CHRONIK_HTTP__ENABLED", "false")])
+        .says(1, &["limits this node to level 5", "cluster downgrade --level 5"]);
+}

@@ -110,6 +110,8 @@ pub struct OldFlags {
     pub wal_receiver: Option<String>,
     #[arg(long, global = true, hide = true)]
     pub file_metadata: bool,
+    #[arg(long, global = true, hide = true, value_name = "VERSION")]
+    pub version_compat: Option<String>,
 }
 
 impl OldFlags {
@@ -132,6 +134,7 @@ impl OldFlags {
             ("--wal-followers", &self.wal_followers),
             ("--wal-receiver", &self.wal_receiver),
             ("--file-metadata", &self.file_metadata.then(String::new)),
+            ("--version-compat", &self.version_compat),
         ];
         flags.into_iter().filter_map(|(flag, value)| Some((flag, value.clone()?))).collect()
     }

@@ -35,6 +35,8 @@ pub(crate) enum Part {
     Port,
     /// A number is a port; any other text is a host or a whole address.
     WholeOrPort,
+    /// No address: a released version, which stands for its level of `chronik.version`.
+    Release,
 }
 
 use Fate::{NamesFile, Needless, RaftPeers, Refused, Removed, Sets, SetsQuietly, Switch};
@@ -68,6 +70,7 @@ pub(crate) static OLD_FLAGS: &[OldName] = &[
         "--file-metadata",
         Removed("metadata is always stored in the write-ahead log, which makes it durable and lets Raft replicate it"),
     ),
+    old("--version-compat", Sets("cluster.max_level", Part::Release, "`max_level` in [cluster] of the file (5 for version 0.7, 0 for 0.1)")),
     old("--metrics-port", Sets(LISTEN_METRICS, Part::Port, "`metrics` in [node.addresses] of the file")),
     old("--admin-port", Sets(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),
     old("--search-port", SetsQuietly(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),

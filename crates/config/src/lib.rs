@@ -6,7 +6,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `foreign`, `jaas`, `log_targets`, `look_alike`, `problem`, `properties`
+//! - `foreign`, `jaas`, `log_targets`, `look_alike`, `problem`, `properties`, `releases`
 //! - `secret_file`, `value`
 //! - `schema`
 //! - `settings`
@@ -47,6 +47,7 @@ pub mod properties;
 mod raft_peers;
 #[cfg(test)]
 mod reference;
+mod releases;
 pub mod schema;
 mod secret_file;
 mod security;

@@ -49,6 +49,11 @@ pub(crate) fn config(settings: &mut Settings, problems: &mut Vec<Problem>, resol
         request_memory_bytes: number(settings.bytes(&schema::REQUEST_MEMORY)),
         reactors: number(settings.integer(&schema::THREADS)),
         acl: crate::acl::acl_settings(settings, problems),
+        max_level: settings
+            .entry(&schema::MAX_LEVEL)
+            .value
+            .as_ref()
+            .map(|_| number(settings.integer(&schema::MAX_LEVEL))),
         cluster,
         one_leader,
         stops_on_hangup: false,

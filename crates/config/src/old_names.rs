@@ -128,6 +128,10 @@ impl By {
 
 /// The value, or the part of an address, that an old name gives.
 fn part_of(key: &Key, part: Part, text: &str) -> Result<Value, Problem> {
+    if part == Part::Release {
+        let level = crate::releases::level_of(text).map_err(|what| Problem::error(Code::Malformed, what))?;
+        return Ok(Value::Integer(level.into()));
+    }
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if part == Part::Port || (part == Part::WholeOrPort && is_number) {
         return match text.parse::<u16>() {

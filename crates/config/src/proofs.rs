@@ -67,6 +67,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("cluster.discovery.mode", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_service", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_server", ("crates/config/src/cluster.rs", "dns_is_asked_where_it_is_wanted")),
+    ("cluster.max_level", ("tests/e2e/cases/old_forms.py", "a_cluster_keeps_the_formats_of_an_earlier_version")),
     ("replication.followers", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("replication.receiver", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("storage.sync", (KEYS_TESTS, "sync_is_what_topics_inherit")),

@@ -326,6 +326,14 @@ pub(crate) const FINALIZE_AFTER: Key = Key {
             that, nodes cannot return to the earlier release. The configuration of the metadata leader applies.",
     ..cluster_key("cluster", "finalize_after")
 };
+pub(crate) const MAX_LEVEL: Key = Key {
+    kind: Kind::Integer { min: 0, max: i16::MAX as i64, unit: NO_UNIT },
+    unset: "the highest level of this version",
+    about: "Highest level of `chronik.version` that this node accepts, so that an earlier release can still read its \
+            data. A single node and a new cluster stay at this level, and `cluster upgrade` cannot exceed it. The \
+            node does not start with data of a higher level.",
+    ..key("cluster", "max_level")
+};
 pub(crate) const DISCOVERY_MODE: Key = Key {
     kind: Kind::Choice(&["static", "dns"]),
     default: Some("static"),
@@ -455,6 +463,7 @@ pub static KEYS: &[&Key] = &[
     &RESTORE_COPIES_AFTER,
     &MOVE_THROTTLE,
     &FINALIZE_AFTER,
+    &MAX_LEVEL,
     &DISCOVERY_MODE,
     &DNS_SERVICE,
     &DNS_SERVER,

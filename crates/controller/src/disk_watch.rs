@@ -234,7 +234,7 @@ fn request(monitor: &DiskMonitor, standing: Standing) -> HeartbeatRequest {
         // It has applied nothing as far as this says, so a node that is fenced stays fenced.
         Standing::Lives | Standing::Well => HeartbeatRequest {
             broker_epoch,
-            levels: Some(Levels::OURS),
+            levels: Some(Levels::of_node(&monitor.config)),
             program: monitor.config.program.clone(),
             ..request
         },

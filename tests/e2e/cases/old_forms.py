@@ -1,12 +1,15 @@
 """Older flags and arguments with running nodes."""
 
+import os
 import tomllib
 
-from harness import commands, machines, wire
+from harness import commands, machines, released, wire
 from harness.cluster import ChronikNode, tolerant
 from harness.context import equal, eventually
 from harness.records import consume, produce_all
 from harness.registry import case
+
+from cases.released_version import LEVEL, wait_for_level
 
 
 class FlagsNode(ChronikNode):
@@ -56,3 +59,48 @@ def add_node_in_one_argument(cx):
     assert f"cluster add-node 4 {flags}" in added.error, added.error
     node = next(peer for peer in tomllib.loads(added.out)["peers"] if peer["id"] == 4)
     equal(node, {"id": 4, "kafka": "127.0.0.4:9092", "wal": "127.0.0.4:9292", "raft": "127.0.0.4:5004"})
+
+
+@case(only_chronik=True, timeout_s=200)
+def a_single_node_keeps_the_formats_of_an_earlier_version(cx):
+    """The released program and this one take turns on a directory that this one has created."""
+    for version, commit in ("0.7", released.V0_7), ("0.1", released.V0_1):
+        node, programs = cx.use(cx.new_broker(version)), (os.environ["E2E_SERVER"], released.program(commit))
+        topic = cx.name()
+        for turn in range(4):
+            node.binary = programs[turn % 2]
+            with_flags(node, *([] if turn % 2 else ["--version-compat", version]))
+            node.start()
+            produce_all(cx.producer(), topic, [(None, b"%d" % turn)])
+            if turn == 3:
+                equal(sorted(message.value() for message in consume(cx.consumer(), topic, 4)), [b"0", b"1", b"2", b"3"])
+            equal(node.stop(), 0)
+
+
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_cluster_keeps_the_formats_of_an_earlier_version(cx):
+    """One node with the flag is enough."""
+    cluster = cx.new_cluster()
+    limited = cluster[3]
+    with_flags(limited, "--version-compat", "0.7")
+    cluster.start()
+    wait_for_level(cluster[1], 5)
+    refused = commands.run(cx, "cluster", "upgrade", code=commands.REFUSED).error
+    assert "Broker 3 only supports versions 0-5" in refused and "--version-compat" in refused, refused
+
+    limited.stop()
+    with_flags(limited)
+    limited.start()
+    commands.run(cx, "cluster", "upgrade")
+    wait_for_level(limited, LEVEL)
+
+    limited.stop()
+    with_flags(limited, "--version-compat", "0.7")
+    limited.launch()
+    equal(limited.wait_until_stopped(), 1)
+    assert "limits this node to level 5" in limited.log_tail(), limited.log_tail()
+
+
+def with_flags(node, *flags):
+    """Adds flags to the next starts of a node, in the place of those that were added before."""
+    node._command = lambda: [*type(node)._command(node), *flags]

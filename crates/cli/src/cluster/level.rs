@@ -134,9 +134,12 @@ async fn update(
     let Some((code, message)) = errors.find(|(code, _)| *code != 0) else { return Ok(()) };
     let reason = message.as_deref().map(|text| text.split_once("had an error: ").map_or(text, |(_, reason)| reason));
     let mut failure = refusal(format!("{} was not changed", escaped(&arguments.feature)), code, reason);
-    if direction == Direction::Upgrade && reason.is_some_and(|reason| reason.contains("only supports")) {
+    if direction == Direction::Upgrade
+        && reason.is_some_and(|reason| reason.contains("only supports") || reason.contains("earlier version"))
+    {
         failure.problem.fix = format!(
-            "install a version that supports level {level} on all nodes first; chronik-server cluster status shows their versions"
+            "install a version that supports level {level} on all nodes first; chronik-server cluster status shows their versions\n\
+             restart the nodes that have `max_level` or --version-compat without it"
         );
     }
     Err(if code == ErrorCode::InvalidUpdateVersion.code() {

@@ -23,8 +23,8 @@ use chronik_metadata_raft::snapshot::{has_founded, write_founding};
 use chronik_runtime::config::{self, ClusterConfig, Config, HostPort};
 use chronik_runtime::ids::format_id;
 use chronik_security::nodes::Transport;
+use chronik_state::metadata::members;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Record};
-use chronik_state::metadata::{LevelRange, members};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -87,7 +87,7 @@ pub(crate) fn introduction(config: &Config, directory_id: [u8; 16]) -> Introduct
         wal: own.map(|peer| address(&peer.wal)),
         raft: own.map(|peer| address(&peer.raft)),
         peers,
-        levels: Some(Levels::OURS),
+        levels: Some(Levels::of_node(config)),
         program: config.program.clone(),
     }
 }
@@ -148,8 +148,12 @@ fn check_peers_of_single(introduced: &[IntroduceResponse], config: &Config) -> R
         let (why, fix) = if !answer.cluster_id.is_empty() {
             let fix = "give this node an empty data directory, or start it without peers. Only one node can bring its data: of a leader and its followers, the leader";
             (format!("Node {id} holds the data of cluster {}.", answer.cluster_id), fix)
-        } else if !Levels::of_sender(peer.levels).contains(LevelRange::OURS.max) {
-            (format!("Node {id} runs an earlier version of chronik-server."), "run the same version on all nodes")
+        } else if config.levels().max < members::LEVEL {
+            let why = format!("Nodes can join from level {} of chronik.version on.", members::LEVEL);
+            (why, "start this node without `max_level` and --version-compat")
+        } else if !Levels::of_sender(peer.levels).contains(config.levels().max) {
+            let why = format!("Node {id} runs an earlier version of chronik-server, or has a lower `max_level`.");
+            (why, "run the same version on all nodes, with the same `max_level`")
         } else {
             continue;
         };

@@ -24,6 +24,7 @@ use crate::cluster::rpc_timeout;
 use crate::control::isolation::IsolationTimer;
 use crate::control::{Control, Leader, metadata_leader};
 use crate::messages::*;
+use crate::versions::check_max_level;
 use crate::waiting::Waiting;
 
 /// A metadata leader that stops has at least so long to hand over, however long it took until others led its partitions.
@@ -119,6 +120,9 @@ async fn register(control: &Control) {
     };
     let mut waiting = Waiting::since(Instant::now());
     loop {
+        if let Err(error) = check_max_level(&control.cluster.known(), &control.node_config) {
+            return control.shutdown.fail(&error);
+        }
         let response = match control.leader() {
             Leader::Me => Some(metadata_leader::register(control, request.clone()).await),
             Leader::Other(mut client) => asked(control, Rpc::Register, client.register(request.clone())).await,
@@ -183,7 +187,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         shuts_down,
         cluster_id: Some(control.cluster.cluster_id.clone()),
         synced_offset: synced.answer(control.storage.durable_lsn()),
-        levels: Some(Levels::OURS),
+        levels: Some(Levels::of_node(&control.node_config)),
         program: control.node_config.program.clone(),
         disk_silence: None,
         stays: !control.leaves.get(),

@@ -81,6 +81,12 @@ impl Levels {
     /// Of this program.
     pub const OURS: Levels = Levels { min: LevelRange::OURS.min as i32, max: LevelRange::OURS.max as i32 };
 
+    /// Returns the levels that a node with this configuration accepts.
+    pub fn of_node(config: &chronik_runtime::config::Config) -> Levels {
+        let LevelRange { min, max } = config.levels();
+        Levels { min: min.into(), max: max.into() }
+    }
+
     /// Returns the levels of a message's sender. A message without levels comes from version 0.1.
     pub fn of_sender(levels: Option<Levels>) -> LevelRange {
         let narrow = |level| i16::try_from(level).unwrap_or(i16::MAX);

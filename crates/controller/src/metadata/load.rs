@@ -39,6 +39,7 @@ use super::snapshot::Snapshots;
 use super::{Metadata, raft_id};
 use crate::cluster::Cluster;
 use crate::endpoints::{RAFT_ENDPOINT, peer_endpoints, wal_address};
+use crate::versions::{AboveMaxLevel, check_max_level};
 
 /// An error in loading the metadata.
 #[derive(Debug, Error)]
@@ -67,6 +68,9 @@ pub enum LoadError {
     /// A bug: the Raft group of a single node refused a step.
     #[error("the single node could not commit its own metadata: {0}")]
     Alone(String),
+    /// The configuration does not allow the level of the stored metadata.
+    #[error("{0}")]
+    Level(#[from] AboveMaxLevel),
     /// This node may not join.
     #[error("{0}")]
     Refused(#[from] MetadataError),
@@ -157,6 +161,7 @@ impl Metadata {
             // It keeps its copy by itself, and registers with its leader.
             raft.member.campaign();
             settle_alone(&mut raft)?;
+            check_max_level(raft.applied(), config)?;
         } else if alone {
             broker_epoch = lead_alone(&mut raft, config, identity)?;
         }
@@ -224,7 +229,7 @@ fn grow(raft: &mut MetadataRaft, storage: &Storage, config: &Config, cluster: &C
     lead_alone(raft, config, identity)?;
     let peers: Vec<_> = cluster.peers.iter().map(|peer| (peer.id, peer_endpoints(peer))).collect();
     let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
-    let records = controller.grow_from_single(config.node_id, &peers);
+    let records = controller.grow_from_single(config.node_id, &peers, config.levels().max);
     raft.propose(&records, |_| {}).map_err(|error| LoadError::Alone(error.to_string()))?;
     settle_alone(raft)?;
     storage.commit()?;
@@ -250,13 +255,14 @@ const ENTRIES_BETWEEN: u64 = 10_000;
 fn lead_alone(raft: &mut MetadataRaft, config: &Config, identity: &Identity) -> Result<i64, LoadError> {
     raft.member.campaign();
     settle_alone(raft)?;
+    check_max_level(raft.applied(), config)?;
     take_over(raft, config, identity)?;
     let offset = offset_of(raft.next_index());
     let controller = raft.decider().ok_or_else(|| LoadError::Alone("it is not the metadata leader".to_owned()))?;
     let start = ClusterStart { cluster_id: identity.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
     let admitted = controller.admit_broker(&start, &registration(config, identity), LastRun::default(), offset);
     let broker_epoch = admitted.reply?;
-    let raised = controller.raise_alone(config.node_id);
+    let raised = controller.raise_alone(config.node_id, config.levels().max);
     if let (Some(level), Some(_)) = (raised.as_ref().and_then(Record::finalizes), controller.image().cluster_id()) {
         info!(
             "chronik.version is now {level}: earlier versions of chronik-server cannot open this data directory any \

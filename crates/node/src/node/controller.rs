@@ -87,7 +87,7 @@ impl ControllerLayer {
             cluster.clone(),
             Arc::clone(&transport),
         ));
-        let versions = Arc::default();
+        let versions = Arc::new(Versions::new(config));
         Ok(ControllerLayer { cluster_id, directory_id, transport, metadata, cluster, cluster_client, versions, disk })
     }
 

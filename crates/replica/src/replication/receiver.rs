@@ -43,7 +43,7 @@ async fn serve(hub: &Hub, stream: &mut NodeStream, peer: SocketAddr, greeting: &
         incarnation_id: replication.incarnation_id.to_vec(),
         syncs_first: hub.config.sync == SyncPolicy::Commit,
         refusal: checked.as_ref().err().map(ToString::to_string).unwrap_or_default(),
-        levels: Some(Levels::OURS),
+        levels: Some(Levels::of_node(&hub.config)),
         program: hub.config.program.clone(),
         sends_requests: true,
     };

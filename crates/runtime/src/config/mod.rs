@@ -8,6 +8,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{PathBuf, absolute};
 
 use chronik_state::access::acl::AclSettings;
+use chronik_state::metadata::LevelRange;
 
 use crate::config::security::SecurityConfig;
 
@@ -55,6 +56,8 @@ pub struct Config {
     pub acl: AclSettings,
     /// Threads that serve sockets; 0 for one per core.
     pub reactors: usize,
+    /// The highest level of `chronik.version` that the operator allows; none for that of this program.
+    pub max_level: Option<i16>,
     /// The cluster that this node is part of; none for a node on its own.
     pub cluster: Option<ClusterConfig>,
     /// The node's role where one configured leader is copied without elections; none in any other setup.
@@ -299,6 +302,11 @@ pub enum SyncPolicy {
 }
 
 impl Config {
+    /// Returns the levels of `chronik.version` that this node accepts, and reports to other nodes.
+    pub fn levels(&self) -> LevelRange {
+        LevelRange { max: LevelRange::OURS.max.min(self.max_level.unwrap_or(i16::MAX)), ..LevelRange::OURS }
+    }
+
     /// Returns the number of threads that serve connections.
     pub fn reactor_count(&self) -> usize {
         match self.reactors {
@@ -354,6 +362,7 @@ impl Default for Config {
             request_memory_bytes: 512 << 20,
             acl: AclSettings::default(),
             reactors: 0,
+            max_level: None,
             cluster: None,
             stops_on_hangup: false,
             tier: TierConfig::default(),

@@ -160,12 +160,12 @@ impl Image {
 
 impl Controller {
     /// A node that decides alone raises the level by itself at its start, as there is no other node that would have to understand it. Where it has
-    /// followers, an operator does, unless the cluster begins with this start.
-    pub fn raise_alone(&self, own: BrokerId) -> Option<Record> {
+    /// followers, an operator does, unless the cluster begins with this start. The new level is `level`.
+    pub fn raise_alone(&self, own: BrokerId, level: i16) -> Option<Record> {
         let is_new = self.image.cluster_id().is_none();
         let is_alone = self.settings.leads_all.is_none() && self.image.brokers().all(|broker| broker.id == own);
-        let is_higher = self.image.chronik_version() < LevelRange::OURS.max;
-        (is_higher && (is_new || is_alone)).then(|| Record::of_version(LevelRange::OURS.max))
+        let is_higher = self.image.chronik_version() < level;
+        (is_higher && (is_new || is_alone)).then(|| Record::of_version(level))
     }
 }
 
@@ -261,12 +261,20 @@ mod tests {
     fn only_a_node_that_decides_alone_raises_the_level_by_itself() {
         let newest = Some(Record::of_version(LevelRange::OURS.max));
         let named = Record::Cluster(crate::metadata::record::ClusterRecord { cluster_id: "c".into() });
-        assert_eq!(of(&[]).raise_alone(1), newest, "it begins now");
-        assert_eq!(of(&[named.clone(), broker(1)]).raise_alone(1), newest);
-        assert_eq!(of(&[named.clone(), broker(1), Record::of_version(LevelRange::OURS.max)]).raise_alone(1), None);
-        assert_eq!(of(&[named.clone(), broker(1), broker(2)]).raise_alone(1), None);
+        assert_eq!(of(&[]).raise_alone(1, LevelRange::OURS.max), newest, "it begins now");
+        assert_eq!(of(&[named.clone(), broker(1)]).raise_alone(1, LevelRange::OURS.max), newest);
+        assert_eq!(
+            of(&[named.clone(), broker(1), Record::of_version(LevelRange::OURS.max)])
+                .raise_alone(1, LevelRange::OURS.max),
+            None
+        );
+        assert_eq!(of(&[named.clone(), broker(1), broker(2)]).raise_alone(1, LevelRange::OURS.max), None);
         let image = of(&[named, broker(1)]).image().clone();
         let settings = ControllerSettings { leads_all: Some(1), ..ControllerSettings::default() };
-        assert_eq!(Controller::new(settings, image).raise_alone(1), None, "a follower may be of an earlier version");
+        assert_eq!(
+            Controller::new(settings, image).raise_alone(1, LevelRange::OURS.max),
+            None,
+            "a follower may be of an earlier version"
+        );
     }
 }

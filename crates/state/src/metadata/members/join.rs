@@ -79,8 +79,8 @@ impl Controller {
         Decision { records: admitted.into_iter().collect(), reply }
     }
 
-    /// Makes the single node `own` the first member of a cluster of `peers`, which includes it.
-    pub fn grow_from_single(&self, own: BrokerId, peers: &[(BrokerId, Vec<Endpoint>)]) -> Vec<Record> {
+    /// Makes the single node `own` the first member of a cluster of `peers`, which includes it, at `level` of `chronik.version`.
+    pub fn grow_from_single(&self, own: BrokerId, peers: &[(BrokerId, Vec<Endpoint>)], level: i16) -> Vec<Record> {
         // Forgets configured followers, and the peers of an attempt that a crash has interrupted.
         let alone = SuccessionRecord { leaders: Vec::new(), brokers: Vec::from([own]), starts: Vec::new() };
         let peer = |(id, endpoints): &(BrokerId, Vec<Endpoint>)| match self.image.broker(own).filter(|_| *id == own) {
@@ -89,7 +89,7 @@ impl Controller {
             }
             None => reserved(*id, endpoints, None),
         };
-        let first = [Record::of_version(LevelRange::OURS.max), Record::Succession(alone)];
+        let first = [Record::of_version(level), Record::Succession(alone)];
         first.into_iter().chain(peers.iter().map(peer)).collect()
     }
 }
