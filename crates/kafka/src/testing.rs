@@ -153,6 +153,7 @@ fn handles(base: &CoordinatorFixture) -> DispatcherHandles {
                 listeners: Arc::clone(&listeners),
                 authorizer: Arc::clone(&authorizer),
                 quotas: Arc::clone(&quotas),
+                stalled: Default::default(),
             },
             security: SecurityApis {
                 config: Arc::clone(config),

@@ -8,7 +8,7 @@ mod sessions;
 use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
@@ -73,6 +73,8 @@ pub struct Cluster {
     /// Counts how often no metadata leader answered for so long that this node disconnected its clients (ADR 0024).
     /// A connection that was accepted at a lower count closes.
     pub isolations: AtomicU32,
+    /// No metadata leader has answered since the last of these disconnections.
+    pub is_isolated: AtomicBool,
     /// The changes of the metadata leader, and the times without one.
     pub elections: Elections,
     /// The state of this node's disk: answering or hanging.
@@ -135,6 +137,7 @@ impl Cluster {
             shortages: Mutex::default(),
             applied: watch::Sender::new(0),
             isolations: AtomicU32::new(0),
+            is_isolated: false.into(),
             elections: Elections::default(),
             disk: Arc::default(),
         }

@@ -70,6 +70,7 @@ pub(super) async fn live(control: Rc<Control>) {
             );
             control.cluster.isolations.fetch_add(1, Ordering::Relaxed);
         }
+        control.cluster.is_isolated.store(isolation.is_isolated(), Ordering::Relaxed);
         let news = async {
             let _ = applied.changed().await;
             sleep(NEWS_AFTER).await;

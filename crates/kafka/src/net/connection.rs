@@ -172,8 +172,10 @@ struct Connection<'a> {
     stopping: tokio::sync::watch::Receiver<bool>,
     /// When the stopping node waits for this peer no longer; set once it stops.
     stop_deadline: Option<Instant>,
-    /// [`SocketServer::disconnect_epoch`] when the client connected.
+    /// [`SocketServer::disconnect_epoch`] when the client connected, or when the connection was last kept open.
     disconnect_epoch: u32,
+    /// When followers confirmed the last request that waited for them; none if that request failed.
+    replicated_at: Option<Instant>,
     idle_max: Duration,
     /// Since when it has its thread.
     turn_began: Instant,
@@ -241,6 +243,7 @@ impl<'a> Connection<'a> {
             turn_bytes: 0,
             last_read_bytes: 0,
             disconnect_epoch: server.disconnect_epoch(),
+            replicated_at: None,
             idle_max: server.settings.connection_idle_max,
             server,
             dispatcher,
@@ -324,8 +327,12 @@ impl<'a> Connection<'a> {
             };
             if self.disconnect_epoch != self.server.disconnect_epoch() {
                 self.answer_what_was_taken().await?;
-                self.hang_up().await;
-                return Err(Closed::NodeIsolated);
+                if !self.replicated_at.is_some_and(|at| self.dispatcher.produce().stalled.is_recent(at)) {
+                    self.hang_up().await;
+                    return Err(Closed::NodeIsolated);
+                }
+                // Its partitions still commit, so no other node leads them.
+                self.disconnect_epoch = self.server.disconnect_epoch();
             }
             if self.is_streaming() && self.read_again(frame_bytes).await? {
                 continue;
@@ -523,7 +530,9 @@ impl<'a> Connection<'a> {
         while let Some(parked) = self.parked.front_mut() {
             let (is_decided, position) = match parked {
                 Parked::Encoded { position, .. } => (true, *position),
-                Parked::Committing { committing, .. } => (committing.is_decided(), committing.position()),
+                Parked::Committing { committing, taken } => {
+                    (committing.is_decided(&self.dispatcher.produce().stalled, *taken), committing.position())
+                }
             };
             if !is_decided || !position.is_none_or(|position| self.dispatcher.thread().reached(position)) {
                 break;
@@ -536,6 +545,7 @@ impl<'a> Connection<'a> {
                 }
                 Parked::Committing { committing, taken } => {
                     self.push_parked(std::mem::take(&mut answer_bytes));
+                    self.replicated_at = committing.has_succeeded().then_some(now);
                     let mut answer = BytesMut::new();
                     committing.encode(self.dispatcher.produce(), &self.context, &mut answer).map_err(BadRequest::from)?;
                     self.output.push(Run::Bytes(answer.freeze()));

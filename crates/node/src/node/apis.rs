@@ -7,7 +7,7 @@ use chronik_kafka::api::configs::ConfigApis;
 use chronik_kafka::api::consume::ConsumeApis;
 use chronik_kafka::api::groups::GroupApis;
 use chronik_kafka::api::partitions::PartitionApis;
-use chronik_kafka::api::produce::ProduceApis;
+use chronik_kafka::api::produce::{ProduceApis, StalledPartitions};
 use chronik_kafka::api::security::SecurityApis;
 use chronik_kafka::api::share::ShareApis;
 use chronik_kafka::api::table::ApiFamilies;
@@ -117,6 +117,7 @@ fn families(
             listeners: Arc::clone(&kafka.listeners),
             authorizer: Arc::clone(&kafka.authorizer),
             quotas: Arc::clone(&kafka.quotas),
+            stalled: StalledPartitions::new(&runtime.config, controller.cluster.clone()),
         },
         security: SecurityApis {
             config: Arc::clone(&runtime.config),

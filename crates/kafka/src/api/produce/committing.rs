@@ -3,7 +3,7 @@
 //! It is complete but for what becomes of these: each is either committed, which is when the high watermark has passed it, or it
 //! fails: too few in-sync replicas were left by then (NOT_ENOUGH_REPLICAS_AFTER_APPEND), another node leads by now
 //! (NOT_LEADER_OR_FOLLOWER), or the request's own time is over (REQUEST_TIMED_OUT). Failed is not lost: such a record may still be
-//! committed later, as with Kafka.
+//! committed later, as with Kafka. On an isolated node, a record also fails when its partition has stalled (`stalled.rs`).
 
 use std::sync::Arc;
 
@@ -11,12 +11,13 @@ use bytes::BytesMut;
 use chronik_replica::partition::lead::NotCommitted;
 use chronik_replica::partition::{Partition, Waiter};
 use chronik_runtime::reactor::Position;
-use chronik_state::ids::{LeaderEpoch, Offset};
+use chronik_state::ids::{LeaderEpoch, LogId, Offset};
 use chronik_wire::produce::{PartitionResponse, ProduceResponse};
 use chronik_wire::{EncodeError, ErrorCode, RequestHeader};
 use tokio::time::Instant;
 
 use super::ProduceApis;
+use super::stalled::{self, CHECK_INTERVAL, StalledPartitions};
 use crate::api::common::leaders::Leaders;
 use crate::context::ConnectionContext;
 use crate::errors::Failure;
@@ -28,6 +29,7 @@ const LEADERS_VERSION: i16 = 10;
 pub(crate) struct Open {
     /// The index among the response's partitions.
     pub index: usize,
+    pub(crate) id: LogId,
     pub partition: Arc<Partition>,
     pub(crate) end_offset: Offset,
     pub leader_epoch: LeaderEpoch,
@@ -56,14 +58,24 @@ impl Committing {
         Box::new(Committing { response, header, waits })
     }
 
-    /// Looks what has become of its records; true if nothing is open any more.
-    pub(crate) fn is_decided(&mut self) -> bool {
-        let is_late = self.waits.deadline <= Instant::now();
-        self.decide(|open| {
-            let became = open.partition.committed(open.end_offset, open.leader_epoch);
-            became.or_else(|| is_late.then_some(Err(NotCommitted::TimedOut)))
+    /// Looks what has become of its records; true if nothing is open any more. The request arrived at `taken`.
+    pub(crate) fn is_decided(&mut self, stalled: &StalledPartitions, taken: Instant) -> bool {
+        let now = Instant::now();
+        let (is_late, is_overdue) = (self.waits.deadline <= now, stalled.is_overdue(taken, now));
+        self.decide(|open| match open.partition.committed(open.end_offset, open.leader_epoch) {
+            Some(became) => Some(became.map_err(Failure::from)),
+            None if is_overdue => {
+                stalled.add(open.id, open.end_offset, open.leader_epoch);
+                Some(Err(stalled::failure()))
+            }
+            None => is_late.then(|| Err(NotCommitted::TimedOut.into())),
         });
         self.waits.open.is_empty()
+    }
+
+    /// Returns whether a decided request has succeeded for all its partitions.
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.response.partitions.iter().all(|partition| partition.error == ErrorCode::None)
     }
 
     /// How far this node's log must have come besides.
@@ -75,13 +87,13 @@ impl Committing {
     pub(crate) fn give_up(&mut self) {
         self.decide(|open| {
             let became = open.partition.committed(open.end_offset, open.leader_epoch);
-            became.or(Some(Err(NotCommitted::NotLeader)))
+            Some(became.unwrap_or(Err(NotCommitted::NotLeader)).map_err(Failure::from))
         });
     }
 
     /// When it has to be looked at again at the latest; never once it waits for this node alone, which tells.
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        (!self.waits.open.is_empty()).then_some(self.waits.deadline)
+        (!self.waits.open.is_empty()).then(|| self.waits.deadline.min(Instant::now() + CHECK_INTERVAL))
     }
 
     /// The answer, behind what is in `out`.
@@ -94,7 +106,7 @@ impl Committing {
         encode(std::mem::replace(&mut self.response, EMPTY), &self.header, apis, connection, out)
     }
 
-    fn decide(&mut self, decide: impl Fn(&Open) -> Option<Result<(), NotCommitted>>) {
+    fn decide(&mut self, decide: impl Fn(&Open) -> Option<Result<(), Failure>>) {
         let (response, Waits { open, waiter, .. }) = (&mut self.response, &mut self.waits);
         open.retain(|open| {
             let Some(became) = decide(open) else { return true };
@@ -118,8 +130,7 @@ impl Drop for Committing {
 const EMPTY: ProduceResponse =
     ProduceResponse { topics: Vec::new(), partitions: Vec::new(), throttle_time_ms: 0, node_endpoints: Vec::new() };
 
-fn failed(index: i32, error: NotCommitted) -> PartitionResponse {
-    let failure = Failure::from(error);
+fn failed(index: i32, failure: Failure) -> PartitionResponse {
     PartitionResponse {
         error_message: failure.message.map(String::into_boxed_str),
         ..PartitionResponse::failed(index, failure.code)

@@ -13,6 +13,7 @@
 //! KIP-890 (transactions: `produce/verify.rs`).
 
 pub(crate) mod committing;
+mod stalled;
 mod verify;
 
 use std::cell::Cell;
@@ -50,6 +51,7 @@ use crate::errors::{self, BadRequest};
 use crate::listeners::ClientListeners;
 use crate::quota::QuotaManager;
 use committing::{Committing, Open, Waits};
+pub use stalled::StalledPartitions;
 use verify::Verified;
 
 /// The parts that the handler of Produce uses.
@@ -76,6 +78,8 @@ pub struct ProduceApis {
     pub authorizer: Arc<Authorizer>,
     /// Charges the produced bytes to the quotas.
     pub quotas: Arc<QuotaManager>,
+    /// The partitions that cannot commit while this node is isolated.
+    pub stalled: StalledPartitions,
 }
 
 /// What became of a produce request.
@@ -380,6 +384,9 @@ impl Work<'_> {
             return Err(errors::Failure::from(SubmitError::ReadOnly).into());
         }
         let partition = self.apis.partitions.partition(id).ok_or_else(|| self.not_held(id))?;
+        if self.origin.all_replicas && self.apis.stalled.contains(id, &partition) {
+            return Err(stalled::failure().into());
+        }
         let records = records.ok_or_else(|| ProduceError::Invalid("a produce request must have records".to_owned()))?;
         let admission = self.verified.as_ref().map(|verified| verified.guard(id).map(Admission::Guarded)).transpose()?;
         let Some(taken) = partition.append(records, self.origin, examined.transpose()?, admission)? else { return Ok(None) };
@@ -394,7 +401,7 @@ impl Work<'_> {
         let log_start_offset = partition.start_offset();
         if self.origin.all_replicas && partition.is_replicated() {
             let AppendInfo { end_offset, leader_epoch, .. } = taken;
-            self.open.push(Open { index: self.partitions.len(), partition, end_offset, leader_epoch });
+            self.open.push(Open { index: self.partitions.len(), id, partition, end_offset, leader_epoch });
         } else {
             self.wait_for(taken.position);
         }
