@@ -9,7 +9,8 @@ use chronik_state::ids::{BrokerId, LogId, Offset, TopicId};
 use chronik_state::metadata::alter_partition::{AlterPartitions, outcome_of};
 use chronik_state::metadata::hearing::Hearing;
 use chronik_state::metadata::{
-    BrokerRegistration, ClusterStart, Decision, Image, LastRun, MetadataError, Restart, SupportedFeature, members,
+    BrokerRegistration, ClusterStart, Decision, Image, LastRun, MetadataError, Partition, Restart, SupportedFeature,
+    members,
 };
 use chronik_state::partition::leader::{Outcome, Proposal};
 use tracing::{debug, info, warn};
@@ -338,18 +339,23 @@ pub(super) async fn alter_partitions(control: &Control, request: AlterPartitions
         return refuse(Refusal::StaleBrokerEpoch);
     };
     // A broker whose disk hangs has given its leaderships away; in an in-sync set it could get them back.
-    let hangs = {
+    let mut hangs = {
         let (sessions, now) = (control.cluster.sessions.lock(), Instant::now());
         let hangs = |id: BrokerId| id != request.node_id && sessions.disk_silent_since(id, now).is_some();
         let has_hung = |(_, _, proposal): &(_, _, Proposal)| proposal.in_sync.iter().any(|(id, _)| hangs(*id));
         proposals.iter().map(has_hung).collect::<Vec<bool>>()
     };
-    let decided =
-        proposals.into_iter().zip(&hangs).filter_map(|(proposal, hangs)| (!hangs).then_some(proposal)).collect();
-    let command =
-        AlterPartitions { broker_id: request.node_id, broker_epoch: request.broker_epoch, proposals: decided };
-    let metadata = &control.metadata;
-    match metadata.submit(&control.reactor, |controller| controller.alter_partitions(&command)).await {
+    let decided = control.metadata.submit(&control.reactor, |controller| {
+        for ((topic, index, proposal), hangs) in proposals.iter().zip(&mut hangs) {
+            // After a refusal the leader stops waiting for the proposed set, which an earlier copy of this proposal may have made the agreed one.
+            let is_current = |held: &Partition| held.partition_epoch == proposal.partition_epoch;
+            *hangs &= controller.image().partition(*topic, *index).is_some_and(is_current);
+        }
+        let proposals = proposals.into_iter().zip(&hangs).filter_map(|(proposal, hangs)| (!hangs).then_some(proposal));
+        let (broker_id, broker_epoch) = (request.node_id, request.broker_epoch);
+        controller.alter_partitions(&AlterPartitions { broker_id, broker_epoch, proposals: proposals.collect() })
+    });
+    match decided.await {
         Ok(Ok(replies)) => {
             let mut decided = replies.iter().map(|reply| altered(outcome_of(reply)));
             let outcome = |hangs| if hangs { Some(Altered::Refused) } else { decided.next() };
@@ -463,6 +469,9 @@ mod tests {
             cluster.sessions.lock().heard(HUNG.0, HUNG.1, 0, Instant::now());
             assert_eq!(propose(fixture, cluster, &[HUNG]).await, [Altered::SeeMetadata]);
             assert_eq!(in_sync(fixture)[0], [own, HUNG.0]);
+            // The answer was lost, and the leader repeats its proposal when the disk hangs again.
+            cluster.sessions.lock().disk_silent(HUNG.0, HUNG.1, 5000, Instant::now());
+            assert_eq!(propose(fixture, cluster, &[HUNG]).await, [Altered::SeeMetadata]);
         });
     }
 
@@ -501,16 +510,15 @@ mod tests {
         [broker(HUNG), broker(OTHER), topic].into_iter().chain((0..3).map(partition)).collect()
     }
 
-    /// The leader of each partition asks for one broker more.
+    /// The leader of each partition asks for one broker more than at partition epoch 0.
     async fn propose(fixture: &MetadataFixture, cluster: &Cluster, added: &[(BrokerId, i64)]) -> Vec<Altered> {
         let own = (fixture.config.node_id, fixture.metadata.broker_epoch());
         let member = |(node_id, broker_epoch)| InSyncMember { node_id, broker_epoch };
-        let image = fixture.metadata.image();
         let proposals = (0..).zip(added).map(|(partition, added)| InSyncProposal {
             topic_id: TOPIC.0.to_vec(),
             partition,
             leader_epoch: 0,
-            partition_epoch: image.partition(TOPIC, partition).unwrap().partition_epoch,
+            partition_epoch: 0,
             in_sync: vec![member(own), member(*added)],
         });
         let request = AlterPartitionsRequest {
