@@ -530,8 +530,8 @@ impl<'a> Connection<'a> {
         while let Some(parked) = self.parked.front_mut() {
             let (is_decided, position) = match parked {
                 Parked::Encoded { position, .. } => (true, *position),
-                Parked::Committing { committing, taken } => {
-                    (committing.is_decided(&self.dispatcher.produce().stalled, *taken), committing.position())
+                Parked::Committing { committing, .. } => {
+                    (committing.is_decided(&self.dispatcher.produce().stalled), committing.position())
                 }
             };
             if !is_decided || !position.is_none_or(|position| self.dispatcher.thread().reached(position)) {

@@ -50,18 +50,19 @@ pub(crate) struct Committing {
     response: ProduceResponse,
     header: RequestHeader,
     waits: Waits,
+    appended: Instant,
 }
 
 impl Committing {
     pub(crate) fn begin(response: ProduceResponse, header: RequestHeader, waits: Waits) -> Box<Self> {
         waits.open.iter().for_each(|open| open.partition.wait(&waits.waiter, open.index));
-        Box::new(Committing { response, header, waits })
+        Box::new(Committing { response, header, waits, appended: Instant::now() })
     }
 
-    /// Looks what has become of its records; true if nothing is open any more. The request arrived at `taken`.
-    pub(crate) fn is_decided(&mut self, stalled: &StalledPartitions, taken: Instant) -> bool {
+    /// Looks what has become of its records; true if nothing is open any more.
+    pub(crate) fn is_decided(&mut self, stalled: &StalledPartitions) -> bool {
         let now = Instant::now();
-        let (is_late, is_overdue) = (self.waits.deadline <= now, stalled.is_overdue(taken, now));
+        let (is_late, is_overdue) = (self.waits.deadline <= now, stalled.is_overdue(self.appended, now));
         self.decide(|open| match open.partition.committed(open.end_offset, open.leader_epoch) {
             Some(became) => Some(became.map_err(Failure::from)),
             None if is_overdue => {
