@@ -526,6 +526,7 @@ impl Control {
             &self.cluster,
             &self.config,
             &raft.map(|raft| Sender { node_id, raft }),
+            Levels::of_node(&self.node_config),
         );
     }
 

@@ -68,7 +68,7 @@ impl Drop for Link {
 
 impl Links {
     /// Connects to members that are new or have moved, and lets go of those that are gone.
-    pub(crate) fn update(&mut self, transport: &Arc<Transport>, cluster: &Cluster, config: &ClusterConfig, own: &Option<Sender>) {
+    pub(crate) fn update(&mut self, transport: &Arc<Transport>, cluster: &Cluster, config: &ClusterConfig, own: &Option<Sender>, levels: Levels) {
         let rpc_timeout = rpc_timeout(config);
         let mut members = cluster.members.read().clone();
         self.unknown_senders.retain(|id, (_, heard)| !members.contains_key(id) && heard.elapsed() < UNKNOWN_SENDER_KEPT);
@@ -97,6 +97,7 @@ impl Links {
                 transport: Arc::clone(transport),
                 cluster_id: cluster.cluster_id.clone(),
                 own: own.clone(),
+                levels,
                 refusal_told: Cell::default(),
             });
             let task = spawn_local(keep_connected(way, receiver));
@@ -172,6 +173,7 @@ struct Way {
     transport: Arc<Transport>,
     cluster_id: String,
     own: Option<Sender>,
+    levels: Levels,
     /// It was said once that somebody there does not listen to this node.
     refusal_told: Cell<bool>,
 }
@@ -338,7 +340,7 @@ async fn pump(way: &Rc<Way>, channel: Channel, messages: &mut mpsc::Receiver<Mes
             }
             next = if batch.len() < BATCH_MAX { messages.try_recv().ok() } else { None };
         }
-        let request = RaftRequest { version: VERSION, messages: batch, cluster_id: way.cluster_id.clone(), levels: Some(Levels::OURS), sender: way.own.clone() };
+        let request = RaftRequest { version: VERSION, messages: batch, cluster_id: way.cluster_id.clone(), levels: Some(way.levels), sender: way.own.clone() };
         tokio::select! {
             ended = &mut stream => return way.ended(ended),
             sent = batches.send(request) => if sent.is_err() { return Pumped::Broken },
@@ -516,7 +518,7 @@ mod tests {
         let listed: Vec<_> = ports.iter().map(address).collect();
         let channel = Rc::new(RefCell::new(endpoint(&Arc::default(), &listed[0]).unwrap().connect_lazy()));
         let rpc_timeout = Duration::from_secs(1);
-        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, own: None, events, transport: Arc::default(), cluster_id: String::new(), refusal_told: Cell::default() }
+        Way { id: 7, is_up: Rc::default(), of_clients: Rc::clone(&channel), channel, rpc_timeout, node_id: 2, listed, dns: None, own: None, levels: Levels::OURS, events, transport: Arc::default(), cluster_id: String::new(), refusal_told: Cell::default() }
     }
 
     fn snapshot() -> chronik_consensus::Snapshot {
