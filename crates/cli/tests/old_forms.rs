@@ -132,6 +132,13 @@ fn nodes_on_one_host_have_separate_data_directories() {
 
     drop(common::server::Server::start(&workplace, &[], &[]));
     assert_eq!(show(&["--peers", "2@localhost:5002"])["data_dir"], "./data", "stored data stays in use");
+
+    let data = workplace.path().join("data");
+    std::fs::create_dir(data.join("node-1")).unwrap();
+    std::fs::copy(data.join("node.properties"), data.join("node-1/node.properties")).unwrap();
+    assert_eq!(show(&["--peers", "2@localhost:5002"])["data_dir"], "./data/node-1", "beside a later single node");
+    std::fs::remove_file(data.join("node.properties")).unwrap();
+    assert_eq!(show(&["--peers", "2@b:5001", "--advertise", "localhost"])["data_dir"], "./data/node-1", "alone");
 }
 
 #[test]

@@ -56,9 +56,9 @@ pub fn load(
     let (layers, file) = layers(flags, variables);
     let has_raft_peers = layers.iter().any(|layer| layer.raft_peers.is_some());
     let (mut settings, mut problems) = lay_on_this_machine(layers);
-    if has_raft_peers {
-        crate::one_host::separate_data_directory(&mut settings);
-    }
+    let is_host_shared = has_raft_peers && crate::one_host::shares_host(&settings);
+    settings.has_default_wal_port &= is_host_shared;
+    crate::one_host::separate_data_directory(&mut settings, is_host_shared);
     developers_log_filter(&mut settings, variables);
     let mut broker = node::config(&mut settings, &mut problems, addresses::resolve);
     broker.program = program_version;
