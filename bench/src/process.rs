@@ -162,10 +162,16 @@ impl Broker {
         Ok(Cluster::connect(&format!("127.0.0.1:{}", self.port))?.feature_level("chronik.version")?)
     }
 
-    /// Processor time of all threads so far, in seconds: nanoseconds on a processor, as the scheduler counts them.
-    /// Threads that have ended are not in it; none of the brokers ends threads while it is under load.
+    /// Returns the processor time of the process so far in seconds, including that of threads that have ended.
     pub(crate) fn cpu_seconds(&self) -> Result<f64> {
-        Ok(self.threads()?.iter().map(|(_, seconds)| seconds).sum())
+        let (mut clock, mut time) = (0, libc::timespec { tv_sec: 0, tv_nsec: 0 });
+        // SAFETY: each call writes only to the local variable that it is given.
+        let is_read = unsafe {
+            libc::clock_getcpuclockid(self.id().cast_signed(), &raw mut clock) == 0
+                && libc::clock_gettime(clock, &raw mut time) == 0
+        };
+        ensure!(is_read, "the processor time of process {} cannot be read: it has ended", self.id());
+        Ok(time.tv_sec as f64 + time.tv_nsec as f64 / 1e9)
     }
 
     /// Returns the name of each thread and its processor time so far in seconds, by its id.
