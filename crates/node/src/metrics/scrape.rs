@@ -186,9 +186,13 @@ fn own(text: &mut Text, exporter: &Exporter) {
         let left = space.usable_bytes.saturating_sub(exporter.config.disk_reserve_bytes);
         text.one(&DISK_FULL_ETA, exporter.metrics.disk.full_in_s(Instant::now(), left));
     }
-    if let Some(space) = exporter.storage.wal_disk_space() {
-        text.one(&WAL_DISK_FREE, space.usable_bytes as f64);
-        text.one(&WAL_DISK_TOTAL, space.total_bytes as f64);
+    let wal_space = exporter.storage.wal_disk_space();
+    for (metric, bytes) in [
+        (&WAL_DISK_FREE, wal_space.map(|space| space.usable_bytes)),
+        (&WAL_DISK_TOTAL, wal_space.map(|space| space.total_bytes)),
+    ] {
+        let mut family = text.family(metric);
+        bytes.into_iter().for_each(|bytes| family.sample(&[], bytes as f64));
     }
     text.one(&DAMAGED_SEGMENTS, exporter.storage.damaged_segments().len() as f64);
     text.family(&BUILD_INFO).sample(&[env!("CARGO_PKG_VERSION")], 1.0);
