@@ -215,8 +215,10 @@ def check_metrics_of(cx, topic):
         lags = [labels for scrape in scrapes for labels in scrape.all(name) if ("topic", topic) in labels]
         equal(len(lags), 6, f"{name}: two followers of each of three partitions")
     for scrape in scrapes:
-        present = {tuple(sorted((name.replace("follower", "follower_id"), value) for name, value in labels)): lag
-                   for labels, lag in scrape.all("chronik_raft_follower_lag_entries").items()}
+        present = {
+            tuple(sorted((name.replace("follower", "follower_id"), value) for name, value in labels)): lag
+            for labels, lag in scrape.all("chronik_raft_follower_lag_entries").items()
+        }
         old = {tuple(sorted(labels)): lag for labels, lag in scrape.all("chronik_raft_follower_lag").items()}
         equal(old, present, "the old name of the lag in records")
     assert sum(scrape("chronik_raft_commit_duration_seconds_count") for scrape in scrapes) >= 1
