@@ -71,7 +71,10 @@ pub fn settings(settings: &Settings, origin: bool, output: Output) -> Exit {
         root.insert(PEERS_TABLE.to_owned(), peers.iter().map(|peer| peer_json(peer, origin)).collect());
     }
     if !settings.listeners.is_empty() {
-        root.insert(LISTENERS_TABLE.to_owned(), settings.listeners.iter().map(|listener| listener_json(listener, origin)).collect());
+        root.insert(
+            LISTENERS_TABLE.to_owned(),
+            settings.listeners.iter().map(|listener| listener_json(listener, origin)).collect(),
+        );
     }
     document(&Json::Object(root), output);
     Exit::Done
@@ -93,7 +96,11 @@ fn peer_rows(peer: &Peer, origin: bool) -> Vec<Vec<String>> {
         row.extend(origin.then(|| address.origin.to_string()));
         row
     };
-    SERVICES.iter().zip(&peer.addresses).filter_map(|(service, address)| Some(row(service, address.as_ref()?))).collect()
+    SERVICES
+        .iter()
+        .zip(&peer.addresses)
+        .filter_map(|(service, address)| Some(row(service, address.as_ref()?)))
+        .collect()
 }
 
 fn peer_json(peer: &Peer, origin: bool) -> Json {
@@ -118,7 +125,11 @@ fn listener_rows(listener: &Listener, origin: bool) -> impl Iterator<Item = Vec<
 }
 
 fn listener_json(listener: &Listener, origin: bool) -> Json {
-    listener.fields.iter().map(|(field, listed)| (*field, value_json(Some(&listed.value), origin.then_some(&listed.origin)))).collect()
+    listener
+        .fields
+        .iter()
+        .map(|(field, listed)| (*field, value_json(Some(&listed.value), origin.then_some(&listed.origin))))
+        .collect()
 }
 
 fn value_text(key: &Key, value: Option<&Value>) -> String {
@@ -292,7 +303,9 @@ pub fn bytes(bytes: u64) -> String {
 
 /// Without what moves the cursor of a terminal: some of it was said by others.
 pub fn harmless(text: &str) -> String {
-    text.chars().map(|c| if chronik_runtime::text::is_unprintable(c) { char::REPLACEMENT_CHARACTER } else { c }).collect()
+    text.chars()
+        .map(|c| if chronik_runtime::text::is_unprintable(c) { char::REPLACEMENT_CHARACTER } else { c })
+        .collect()
 }
 
 /// Scalars, and lists of scalars, are written as JSON writes them, which YAML reads alike.
