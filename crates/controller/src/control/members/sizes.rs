@@ -35,12 +35,18 @@ pub(in crate::control) async fn answer(control: &Control) -> ReplicaSizesRespons
         }
         turns.step().await;
     }
-    let free_bytes = control.storage.disk_space().ok().map(|space| {
-        let usable_bytes = space.usable_bytes.saturating_sub(control.node_config.disk_reserve_bytes);
-        usable_bytes.saturating_sub(space.total_bytes / FREE_SHARE_DIVISOR)
-    });
+    let reserve_bytes = control.node_config.disk_reserve_bytes;
+    let space = control.storage.disk_space().ok();
+    let free_bytes = space.map(|space| bytes_for_moves(space.total_bytes, space.usable_bytes, reserve_bytes));
     let unreachable = control.replicas.unreachable(&control.metadata.image());
     ReplicaSizesResponse { topics: topics.into_values().collect(), free_bytes, unreachable }
+}
+
+/// Returns the bytes that one plan may move to a disk. The margin is at most half of the free space, because a large
+/// file system that other programs fill may have less than its share free, and still room for many replicas.
+fn bytes_for_moves(total_bytes: u64, usable_bytes: u64, reserve_bytes: u64) -> u64 {
+    let free_bytes = usable_bytes.saturating_sub(reserve_bytes);
+    free_bytes - (total_bytes / FREE_SHARE_DIVISOR).min(free_bytes / 2)
 }
 
 /// Asks all running nodes at once. A node that does not answer is left out.
@@ -107,5 +113,27 @@ impl Answers {
             *largest = bytes.max(*largest);
         }
         sizes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::bytes_for_moves;
+
+    const GIB: u64 = 1 << 30;
+
+    #[test]
+    fn a_plan_leaves_a_share_of_the_disk_free() {
+        assert_eq!(bytes_for_moves(1000 * GIB, 501 * GIB, GIB), 480 * GIB);
+    }
+
+    #[test]
+    fn a_large_disk_that_is_nearly_full_takes_half_of_its_free_space() {
+        assert_eq!(bytes_for_moves(1000 * GIB, 11 * GIB, GIB), 5 * GIB);
+    }
+
+    #[test]
+    fn a_disk_within_its_reserve_takes_nothing() {
+        assert_eq!(bytes_for_moves(1000 * GIB, GIB / 2, GIB), 0);
     }
 }
