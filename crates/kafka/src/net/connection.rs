@@ -34,6 +34,7 @@ use super::memory::Share;
 use super::output::Output;
 use super::processor::{AcceptedConnection, Processor};
 use super::server::SocketServer;
+use super::sharing;
 use super::tls::{self, NonBlocking};
 use crate::api::produce::committing::Committing;
 use crate::api::produce::{self, PartialProduce, Produced};
@@ -647,15 +648,20 @@ impl<'a> Connection<'a> {
     async fn give_way(&mut self) {
         self.now = Instant::now();
         if self.now.duration_since(self.turn_began) >= TURN {
-            tokio::task::yield_now().await;
-            self.now = Instant::now();
-            self.turn_began = self.now;
+            self.end_turn().await;
         }
+    }
+
+    async fn end_turn(&mut self) {
+        tokio::task::yield_now().await;
+        self.now = Instant::now();
+        self.turn_began = self.now;
     }
 
     /// Sends what is in the output, waiting for the peer while it takes any of it.
     async fn flush(&mut self) -> Result<(), Closed> {
-        if self.output.write(&self.stream, self.tls.as_deref_mut())? {
+        sharing::note_response(self.output.bytes(), self.now);
+        if self.output.write_up_to(sharing::portion_bytes(self.now), &self.stream, self.tls.as_deref_mut())? {
             return Ok(());
         }
         let began = Instant::now();
@@ -667,10 +673,11 @@ impl<'a> Connection<'a> {
                 self.detach_output()?;
             }
             self.wait_for_reader((!detached).then_some(patience_ends)).await?;
-            self.give_way().await;
+            self.end_turn().await;
+            let (bytes, tls) = (sharing::portion_bytes(self.now), self.tls.as_deref_mut());
             let is_written = match self.now < began + CACHED_FOR {
-                true => self.output.write(&self.stream, self.tls.as_deref_mut())?,
-                false => Box::pin(self.output.reload_and_write(&self.stream, self.tls.as_deref_mut())).await?,
+                true => self.output.write_up_to(bytes, &self.stream, tls)?,
+                false => Box::pin(self.output.reload_and_write(bytes, &self.stream, tls)).await?,
             };
             if is_written {
                 self.output_share.try_resize(0);

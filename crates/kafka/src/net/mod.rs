@@ -10,5 +10,6 @@ mod memory;
 mod output;
 pub mod processor;
 pub mod server;
+mod sharing;
 mod spare;
 mod tls;

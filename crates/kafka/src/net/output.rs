@@ -13,6 +13,7 @@ use chronik_security::tls::TlsSession;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use super::sharing::ALONE_BYTES;
 use super::tls::{NonBlocking, unless_blocked};
 use crate::reply::Run;
 
@@ -22,8 +23,6 @@ const SLICES_MAX: usize = 64;
 const SENDFILE_BYTES: usize = 1 << 20;
 /// The same where it has to be copied.
 const COPY_BYTES: usize = 64 << 10;
-/// Bytes that one connection writes before others of its thread get their turn, however fast its peer reads.
-const WRITE_BYTES: u64 = 4 << 20;
 
 /// What is to leave, in order.
 #[derive(Default)]
@@ -40,20 +39,22 @@ impl Output {
 
     /// Writes as much as the peer takes now. True if that was all.
     pub(crate) fn write(&mut self, stream: &TcpStream, tls: Option<&mut TlsSession>) -> io::Result<bool> {
-        self.write_up_to(WRITE_BYTES, stream, tls)
+        self.write_up_to(ALONE_BYTES, stream, tls)
     }
 
     /// As [`Output::write`], for ranges of files that have waited so long that the page cache may have evicted them.
     pub(crate) async fn reload_and_write(
         &mut self,
+        bytes_max: u64,
         stream: &TcpStream,
         tls: Option<&mut TlsSession>,
     ) -> io::Result<bool> {
-        let evicted = self.evicted(SENDFILE_BYTES);
+        let bytes = SENDFILE_BYTES.min(bytes_max as usize);
+        let evicted = self.evicted(bytes);
         if !evicted.is_empty() {
             on_reader_thread(IoClass::ColdRead, move || evicted.iter().try_for_each(FileRange::load)).await?;
         }
-        self.write_up_to(SENDFILE_BYTES as u64, stream, tls)
+        self.write_up_to(bytes as u64, stream, tls)
     }
 
     /// Returns the ranges among the next `bytes` that are not in the page cache.
@@ -75,7 +76,7 @@ impl Output {
     }
 
     /// Touches no byte of a file beyond the next `bytes_max`.
-    fn write_up_to(
+    pub(super) fn write_up_to(
         &mut self,
         bytes_max: u64,
         stream: &TcpStream,
@@ -92,6 +93,11 @@ impl Output {
         }
         let flushed = tls.map_or(Ok(()), |tls| tls.flush(&mut NonBlocking(stream)));
         Ok(unless_blocked(flushed)?.is_some() && self.runs.is_empty())
+    }
+
+    /// Returns the bytes that wait to leave.
+    pub(super) fn bytes(&self) -> u64 {
+        self.runs.iter().map(Run::len).sum()
     }
 
     /// Bytes of memory that wait to leave.
