@@ -4,6 +4,7 @@ use std::any::Any;
 use std::future::pending;
 use std::panic::resume_unwind;
 
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 /// Jobs that run at once. Each may need the window of a codec, which zstd allows to be 128 MiB.
@@ -28,15 +29,20 @@ impl BlockingPool {
 
 /// Runs `work` on another thread at once, without the pool's limit. For work that allocates little memory.
 pub async fn on_another_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    let done = run_blocking(Box::new(move || Box::new(work()))).await;
+    on_a_thread_of(Handle::current(), work).await
+}
+
+/// Runs `work` on a blocking thread of `pool`.
+pub(crate) async fn on_a_thread_of<T: Send + 'static>(pool: Handle, work: impl FnOnce() -> T + Send + 'static) -> T {
+    let done = run_blocking(pool, Box::new(move || Box::new(work()))).await;
     *done.downcast().expect("`work` returns this type")
 }
 
 /// Has no type parameters, so that tokio's task code is compiled once for all callers.
-async fn run_blocking(work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>) -> Box<dyn Any + Send> {
+async fn run_blocking(pool: Handle, work: Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>) -> Box<dyn Any + Send> {
     #[cfg(feature = "harness")]
     crate::harness::HANDED_OVER.set(crate::harness::HANDED_OVER.get() + 1);
-    match tokio::task::spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
+    match pool.spawn_blocking(work).await.map_err(tokio::task::JoinError::try_into_panic) {
         Ok(done) => done,
         Err(Ok(panic)) => resume_unwind(panic),
         // The runtime ends, and this task with it.

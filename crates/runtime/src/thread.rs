@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
+use crate::readers::start_background_readers;
 use crate::shutdown::Shutdown;
 
 /// Creates an event loop for the current thread. Its tasks never move to another thread.
@@ -48,6 +49,7 @@ pub fn spawn_event_loop(
 
 /// Has no type parameters, so that the scheduler's loop is compiled here, at this crate's level of optimisation.
 fn run_to_end(main: Pin<Box<dyn Future<Output = ()> + '_>>) -> io::Result<()> {
+    let _readers = start_background_readers()?;
     event_loop()?.block_on(main);
     Ok(())
 }
