@@ -174,6 +174,7 @@ impl Scheduler {
         let (mut machines, now_us) = self.lock();
         machines.commits_in_flight -= 1;
         machines.count(IoClass::Commit, bytes, 0);
+        machines.queue.count_committed(bytes, now_us);
         machines.policy.on_commit(bytes, now_us - began_us, is_overlapped, now_us);
         if bytes <= SMALL_COMMIT_BYTES {
             machines.queue.on_commit(now_us - began_us, now_us);
@@ -197,6 +198,12 @@ impl Scheduler {
     /// Returns how many of `bytes` the next request may move.
     pub(super) fn piece_bytes(&self, bytes: u64) -> u64 {
         self.machines.lock().queue.piece_bytes(bytes)
+    }
+
+    /// Returns how many of `bytes` the next write of `class` may move.
+    pub(super) fn write_piece_bytes(&self, class: IoClass, bytes: u64) -> u64 {
+        let (mut machines, now_us) = self.lock();
+        machines.queue.write_piece_bytes(class, bytes, now_us)
     }
 
     /// Waits for the turn of a transfer, or else of a sync. With `may_wait` false it returns none instead of waiting.
