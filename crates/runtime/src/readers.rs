@@ -3,7 +3,7 @@
 //! A thread starts when a read needs it, and ends after ten idle seconds. Reads that no commit waits for have
 //! threads with a lower priority, so that a reactor or a commit does not wait for a core behind them.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::sync::Arc;
 
@@ -21,15 +21,24 @@ const BACKGROUND_NICENESS: i32 = 10;
 thread_local! {
     static LIMITS: RefCell<Vec<(IoClass, Arc<Semaphore>)>> = const { RefCell::new(Vec::new()) };
     static BACKGROUND: RefCell<Option<Handle>> = const { RefCell::new(None) };
+    static IS_BACKGROUND_READER: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Gives the current thread's event loop its background readers. Dropping the result waits for their reads.
 pub(crate) fn start_background_readers() -> io::Result<Runtime> {
-    // On Linux this concerns only the calling thread.
-    let lower_priority = || _ = rustix::process::nice(BACKGROUND_NICENESS);
+    let lower_priority = || {
+        IS_BACKGROUND_READER.set(true);
+        // On Linux this concerns only the calling thread.
+        let _ = rustix::process::nice(BACKGROUND_NICENESS);
+    };
     let pool = Builder::new_current_thread().thread_name("reader").on_thread_start(lower_priority).build()?;
     BACKGROUND.set(Some(pool.handle().clone()));
     Ok(pool)
+}
+
+/// Returns whether this thread has a lower priority, which a thread that it starts would inherit.
+pub fn is_background_reader() -> bool {
+    IS_BACKGROUND_READER.get()
 }
 
 /// Runs `read` on a reader thread, with its I/O scheduled as `class`. A read that has begun is finished also if the
@@ -71,5 +80,6 @@ mod tests {
         let of = |class| event_loop.block_on(on_reader_thread(class, niceness));
         assert_eq!(of(IoClass::ColdRead), (own + BACKGROUND_NICENESS).min(19));
         assert_eq!([of(IoClass::Commit), of(IoClass::Replication)], [own, own]);
+        assert!(event_loop.block_on(on_reader_thread(IoClass::Move, is_background_reader)) && !is_background_reader());
     }
 }

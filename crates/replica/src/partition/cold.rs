@@ -129,13 +129,14 @@ impl Partition {
     }
 
     /// Returns the batches of `request` from the local log, as stored. Uses a reader thread if they need the disk.
+    /// The reads are urgent: commits of groups and transactions wait while their coordinator loads.
     pub async fn copy_batches(self: &Arc<Self>, request: ReadRequest) -> Result<Vec<u8>, ReadError> {
         let copy = move |partition: &Partition| partition.copy_local(request);
         let (bytes, next_offset) = match from_cache_only(|| copy(self)) {
-            Err(error) if error.would_block() => self.read_cold(IoClass::ColdRead, request.offset, copy).await,
+            Err(error) if error.would_block() => self.read_cold(IoClass::Replication, request.offset, copy).await,
             copied => copied,
         }?;
-        self.note_delivered(IoClass::ColdRead, request.offset, next_offset);
+        self.note_delivered(IoClass::Replication, request.offset, next_offset);
         Ok(bytes)
     }
 

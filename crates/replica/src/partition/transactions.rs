@@ -8,6 +8,7 @@ use chronik_log::batch::ValidBatch;
 use chronik_log::disk::{IoClass, as_class};
 use chronik_log::records::marker_batch;
 use chronik_runtime::clock::now_ms;
+use chronik_runtime::readers::is_background_reader;
 use chronik_state::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use chronik_state::partition::producers::{Guard, Marker, ProducerBatch};
 
@@ -76,8 +77,8 @@ impl Partition {
     /// True while the open and aborted transactions are unknown. Another thread then reads them from the log.
     pub fn rebuilds_transactions(&self) -> bool {
         let is_needed = self.log.transactions_need_rebuild();
-        // Damaged records have to be repaired first.
-        if is_needed && !self.log.has_damage() && !self.log.is_rebuilding_transactions() {
+        // Damaged records have to be repaired first. A background reader leaves the start to the client's next request.
+        if is_needed && !self.log.has_damage() && !self.log.is_rebuilding_transactions() && !is_background_reader() {
             let log = Arc::clone(&self.log);
             let rebuild = move || match as_class(IoClass::ColdRead, || log.rebuild_transactions(now_ms())) {
                 Ok(true) => tracing::info!(partition = %log.id(), "rebuilt the index of aborted transactions"),
