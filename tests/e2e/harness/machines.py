@@ -88,6 +88,8 @@ class Machine(Process):
             )
         pid, port = self.process.pid, f"port-{address.rpartition('.')[2]}"
         eventually(lambda: network_of(pid) != network_of("self"), f"{name} has a network of its own")
+        # The system removes the port of the machine's last run in the background.
+        subprocess.run(["ip", "link", "delete", port], capture_output=True)
         run("ip", "link", "add", port, "type", "veth", "peer", "name", "cable", "netns", pid)
         run("ip", "link", "set", port, "master", BRIDGE, "up")
 
