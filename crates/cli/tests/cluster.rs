@@ -3,6 +3,8 @@
 mod common;
 #[path = "cluster/members.rs"]
 mod members;
+#[path = "cluster/one_address.rs"]
+mod one_address;
 
 use common::{Run, Workplace};
 use serde_json::{Value, json};
@@ -354,7 +356,7 @@ fn an_older_shape_that_says_too_little_is_refused_with_what_is_missing() {
         "      [[peers]]\n      id = 1\n      kafka = \"HOST:PORT\"\n      wal = \"HOST:PORT\"\n",
     ];
     refused(
-        "node_id = 1\n[cluster]\nenabled = true\n[cluster.peers]\nnodes = [{ id = 1, addr = \"n1:9092\" }]\n",
+        "node_id = 1\n[cluster]\nenabled = true\n[cluster.peers]\nnodes = [{ id = 1 }]\n",
         &texts,
     );
     refused("[cluster]\nenabled = true\n", &texts[..1]);

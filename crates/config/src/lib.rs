@@ -10,7 +10,7 @@
 //! - `secret_file`, `value`
 //! - `schema`
 //! - `settings`
-//! - `acl`, `addresses`, `node_security`, `one_host`, `store`
+//! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`
 //! - `http`, `one_leader`, `peers`, `security`
 //! - `listeners`, `raft_peers`
 //! - `layer`, `shared`
@@ -36,6 +36,7 @@ mod look_alike;
 mod node;
 mod node_security;
 mod old_names;
+mod one_address;
 mod one_host;
 mod one_leader;
 mod own_id;

@@ -15,7 +15,7 @@ use crate::schema::{self, KEYS};
 use crate::settings::{Assignment, Origin, Peer, Settings};
 use crate::value::{Address, Value, ValueError};
 use crate::{
-    addresses, environment, file, http, listeners, node, node_security, one_leader, own_id, peers, raft_peers,
+    addresses, environment, file, http, listeners, node, node_security, one_address, one_leader, own_id, peers, raft_peers,
     security, store,
 };
 
@@ -96,7 +96,11 @@ pub fn client_addresses(
     }
     let nodes = match &settings.peers {
         Some(listed) => {
-            let node = |peer: &Peer| Some((Some(peer.id.as_ref()?.value), peer.addresses[0].as_ref()?.value.clone()));
+            let node = |peer: &Peer| {
+                let (id, kafka) = (peer.id.as_ref()?.value, peer.addresses[0].as_ref()?);
+                // A guessed address may be that of another node on the same machine.
+                Some(((kafka.origin != Origin::Default).then_some(id), kafka.value.clone()))
+            };
             listed.iter().filter_map(node).collect()
         }
         None => vec![(None, addresses::from_here(&settings))],
@@ -164,6 +168,7 @@ pub(crate) fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
         problems.extend(layer.problems);
         layer.assignments.into_iter().for_each(|assignment| settings.lay(assignment));
     }
+    one_address::complete(&mut settings);
     if let Some(raft_peers) = raft_peers {
         problems.extend(raft_peers::complete(&mut settings, raft_peers));
     }

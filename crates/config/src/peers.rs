@@ -104,12 +104,12 @@ pub(crate) fn of_itself(peers: &[Peer], node_id: Option<i64>) -> Vec<Assignment>
     assignments
 }
 
-/// Returns the peers as one TOML value, without the fields that could not be read.
+/// Returns the peers as one TOML value, without the fields that could not be read or were left out.
 pub fn peers_as_toml(peers: &[Peer]) -> String {
     let entry = |peer: &Peer| {
         let id = peer.id.iter().map(|id| format!("{} = {}", ID.name, id.value));
         let addresses = SERVICES.iter().zip(&peer.addresses).filter_map(|(service, address)| {
-            let address = address.as_ref()?.value.to_string();
+            let address = address.as_ref().filter(|it| it.origin != Origin::Default)?.value.to_string();
             Some(format!("{service} = {}", toml::Value::String(address)))
         });
         format!("{{ {} }}", id.chain(addresses).collect::<Vec<_>>().join(", "))

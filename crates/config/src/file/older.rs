@@ -6,13 +6,13 @@ use toml::Spanned;
 use toml::de::{DeString, DeTable, DeValue};
 
 use super::{NOT_READ, Reader, convert, type_name};
-use crate::foreign;
 use crate::old_names::READ_ON;
 use crate::peers::{ID, SERVICES};
 use crate::problem::{Code, Problem};
 use crate::schema::{self, Key};
 use crate::settings::{Assignment, Located, Peer};
 use crate::value::{Address, Kind, Value};
+use crate::{foreign, one_address};
 
 /// The table that all of it stood in.
 pub(super) const TABLE: &str = "cluster";
@@ -28,7 +28,7 @@ const ADDRESSES: [&str; 3] = ["kafka_addr", "wal_addr", "raft_addr"];
 const RAFT_PORT: &str = "raft_port";
 /// Ports on which the node of that number listens, and no other looks for it.
 const OWN_PORTS: [(&str, &Key); 2] = [("metrics_port", &schema::LISTEN_METRICS), ("search_port", &schema::LISTEN_HTTP)];
-/// An address of which the list does not say what listens there: it is asked for with the rest.
+/// The only address of a node: that for clients if it has their usual port or stands beside another for Raft, else that for Raft.
 const ADDRESS: &str = "addr";
 
 impl Reader<'_> {
@@ -64,10 +64,10 @@ impl Reader<'_> {
         }
         let new_form = new_form(entries, if is_on { &listed } else { &[] });
         let span = name.span();
-        let is_whole = listed.iter().all(|peer| peer.id.is_some() && peer.addresses.iter().all(Option::is_some));
+        let is_whole = listed.iter().all(|peer| peer.id.is_some() && peer.addresses[2].is_some());
         let problem = if is_on && (listed.is_empty() || !is_whole) {
             Problem::error(Code::BrokenPeers, "the file has an older format, and addresses of some nodes are missing")
-                .why("each node has three addresses: for clients (kafka), for records (wal) and for metadata (raft). None is derived from another")
+                .why("each node needs an ID and its address for metadata (raft). It tells the other nodes its addresses for clients (kafka) and for records (wal)")
         } else {
             Problem::warning(Code::OldName, "[cluster] with a list of nodes is an older file format; it still works")
                 .why(READ_ON)
@@ -109,6 +109,15 @@ impl Reader<'_> {
             let Value::Address(value) = listed.value else { return None };
             Some(Located { value, place: listed.place, origin: listed.origin })
         });
+        if let Some(Located { value: Value::Address(value), place, origin }) = self.field(fields, ADDRESS, Kind::Address) {
+            let has_raft = addresses[2].is_some() || fields.iter().any(|(name, _)| name.get_ref() == RAFT_PORT);
+            let is_kafka = has_raft || value.port == Some(one_address::KAFKA_PORT);
+            if is_kafka && !has_raft {
+                let value = Address { host: value.host.clone(), port: Some(one_address::RAFT_PORT) };
+                addresses[2] = Some(Located { value, place: place.clone(), origin: origin.clone() });
+            }
+            addresses[if is_kafka { 0 } else { 2 }].get_or_insert(Located { value, place, origin });
+        }
         let port = Kind::Integer { min: 1, max: i64::from(u16::MAX), unit: "" };
         if let (None, Some(port), Some(beside)) = (&addresses[2], self.field(fields, RAFT_PORT, port), &addresses[0]) {
             let Value::Integer(number) = port.value else { unreachable!("a port is a number") };
@@ -158,7 +167,8 @@ fn new_form(entries: &DeTable<'_>, peers: &[Peer]) -> String {
     for peer in peers {
         lines.push("[[peers]]".to_owned());
         lines.push(format!("id = {}", peer.id.as_ref().map_or_else(|| "N".to_owned(), |id| id.value.to_string())));
-        for (service, address) in SERVICES.iter().zip(&peer.addresses) {
+        let is_needed = |(_, address): &(_, &Option<_>)| address.is_some() || peer.addresses[2].is_none();
+        for (service, address) in SERVICES.iter().zip(&peer.addresses).filter(is_needed) {
             let address = address.as_ref().map_or_else(|| "HOST:PORT".to_owned(), |address| address.value.to_string());
             lines.push(format!("{service} = \"{address}\""));
         }

@@ -120,9 +120,10 @@ impl Reader<'_> {
     fn missing_fields(&mut self, fields: &DeTable<'_>, entry: &Range<usize>) {
         let names = [ID.name].into_iter().chain(SERVICES);
         let missing: Vec<_> = names.filter(|name| !fields.iter().any(|(field, _)| field.get_ref() == name)).collect();
-        if !missing.is_empty() {
+        // Without `kafka`, `wal` or both, the other nodes learn these from the node.
+        if missing.contains(&ID.name) || missing.contains(&"raft") {
             let what = format!("a peer lacks {}", missing.join(", "));
-            self.broken(entry, what, "add the missing keys: id, and kafka, wal and raft as host:port");
+            self.broken(entry, what, "add the missing keys: id, and at least raft as host:port");
         }
     }
 
