@@ -14,6 +14,9 @@ use crate::process::{cache, cargo, linted, root, run};
 /// Environment variables for the runner of the cases.
 pub(crate) type Environment = Vec<(&'static str, OsString)>;
 
+/// The variable that names the directory with `consul`, `etcd` and `etcdctl`.
+const REGISTRIES: &str = "E2E_REGISTRIES";
+
 /// Prepares the clients and Toxiproxy, which any case may use. Does not run cargo, so it can overlap with compiling.
 pub(crate) fn clients() -> Result<Environment> {
     Ok(vec![
@@ -24,19 +27,40 @@ pub(crate) fn clients() -> Result<Environment> {
     ])
 }
 
-/// Builds a tool that a case declares with `@needs`. Returns its environment variable.
-pub(crate) fn tool(name: &str, server: &Path) -> Result<(&'static str, OsString)> {
+/// Builds a tool that a case declares with `@needs`. Returns its environment variable, or none if the case has to skip.
+pub(crate) fn tool(name: &str, server: &Path) -> Result<Option<(&'static str, OsString)>> {
     match name {
-        "helm" => Ok(("E2E_HELM", helm()?.into())),
+        "helm" => Ok(Some(("E2E_HELM", helm()?.into()))),
+        "registries" => Ok(registries()?.map(|programs| (REGISTRIES, programs.into()))),
         "packages" => {
             let packages = cache().join("packages");
             // Those of another version would stay.
             let _ = fs::remove_dir_all(&packages);
             package::packages(server, &packages)?;
-            Ok(("E2E_PACKAGES", packages.into()))
+            Ok(Some(("E2E_PACKAGES", packages.into())))
         }
         other => bail!("a case needs the unknown tool `{other}`"),
     }
+}
+
+/// Installs Consul and etcd from conda-forge. Returns the directory of their programs; none without micromamba, which
+/// Debian does not have.
+fn registries() -> Result<Option<PathBuf>> {
+    if let Some(programs) = std::env::var_os(REGISTRIES) {
+        return Ok(Some(programs.into()));
+    }
+    if Command::new("micromamba").arg("--version").output().is_err() {
+        return Ok(None);
+    }
+    let pins = root().join("tests/registries.txt");
+    let directory = cache().join("registries");
+    when_changed(&directory, std::slice::from_ref(&pins), || {
+        let mut micromamba = Command::new("micromamba");
+        micromamba.args(["create", "--yes", "--quiet", "--override-channels", "--channel", "conda-forge"]);
+        micromamba.arg("--root-prefix").arg(&directory).arg("--prefix").arg(directory.join("servers"));
+        run("fetching Consul and etcd", micromamba.arg("--file").arg(&pins))
+    })?;
+    Ok(Some(directory.join("servers/bin")))
 }
 
 /// A virtual environment with the pinned clients. The path of its interpreter.

@@ -188,7 +188,7 @@ fn run_parts(options: &Options, parts: &Parts, mut environment: Environment, sum
         // After the unit tests, since `cargo test` may put a program of its own at the same path.
         let server = server(options)?;
         for tool in ask_runner(options, &environment, "--needs")?.split_whitespace() {
-            environment.push(prepare::tool(tool, &server)?);
+            environment.extend(prepare::tool(tool, &server)?);
         }
         let mut runner = runner(options, &environment)?;
         runner.env("E2E_SERVER", server).arg("--keep").arg(cache().join("failed"));

@@ -1,6 +1,8 @@
 //! The configuration of a node of a cluster: what it comes to, and what is refused.
 
 mod common;
+#[path = "cluster/discovery.rs"]
+mod discovery;
 #[path = "cluster/members.rs"]
 mod members;
 #[path = "cluster/one_address.rs"]

@@ -6,7 +6,7 @@ use chronik_runtime::config::{Advertise, Config, OneLeader, Part};
 
 use crate::problem::{Code, Problem};
 use crate::schema::{self, ADVERTISE_KAFKA, Key, LISTEN_KAFKA};
-use crate::settings::{Settings, place_of};
+use crate::settings::{Origin, Settings, place_of};
 use crate::value::{Address, Value};
 
 /// The service that listens at `replication.receiver`.
@@ -68,7 +68,8 @@ pub(crate) fn advertise(settings: &mut Settings, problems: &mut Vec<Problem>, re
     };
     let address = address.over(&Address { host: None, port: listening.port });
     let listed = settings.own_peer().and_then(|peer| peer.addresses[0].as_ref());
-    if listed.is_some_and(|listed| listed.value == address) {
+    let is_detected = matches!(settings.entry(&ADVERTISE_KAFKA).origin, Origin::Detected(_)) && address.port != Some(0);
+    if is_detected || listed.is_some_and(|listed| listed.value == address) {
         // Looked at with the rest of the list. Not resolved: a name of the cluster's may be known only once the node is up.
         let (host, port) = (address.host.unwrap_or_default(), address.port.unwrap_or_default());
         return Advertise::Fixed { host, port };

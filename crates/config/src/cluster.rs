@@ -10,7 +10,7 @@ use crate::problem::{Code, Problem};
 use crate::schema::{self, KEYS, Key};
 use crate::settings::{self, Origin, Settings, place_of};
 use crate::value::{Address, Value};
-use crate::{one_leader, shared};
+use crate::{discovery, one_leader, own_addresses, shared};
 
 /// As many copies are kept unless somebody says otherwise, on as many nodes as there are.
 const REPLICATION_FACTOR: i64 = 3;
@@ -22,14 +22,15 @@ pub(crate) fn config(
     problems: &mut Vec<Problem>,
     resolve: Resolve,
 ) -> Option<ClusterConfig> {
-    let Some(listed) = &settings.peers else {
+    if !settings.is_cluster() {
         problems.extend(only_in_cluster(settings));
         problems.extend(node_id_alone(settings));
         problems.extend(replicas(settings, 1 + one_leader::followers(settings).len()));
         return None;
-    };
-    problems.extend(peers::check(listed, settings));
-    problems.extend(replicas(settings, listed.len()));
+    }
+    problems.extend(settings.peers.iter().flat_map(|listed| peers::check(listed, settings)));
+    problems.extend(discovery::check_keys(settings));
+    problems.extend(replicas(settings, first_nodes(settings)));
     problems.extend(intervals(settings));
     problems.extend(other_than_listed(settings));
     let dns = dns(settings, problems, resolve);
@@ -39,7 +40,15 @@ pub(crate) fn config(
     listens.extend(wal_listen.map(|address| ("wal", address)));
     listens.extend(raft_listen.map(|address| ("raft", address)));
     problems.extend(port_conflicts(&listens, settings));
+    let (peers, discovery) = match &settings.peers {
+        Some(listed) => (nodes(settings, listed)?, None),
+        None => {
+            let discovery = discovery::config(settings, dns.as_ref(), problems);
+            (vec![own_node(settings, problems)?], Some(discovery?))
+        }
+    };
     Some(ClusterConfig {
+        discovery,
         dns,
         rack: settings.entry(&schema::RACK).value.as_ref().map(Value::to_string),
         election_timeout_ms: unsigned(settings, &schema::ELECTION_TIMEOUT),
@@ -65,8 +74,47 @@ pub(crate) fn config(
         finalize_after_ms: settings.delay_ms(&schema::FINALIZE_AFTER),
         has_default_wal_port: settings.has_default_wal_port,
         shared_settings: shared::as_toml(settings),
-        ..ClusterConfig::new(nodes(settings, listed)?, wal_listen?, raft_listen?)
+        ..ClusterConfig::new(peers, wal_listen?, raft_listen?)
     })
+}
+
+/// Returns the number of nodes with which the cluster starts. A node that only joins assumes the usual three.
+fn first_nodes(settings: &Settings) -> usize {
+    settings.peers.as_ref().map(Vec::len).or(discovery::founders(settings)).unwrap_or(REPLICATION_FACTOR as usize)
+}
+
+/// Returns this node as it advertises itself without a list of peers; none if an address is in error.
+fn own_node(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Peer> {
+    let kafka = host_port(settings.address(&schema::ADVERTISE_KAFKA)?)?;
+    let [wal, raft] = [&schema::ADVERTISE_WAL, &schema::ADVERTISE_RAFT].map(|key| {
+        let address = settings.address(key)?;
+        let usable = HostPort::parse(&address.to_string()).filter(|it| !addresses::is_wildcard(&it.host));
+        if usable.is_none() {
+            problems.push(
+                Problem::error(Code::AdvertisedAddress, format!("`{}`: other nodes cannot connect to {address}", key.path()))
+                    .at(place_of(&settings.entry(key).origin, &address.to_string()))
+                    .fix("write the name or address of this machine with a fixed port, or remove the key"),
+            );
+        }
+        usable
+    });
+    Some(Peer { id: i32::try_from(settings.integer(&schema::NODE_ID)).ok()?, kafka, wal: wal?, raft: raft? })
+}
+
+/// Returns the node ID of pod 0, as the ID and the name of this pod imply it.
+fn first_pod_id(settings: &Settings, problems: &mut Vec<Problem>) -> Option<i32> {
+    let ordinal = own_addresses::pod_ordinal(settings.address(&schema::ADVERTISE_RAFT)?.host.as_deref()?)?;
+    let node_id = settings.integer(&schema::NODE_ID);
+    let first = i32::try_from(node_id - i64::from(ordinal)).ok().filter(|first| (0..=1).contains(first));
+    if first.is_none() {
+        problems.push(
+            Problem::error(Code::Contradiction, format!("`node_id` is {node_id}, but this is pod {ordinal}"))
+                .at(place_of(&settings.entry(&schema::NODE_ID).origin, &node_id.to_string()))
+                .why("other nodes look up a node in DNS by its ID: pod N is node N + 1, or on all pods node N")
+                .fix("remove `node_id`"),
+        );
+    }
+    first
 }
 
 /// Where to look for the peers besides the list.
@@ -91,7 +139,8 @@ fn dns(settings: &Settings, problems: &mut Vec<Problem>, resolve: Resolve) -> Op
         None => name_servers(&std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default()),
     };
     let has_node_0 = settings.peers.iter().flatten().any(|peer| peer.id.as_ref().is_some_and(|id| id.value == 0));
-    Some(Dns { service: service.to_string(), servers, first_node_id: i32::from(!has_node_0) })
+    let first_node_id = if settings.discovers() { first_pod_id(settings, problems)? } else { i32::from(!has_node_0) };
+    Some(Dns { service: service.to_string(), servers, first_node_id })
 }
 
 /// The one that the settings name.
@@ -118,8 +167,10 @@ fn name_servers(resolv_conf: &str) -> Vec<SocketAddr> {
 pub(crate) fn replication(settings: &Settings) -> (Option<i64>, Option<i64>) {
     let (factor, in_sync) =
         (given(settings, &schema::REPLICATION_FACTOR), given(settings, &schema::MIN_INSYNC_REPLICAS));
-    let Some(listed) = &settings.peers else { return (factor, in_sync) };
-    let factor = factor.unwrap_or(REPLICATION_FACTOR.min(listed.len() as i64));
+    if !settings.is_cluster() {
+        return (factor, in_sync);
+    }
+    let factor = factor.unwrap_or(REPLICATION_FACTOR.min(first_nodes(settings) as i64));
     let in_sync = in_sync.unwrap_or(if factor >= REPLICATION_FACTOR { 2 } else { 1 });
     (Some(factor), Some(in_sync))
 }
@@ -165,7 +216,8 @@ fn only_in_cluster(settings: &Settings) -> Vec<Problem> {
         )
         .at(place_of(&entry.origin, &value))
         .why("a single node has no other node to replicate to, so it would keep only one copy of each record")
-        .fix("list the nodes as [[peers]] (or in CHRONIK_CLUSTER_PEERS), or remove the setting to run a single node")
+        .fix("list the nodes as [[peers]] (or in CHRONIK_CLUSTER_PEERS), or set `mode` in [cluster.discovery], or remove the \
+              setting to run a single node")
     };
     set.map(problem).collect()
 }
@@ -190,11 +242,12 @@ fn replicas(settings: &Settings, nodes: usize) -> Vec<Problem> {
     let (factor_entry, in_sync_entry) =
         (settings.entry(&schema::REPLICATION_FACTOR), settings.entry(&schema::MIN_INSYNC_REPLICAS));
     // To a leader with followers it means nothing, whatever it is, and that is said with what is wrong with them.
-    let has_followers = settings.peers.is_none() && nodes > 1;
+    let has_followers = !settings.is_cluster() && nodes > 1;
     let factor = given(settings, &schema::REPLICATION_FACTOR).filter(|_| !has_followers);
     // The list of a member does not say how many nodes its cluster has.
     let is_member = settings.member_of.is_some();
-    if let Some(factor) = factor.filter(|factor| *factor > nodes as i64 && !is_member) {
+    // Nor does discovery: a cluster that has grown may have more replicas than founders.
+    if let Some(factor) = factor.filter(|factor| *factor > nodes as i64 && !is_member && !settings.discovers()) {
         let (counted, fix) = match &settings.peers {
             Some(_) => {
                 (format!("the peers list has {nodes}"), "lower it, or add a [[peers]] entry for each further node")
@@ -212,7 +265,7 @@ fn replicas(settings: &Settings, nodes: usize) -> Vec<Problem> {
         );
     }
     // Every follower has everything.
-    let all = settings.peers.is_none().then_some(nodes as i64);
+    let all = (!settings.is_cluster()).then_some(nodes as i64);
     let of_member = is_member.then(|| factor.unwrap_or(REPLICATION_FACTOR));
     let factor = all.or(of_member).or(replication(settings).0).unwrap_or(1);
     if let Some(in_sync) = given(settings, &schema::MIN_INSYNC_REPLICAS).filter(|in_sync| *in_sync > factor) {

@@ -11,10 +11,12 @@
 //! - `schema`
 //! - `settings`
 //! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`
-//! - `http`, `one_leader`, `peers`, `security`
+//! - `discovery`, `http`, `one_leader`, `peers`, `security`
 //! - `listeners`, `raft_peers`
 //! - `layer`, `shared`
-//! - `cluster`, `old_names`, `own_id`
+//! - `old_names`, `own_id`
+//! - `own_addresses`
+//! - `cluster`
 //! - `file`, `flags`, `node`
 //! - `environment`
 //! - `load`
@@ -22,6 +24,7 @@
 mod acl;
 mod addresses;
 mod cluster;
+mod discovery;
 mod environment;
 mod file;
 mod flags;
@@ -39,6 +42,7 @@ mod old_names;
 mod one_address;
 mod one_host;
 mod one_leader;
+mod own_addresses;
 mod own_id;
 mod peers;
 mod problem;

@@ -6,16 +6,18 @@ use std::path::{Path, PathBuf};
 use chronik_log::Identity;
 use chronik_log::disk::RealDisk;
 use chronik_runtime::config::Config;
+use chronik_state::discovery::UNNUMBERED;
 use chronik_tier::{Location, StoreConfig};
 
 use crate::flags::{self, Flags};
 use crate::layer::{Layer, given};
+use crate::own_addresses::{self, Machine};
 use crate::problem::{Code, Place, Problem, Severity};
 use crate::schema::{self, KEYS};
 use crate::settings::{Assignment, Origin, Peer, Settings};
 use crate::value::{Address, Value, ValueError};
 use crate::{
-    addresses, environment, file, http, listeners, node, node_security, one_address, one_leader, own_id, peers, raft_peers,
+    addresses, discovery, environment, file, http, listeners, node, node_security, one_address, one_leader, own_id, peers, raft_peers,
     security, store,
 };
 
@@ -60,10 +62,15 @@ pub fn load(
     settings.has_default_wal_port &= is_host_shared;
     crate::one_host::separate_data_directory(&mut settings, is_host_shared);
     developers_log_filter(&mut settings, variables);
+    if settings.discovers() {
+        let machine = Machine::this(&settings);
+        problems.extend(own_addresses::complete(&mut settings, &machine).err());
+    }
     let mut broker = node::config(&mut settings, &mut problems, addresses::resolve);
     broker.program = program_version;
     security::read_files(&mut broker, &settings, &mut problems);
     node_security::check_files(&broker, &mut problems);
+    discovery::check_files(&broker, &mut problems);
     let http = http::config(&mut settings, &addresses::listens(&broker), &mut problems, addresses::resolve);
     match problems.iter().any(|problem| problem.severity == Severity::Error) {
         true => Err(problems),
@@ -103,6 +110,10 @@ pub fn client_addresses(
             };
             listed.iter().filter_map(node).collect()
         }
+        None if settings.discovers() => {
+            let addresses = discovery::kafka_addresses(&settings, addresses::from_here(&settings));
+            addresses.into_iter().map(|address| (None, address)).collect()
+        }
         None => vec![(None, addresses::from_here(&settings))],
     };
     Ok(ClientAddresses { nodes, settings, warnings: problems })
@@ -131,6 +142,7 @@ fn lay_on_this_machine(mut layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
     let directory = directory.as_deref().or(schema::DATA_DIR.default).unwrap_or_default();
     // The start reports a directory that cannot be read.
     let identity = Identity::read_any(&RealDisk, Path::new(directory)).ok().flatten();
+    let identity = identity.filter(|identity| identity.node_id != UNNUMBERED);
     let has_errors = layers.iter().flat_map(|layer| &layer.problems).any(|problem| problem.severity == Severity::Error);
     let detects_node_id = given(&layers, &schema::NODE_ID).is_empty();
     if detects_node_id && !has_errors {
@@ -158,7 +170,8 @@ pub(crate) fn lay(layers: Vec<Layer>) -> (Settings, Vec<Problem>) {
     for assignment in peers::of_itself(settings.peers.as_deref().unwrap_or_default(), node_id) {
         settings.lay(assignment);
     }
-    let is_cluster = settings.peers.is_some() || raft_peers.is_some();
+    let mode = given(&layers, &schema::DISCOVERY_MODE).pop().map(Value::to_string);
+    let is_cluster = settings.peers.is_some() || raft_peers.is_some() || mode.is_some_and(|mode| mode != "static");
     for mut layer in layers {
         if is_cluster {
             problems.extend(layer.cluster_off.take().map(off_with_peers));
@@ -203,17 +216,25 @@ pub fn check_text(text: &str) -> CheckedText {
         let known = if host == "localhost" { Ok(IpAddr::from([127, 0, 0, 1])) } else { host.parse() };
         known.map(|ip| vec![SocketAddr::new(ip, port)]).map_err(|error| error.to_string())
     };
+    if settings.discovers() {
+        problems.extend(own_addresses::complete(&mut settings, &Machine::example(resolve)).err());
+    }
     let broker = node::config(&mut settings, &mut problems, resolve);
     http::config(&mut settings, &addresses::listens(&broker), &mut problems, resolve);
-    let may_stand = |key: &&&schema::Key| settings.peers.is_some() || !key.only_in_cluster;
+    let may_stand = |key: &&&schema::Key| {
+        let is_detected = matches!(settings.entry(key).origin, Origin::Detected(_));
+        let is_left_to_cluster = settings.discovers() && key.path() == schema::NODE_ID.path() && !broker.node_id_is_chosen;
+        (settings.is_cluster() || !key.only_in_cluster) && !is_detected && !is_left_to_cluster
+    };
     let values = KEYS.iter().filter(may_stand).filter_map(|key| {
         let value = settings.entry(key).value.as_ref()?;
         Some((key.table, key.name, value.as_toml()))
     });
     let peers = settings.peers.iter().map(|peers| ("", peers::PEERS_TABLE, peers::peers_as_toml(peers)));
+    let values: Vec<_> = values.collect();
     let listeners = (!settings.listeners.is_empty()).then(|| ("", listeners::LISTENERS_TABLE, listeners::listeners_as_toml(&settings.listeners)));
     CheckedText {
-        values: values.chain(peers).chain(listeners).collect(),
+        values: values.into_iter().chain(peers).chain(listeners).collect(),
         is_valid: !problems.iter().any(|problem| problem.severity == Severity::Error),
         problems: problems.iter().map(Problem::to_string).collect(),
         node: broker,

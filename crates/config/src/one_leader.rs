@@ -32,7 +32,7 @@ pub(crate) fn complete(settings: &mut Settings) {
 
 /// Whether a node has any part in it.
 pub(crate) fn is_configured(settings: &Settings) -> bool {
-    settings.peers.is_none() && [&FOLLOWERS, &RECEIVER].into_iter().any(|key| settings.entry(key).value.is_some())
+    !settings.is_cluster() && [&FOLLOWERS, &RECEIVER].into_iter().any(|key| settings.entry(key).value.is_some())
 }
 
 /// Those that copy this node.
@@ -50,7 +50,7 @@ pub(crate) fn config(
     problems: &mut Vec<Problem>,
     resolve: Resolve,
 ) -> Option<OneLeader> {
-    if settings.peers.is_some() {
+    if settings.is_cluster() {
         problems.extend([&FOLLOWERS, &RECEIVER].into_iter().filter_map(|key| with_peers(settings, key)));
         return None;
     }
@@ -84,6 +84,11 @@ fn place(settings: &Settings, key: &Key) -> Place {
 
 fn with_peers(settings: &Settings, key: &Key) -> Option<Problem> {
     settings.entry(key).value.as_ref()?;
+    if settings.discovers() {
+        let what = format!("`{}` does not apply to a cluster, but [cluster.discovery] makes this node part of one", key.path());
+        let problem = Problem::error(Code::Contradiction, what).at(place(settings, key));
+        return Some(problem.fix("remove the setting, or remove [cluster.discovery] to run one leader without elections"));
+    }
     Some(
         Problem::error(
             Code::Contradiction,

@@ -90,6 +90,6 @@ fn ips(address: Option<&Address>) -> Vec<IpAddr> {
 }
 
 /// A socket can be bound only to an address of this machine. Nothing is sent.
-fn is_local(ip: IpAddr) -> bool {
+pub(crate) fn is_local(ip: IpAddr) -> bool {
     !ip.is_unspecified() && UdpSocket::bind((ip, 0)).is_ok()
 }

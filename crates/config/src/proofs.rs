@@ -15,6 +15,7 @@ const RAFT: (&str, &str) = ("crates/consensus/src/tests.rs", "a_leader_says_as_m
 const STORE: (&str, &str) = ("tests/e2e/cases/object_store.py", "the_online_check_names_what_is_missing");
 const CREDENTIALS: (&str, &str) = (STORE.0, "credentials_come_from_a_role_a_profile_variables_or_a_file");
 const SNAPSHOTS: &str = "crates/controller/src/metadata/snapshot.rs";
+const DISCOVERY: &str = "tests/e2e/cases/discovery.py";
 const MACHINES: &str = "tests/e2e/cases/cluster_machines.py";
 const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
 const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
@@ -67,6 +68,16 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("cluster.discovery.mode", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_service", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_server", ("crates/config/src/cluster.rs", "dns_is_asked_where_it_is_wanted")),
+    ("cluster.discovery.join", (DISCOVERY, "join_founds_a_cluster_and_grows_it")),
+    ("cluster.discovery.expect", (DISCOVERY, "dns_founds_a_cluster_and_grows_it")),
+    ("cluster.discovery.insecure", (DISCOVERY, "lists_that_differ_and_nodes_that_are_not_admitted")),
+    ("cluster.discovery.url", (DISCOVERY, "etcd_founds_a_cluster_that_outlives_it")),
+    ("cluster.discovery.ca_file", (DISCOVERY, "etcd_refuses_a_login_until_it_is_right")),
+    ("cluster.discovery.service", (DISCOVERY, "consul_founds_a_cluster_that_outlives_it")),
+    ("cluster.discovery.token_file", (DISCOVERY, "consul_refuses_a_token_until_it_is_right")),
+    ("cluster.discovery.prefix", (DISCOVERY, "etcd_founds_a_cluster_that_outlives_it")),
+    ("cluster.discovery.user", (DISCOVERY, "etcd_refuses_a_login_until_it_is_right")),
+    ("cluster.discovery.password_file", (DISCOVERY, "etcd_refuses_a_login_until_it_is_right")),
     ("cluster.max_level", ("tests/e2e/cases/old_forms.py", "a_cluster_keeps_the_formats_of_an_earlier_version")),
     ("replication.followers", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("replication.receiver", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),

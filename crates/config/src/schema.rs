@@ -3,6 +3,7 @@
 
 pub(crate) mod acl;
 pub mod audit;
+pub(crate) mod discovery;
 pub(crate) mod nodes;
 pub mod security;
 pub(crate) mod tier;
@@ -51,7 +52,8 @@ pub(crate) const NODE_ID: Key = Key {
     about: "The ID of this node, which clients see as broker ID. It is written to the data directory at the first \
             start and cannot change afterwards. If the key is not set, a single node uses the ID in its data \
             directory, and a new follower of one leader chooses a random ID above 1000. A node of a cluster uses \
-            the ID in its data directory, or else that of the peer whose `raft` address belongs to this machine.",
+            the ID in its data directory, or else that of the peer whose `raft` address belongs to this machine, \
+            or without a peers list the ID that its cluster gives it.",
     ..key("", "node_id")
 };
 pub(crate) const DATA_DIR: Key = Key {
@@ -116,14 +118,14 @@ pub(crate) const LISTEN_KAFKA: Key = Key {
 };
 pub(crate) const LISTEN_WAL: Key = Key {
     kind: Kind::Address,
-    unset: "in a cluster: all addresses, with the port of this node's `wal` address in the peers list",
+    unset: "in a cluster: all addresses, with the port of this node's `wal` address in the peers list, or 9291",
     only_in_cluster: true,
     about: "Address on which this node listens for records replicated from other nodes.",
     ..key("node.addresses", "wal")
 };
 pub(crate) const LISTEN_RAFT: Key = Key {
     kind: Kind::Address,
-    unset: "in a cluster: all addresses, with the port of this node's `raft` address in the peers list",
+    unset: "in a cluster: all addresses, with the port of this node's `raft` address in the peers list, or 5001",
     only_in_cluster: true,
     about: "Address on which this node listens for the metadata Raft group and other requests between nodes.",
     ..key("node.addresses", "raft")
@@ -182,14 +184,14 @@ pub(crate) const ADVERTISE_KAFKA: Key = Key {
 };
 pub(crate) const ADVERTISE_WAL: Key = Key {
     kind: Kind::Address,
-    unset: "in a cluster: this node's `wal` address in the peers list",
+    unset: "in a cluster: this node's `wal` address in the peers list, or its detected address",
     only_in_cluster: true,
     about: "Address to which other nodes send records. Must equal this node's `wal` address in the peers list.",
     ..key("node.advertise", "wal")
 };
 pub(crate) const ADVERTISE_RAFT: Key = Key {
     kind: Kind::Address,
-    unset: "in a cluster: this node's `raft` address in the peers list",
+    unset: "in a cluster: this node's `raft` address in the peers list, or its detected address",
     only_in_cluster: true,
     about: "Address to which other nodes connect for metadata. Must equal this node's `raft` address in the peers list.",
     ..key("node.advertise", "raft")
@@ -335,11 +337,12 @@ pub(crate) const MAX_LEVEL: Key = Key {
     ..key("cluster", "max_level")
 };
 pub(crate) const DISCOVERY_MODE: Key = Key {
-    kind: Kind::Choice(&["static", "dns"]),
+    kind: Kind::Choice(&["static", "dns", "join", "consul", "etcd"]),
     default: Some("static"),
     short_variable: Some("CHRONIK_CLUSTER_DISCOVERY_MODE"),
-    about: "How a node finds the addresses of its peers. `static`: from the peers list. `dns`: from the DNS records \
-            below `dns_service`, and from the peers list for nodes without a record.",
+    about: "How a node finds the other nodes. `static`: from the peers list. `dns`: from the DNS records below \
+            `dns_service`, with or without a peers list. `join`: from the addresses in `join`. `consul` and `etcd`: from \
+            the registry at `url`. The last three replace the peers list.",
     ..cluster_key("cluster.discovery", "mode")
 };
 pub(crate) const DNS_SERVICE: Key = Key {
@@ -467,6 +470,16 @@ pub static KEYS: &[&Key] = &[
     &DISCOVERY_MODE,
     &DNS_SERVICE,
     &DNS_SERVER,
+    &discovery::JOIN,
+    &discovery::EXPECT,
+    &discovery::INSECURE,
+    &discovery::URL,
+    &discovery::CA_FILE,
+    &discovery::SERVICE,
+    &discovery::TOKEN_FILE,
+    &discovery::PREFIX,
+    &discovery::USER,
+    &discovery::PASSWORD_FILE,
     &SYNC,
     &SYNC_INTERVAL,
     &WAL_DIR,

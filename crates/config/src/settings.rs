@@ -34,7 +34,7 @@ pub enum Origin {
 pub struct Settings {
     /// By table and name.
     entries: BTreeMap<(&'static str, &'static str), Entry>,
-    /// The nodes of the cluster, including this one. `None` for a single node.
+    /// The nodes of the cluster, including this one. `None` for a single node, and with discovery.
     pub peers: Option<Vec<Peer>>,
     /// The entries of `[[listeners]]`.
     pub listeners: Vec<Listener>,
@@ -111,6 +111,16 @@ impl Settings {
 
     pub(crate) fn replace_value(&mut self, key: &Key, value: Value) {
         self.entries.get_mut(&(key.table, key.name)).expect("every key has an entry").value = Some(value);
+    }
+
+    /// Returns whether the node is in a cluster that it finds without a list of peers.
+    pub fn discovers(&self) -> bool {
+        self.peers.is_none() && self.text(&schema::DISCOVERY_MODE) != "static"
+    }
+
+    /// Returns whether the node is in a cluster that elects its leaders.
+    pub(crate) fn is_cluster(&self) -> bool {
+        self.peers.is_some() || self.discovers()
     }
 
     /// What the list of peers says of this node.

@@ -5,6 +5,7 @@
 //! `NAME-1.…`, as a StatefulSet of Kubernetes names its second pod. Where there is none it is looked for where the list of peers has it, and then at
 //! every address of the service itself: nodes say who they are.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -51,6 +52,23 @@ pub async fn addresses(dns: Option<&Dns>, id: BrokerId, port: &str, listed: &[Ho
         places.extend(Resolver(dns).addresses(&dns.service).await.into_iter().map(|ip| at(ip, first.port)));
     }
     places
+}
+
+/// Returns the pods that have an SRV record for `raft`, by ordinal: the name and port of each, and the address to connect
+/// to. Returns none if no name server answers.
+pub(crate) async fn pods(dns: &Dns) -> Option<BTreeMap<usize, (String, HostPort)>> {
+    let answer = Resolver(dns).ask(&format!("_{RAFT}._tcp.{}", dns.service), TYPE::SRV).await?;
+    let mut pods = BTreeMap::new();
+    for (target, port) in &answer.services {
+        let Some(ordinal) = node_of(target, 0).and_then(|ordinal| usize::try_from(ordinal).ok()) else { continue };
+        let ip = match answer.beside.iter().find(|(name, _)| name.eq_ignore_ascii_case(target)) {
+            Some((_, ip)) => Some(*ip),
+            None => Resolver(dns).addresses(target).await.first().copied(),
+        };
+        let named = HostPort { host: target.clone(), port: *port };
+        pods.insert(ordinal, (named.to_string(), ip.map_or(named, |ip| at(ip, *port))));
+    }
+    Some(pods)
 }
 
 fn at(ip: IpAddr, port: u16) -> HostPort {

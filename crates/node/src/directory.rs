@@ -8,8 +8,10 @@ use chronik_log::{Identity, Recovered, Storage, StorageOptions, WalMove, mark};
 use chronik_runtime::clock::now_ms;
 use chronik_runtime::config::Config;
 use chronik_runtime::ids::{random_id, readable_id};
+use chronik_state::discovery::UNNUMBERED;
 use tracing::info;
 
+use crate::discovery::discovers;
 use crate::error::StartError;
 
 /// Whose directory it is, and its log. In a new one the log comes first: where it says whose it is, there must be a log.
@@ -17,7 +19,10 @@ pub(crate) fn open_directory(
     disk: Arc<dyn Disk>,
     config: &Config,
 ) -> Result<(Identity, Arc<Storage>, Recovered), StartError> {
-    let found = Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?;
+    let found = match Identity::read_any(disk.as_ref(), &config.data_dir)? {
+        Some(found) if found.node_id == UNNUMBERED => Some(Identity { node_id: config.node_id, ..found }),
+        _ => Identity::read(disk.as_ref(), &config.data_dir, config.node_id)?,
+    };
     let options = StorageOptions { must_exist: found.is_some(), ..storage_options(config) };
     let (storage, recovered) = Storage::open(disk, options, now_ms())?;
     if let Some(WalMove { from, to, bytes }) = &recovered.moved_wal {
@@ -46,7 +51,9 @@ pub(crate) fn open_directory(
                 founded_alone: config.cluster.is_none(),
             };
             let is_empty = storage.log_ids().is_empty() && metadata::is_untouched(storage.disk(), &config.data_dir)?;
-            fresh.format(storage.disk(), &config.data_dir, is_empty)?;
+            // With discovery, the directory gets its node ID when it joins: until then the operator can correct `node_id`.
+            let node_id = if discovers(config) { UNNUMBERED } else { config.node_id };
+            Identity { node_id, ..fresh.clone() }.format(storage.disk(), &config.data_dir, is_empty)?;
             fresh
         }
     };

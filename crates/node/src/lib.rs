@@ -4,7 +4,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `broker_configs`, `error`, `report`, `wiring`
+//! - `broker_configs`, `discovery`, `error`, `report`, `wiring`
 //! - `control_socket`, `directory`, `metrics`
 //! - `observe`, `offline`, `prepare`
 //! - `node`
@@ -13,6 +13,7 @@
 mod broker_configs;
 mod control_socket;
 mod directory;
+mod discovery;
 mod error;
 #[cfg(feature = "harness")]
 pub mod harness;

@@ -15,9 +15,11 @@ use chronik_replica::replication::{ListenError, Replication};
 use chronik_runtime::config::Config;
 use chronik_runtime::settings::Settings;
 use chronik_security::nodes::Transport;
+use chronik_state::discovery::UNNUMBERED;
 use tracing::info;
 
 use crate::directory::{drawn_node_id, open_directory};
+use crate::discovery;
 use crate::error::{ListenerKind, StartError};
 
 /// The sockets for clients, each with the index of its listener.
@@ -65,8 +67,12 @@ impl Prepared {
             let listener = if config.cluster.is_some() { ListenerKind::Wal } else { ListenerKind::Receiver };
             StartError::Listen { address, listener, source }
         })?;
-        if !config.node_id_is_chosen {
+        if discovery::discovers(&config) {
+            let found = Identity::read_any(disk.as_ref(), &config.data_dir)?;
+            discovery::choose_node_id(&mut config, found.as_ref());
+        } else if !config.node_id_is_chosen {
             let found = Identity::read_any(disk.as_ref(), &config.data_dir)?.map(|found| found.node_id);
+            let found = found.filter(|node_id| *node_id != UNNUMBERED);
             let drawn = config.follows().then(drawn_node_id);
             config.node_id = found.or(drawn).unwrap_or(config.node_id);
         }
@@ -88,13 +94,13 @@ impl Prepared {
     }
 
     /// Waits until there is a cluster to be part of. At once where this was so before, or the node is alone.
-    pub(crate) async fn bootstrap(&self) -> Result<Option<Bootstrapped>, StartError> {
+    pub(crate) async fn bootstrap(&mut self) -> Result<Option<Bootstrapped>, StartError> {
         if self.config.follows() && self.identity.cluster_id.is_empty() {
             let address = self.replication.listening().map(tracing::field::display);
             info!(address, "waiting for the leader to connect");
             let cluster_id = self.replication.first_leader(&self.transport).await.map_err(StartError::System)?;
             self.identity.join(self.storage.disk(), &self.config.data_dir, &cluster_id)?;
-            return Ok(Some(Bootstrapped { cluster_id, members: BTreeMap::new() }));
+            return Ok(Some(Bootstrapped { cluster_id, node_id: self.config.node_id, members: BTreeMap::new() }));
         }
         let Some((cluster, listener)) = self.config.cluster.as_ref().zip(self.peers.as_ref()) else { return Ok(None) };
         let is_single = metadata::is_of_single_node(self.storage.disk(), &self.config.data_dir, &self.identity)?;
@@ -108,6 +114,11 @@ impl Prepared {
             listener,
         )
         .await?;
+        if discovery::discovers(&self.config) {
+            self.identity.node_id = founded.node_id;
+            discovery::set_node_id(&mut self.config, founded.node_id);
+            discovery::store_host(self.storage.disk(), &self.config);
+        }
         Ok(Some(founded))
     }
 }

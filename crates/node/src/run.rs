@@ -35,7 +35,7 @@ fn run_node(config: Config, observer: &Observer, on_ready: Box<dyn FnOnce(&Ready
     let (mut terminate, mut interrupt) =
         runtime.block_on(async { signals(config.stops_on_hangup) }).map_err(StartError::System)?;
     observer.enter(Phase::Recovering);
-    let prepared = Prepared::open(Arc::new(RealDisk), config)?;
+    let mut prepared = Prepared::open(Arc::new(RealDisk), config)?;
     observer.enter(if prepared.config.follows() { Phase::AwaitingLeader } else { Phase::Founding });
     let founded = runtime.block_on(async {
         tokio::select! {

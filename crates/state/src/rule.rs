@@ -245,6 +245,16 @@ pub enum Rule {
     RetiredDirectoryIsNotEligible,
     /// An empty directory takes only a number that has none. Else it inherits the place of a replica that has all records.
     OneDirectoryTakesANumber,
+    /// Discovery creates a cluster only if all founders answer. Else two groups that are cut off from each other create one each.
+    AllFoundersAnswer,
+    /// All founders have the same settings. Else each node that is first in its own list creates a cluster.
+    FoundersAgree,
+    /// Only the first founder creates the cluster. Else two founders do so at once, with different directories.
+    OnlyFirstFounderCreates,
+    /// Two rounds in a row find the same empty founders. Else a founder joins the old cluster between two answers.
+    FoundersAreEmptyTogether,
+    /// The claim in a registry holds only for the directories that it names. Else wiped founders create a second cluster.
+    ClaimNamesDirectories,
     /// Only the directory that the metadata names for a number registers. Else a removed or replaced node comes back (KAFKA-19850).
     OnlyMembersRegister,
     /// A partition loses a copy with a node only if the operator accepts that.

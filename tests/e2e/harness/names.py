@@ -15,13 +15,21 @@ class Names:
 
     def __init__(self, address):
         self.addresses, self.services, self.asked = {}, {}, 0
+        self.is_stopped = False
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((address, PORT))
         threading.Thread(target=self._serve, daemon=True).start()
 
+    def stop(self):
+        """Closes the port, so that queries are refused."""
+        self.is_stopped = True
+        self.socket.sendto(b"", self.socket.getsockname())
+
     def _serve(self):
         while True:
             question, client = self.socket.recvfrom(4096)
+            if self.is_stopped:
+                return self.socket.close()
             self.asked += 1
             self.socket.sendto(self._answer(question), client)
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from typing import Callable
 
 CASES = {}
-# The tools that take minutes to build, with the environment variables that name them.
-TOOLS = {"helm": "E2E_HELM", "packages": "E2E_PACKAGES"}
+# The tools that take long to build or fetch, with the environment variables that name them.
+TOOLS = {"helm": "E2E_HELM", "packages": "E2E_PACKAGES", "registries": "E2E_REGISTRIES"}
 
 
 class Skipped(Exception):

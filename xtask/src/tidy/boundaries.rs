@@ -41,6 +41,11 @@ const EDGES: &[(&str, &[&str], &str)] = &[
         "security proves identities, and decides no rights",
     ),
     ("chronik-tier", &["chronik-wire", "chronik-runtime", "chronik-client"], "tier knows the store, and no request"),
+    (
+        "chronik-registry",
+        &["chronik-state", "chronik-log", "chronik-wire", "chronik-runtime"],
+        "registry calls Consul and etcd, and decides nothing",
+    ),
     ("chronik-client", &["chronik-state", "chronik-log", "chronik-runtime"], "client knows only the wire"),
     ("chronik-lines", &["clap", "chronik-state", "chronik-log", "chronik-runtime"], "lines only converts records"),
     (

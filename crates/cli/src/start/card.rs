@@ -54,6 +54,7 @@ impl Card {
                 SyncPolicy::Interval => format!("synced every {} ms", config.sync_interval_ms),
             },
             mode: match (&config.cluster, &config.one_leader) {
+                (Some(cluster), _) if cluster.discovery.is_some() => format!("node {}, cluster {cluster_id}", config.node_id),
                 (Some(cluster), _) => format!("node {} of {}, cluster {cluster_id}", config.node_id, cluster.peers.len()),
                 (None, None) => format!("single node {}, cluster {cluster_id}", config.node_id),
                 (None, Some(OneLeader { part: Part::Leads { .. }, .. })) => format!("leader, node {}, cluster {cluster_id}", config.node_id),

@@ -5,8 +5,13 @@
 //!   For the same reason no member of an existing cluster may have called them (`callers.rs`).
 //! - The directory is empty, and an existing cluster admits it, because `add-node` or `replace-node` reserved its number.
 //! - The directory belongs to a single node, and all its peers are empty. It becomes the first member, and admits them.
+//!
+//! A node without `[[peers]]` takes the first two ways by the rules of `discover.rs`.
 
+mod announce;
 pub(crate) mod callers;
+mod discover;
+mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -31,7 +36,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 use tracing::{info, warn};
 
+pub use self::announce::keep_announcing;
 use self::callers::Callers;
+use self::discover::Search;
 use crate::cluster::Member;
 use crate::dns;
 use crate::endpoints::ENDPOINTS;
@@ -70,6 +77,8 @@ pub enum BootstrapError {
 /// The cluster that a data directory belongs to, as known before the metadata log is opened.
 pub struct Bootstrapped {
     pub cluster_id: String,
+    /// The ID of this node. With discovery, the cluster may have chosen it.
+    pub node_id: i32,
     /// The others, where the metadata does not tell yet.
     pub members: BTreeMap<u64, Member>,
 }
@@ -89,6 +98,7 @@ pub(crate) fn introduction(config: &Config, directory_id: [u8; 16]) -> Introduct
         peers,
         levels: Some(Levels::of_node(config)),
         program: config.program.clone(),
+        discovery: config.cluster.as_ref().and_then(|cluster| Some(cluster.discovery.as_ref()?.seeds.to_string())),
     }
 }
 
@@ -103,7 +113,8 @@ pub async fn bootstrap(
     listener: &TcpListener,
 ) -> Result<Bootstrapped, BootstrapError> {
     let disk = storage.disk();
-    let as_it_is = Bootstrapped { cluster_id: identity.cluster_id.clone(), members: BTreeMap::new() };
+    let as_it_is =
+        Bootstrapped { cluster_id: identity.cluster_id.clone(), node_id: identity.node_id, members: BTreeMap::new() };
     if !is_single && has_founded(disk, &config.data_dir)? {
         return Ok(as_it_is);
     }
@@ -113,13 +124,23 @@ pub async fn bootstrap(
             config.data_dir.display()
         )));
     }
+    if is_single && cluster.discovery.is_some() {
+        return Err(BootstrapError::Foreign(format!(
+            "{} belongs to a single node, and discovery works only with empty data directories and members\n\n\
+             Two single nodes with the same settings would each become a cluster. Nothing was changed.\n\n\
+             Fix: give this node an empty data directory. To keep its data, grow it with [[peers]] first \
+             (docs/operate/cluster.md#grow-from-one-node)",
+            config.data_dir.display()
+        )));
+    }
     if !is_single {
         check_empty(storage, config)?;
     }
     let own = introduction(config, directory_id(&identity.directory_id));
     let listener = listener.try_clone().map_err(BootstrapError::Service)?;
     let (stop, stopped) = oneshot::channel::<()>();
-    let callers = (!is_single).then(|| Arc::new(Callers::listen(own.peers.iter().copied())));
+    let listed = own.peers.iter().copied().filter(|_| cluster.discovery.is_none());
+    let callers = (!is_single).then(|| Arc::new(Callers::listen(listed)));
     let greeter = Greeter {
         own: own.clone(),
         cluster_id: is_single.then(|| identity.cluster_id.clone()),
@@ -129,11 +150,15 @@ pub async fn bootstrap(
         let _ = stopped.await;
     };
     let serving = tokio::spawn(service::serve(greeter, Arc::clone(transport), listener, stopped));
-    let introduced = gather(transport, cluster, &own, callers.as_deref()).await;
-    let founded = match introduced.iter().find(|answer| answer.knows_you) {
-        _ if is_single => check_peers_of_single(&introduced, config).map(|()| as_it_is),
-        Some(member) => join(disk, config, identity, &introduced, member),
-        None => begin(disk, config, identity, &introduced),
+    let founded = if let (Some(discovery), Some(callers)) = (&cluster.discovery, &callers) {
+        Search { disk, config, discovery, identity, transport, own: &own, callers }.run(&cluster.peers[0].raft).await
+    } else {
+        let introduced = gather(transport, cluster, &own, callers.as_deref()).await;
+        match introduced.iter().find(|answer| answer.knows_you) {
+            _ if is_single => check_peers_of_single(&introduced, config).map(|()| as_it_is),
+            Some(member) => join(disk, config, identity, &introduced, member),
+            None => begin(disk, config, identity, &introduced),
+        }
     };
     // Nobody listens if the service has ended by itself.
     let _ = stop.send(());
@@ -190,7 +215,8 @@ async fn gather(
     callers: Option<&Callers>,
 ) -> Vec<IntroduceResponse> {
     let has_data = callers.is_none();
-    let request = IntroduceRequest { version: VERSION, from: Some(own.clone()), has_data, is_forwarded: false };
+    let request =
+        IntroduceRequest { version: VERSION, from: Some(own.clone()), has_data, ..IntroduceRequest::default() };
     let mut answers: BTreeMap<i32, IntroduceResponse> = BTreeMap::new();
     let mut waiting = Waiting::since(Instant::now());
     // Each by the number that the configuration gives it.
@@ -374,7 +400,7 @@ fn begin(
     write_founding(disk, &config.data_dir, &records, founding)?;
     let ids: Vec<_> = nodes.iter().map(|(node, _)| node.node_id).collect();
     info!(cluster_id, nodes = ?ids, "cluster created");
-    Ok(Bootstrapped { cluster_id, members: members(introduced) })
+    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced) })
 }
 
 /// The cluster counts this directory as a member, and its leader sends a snapshot.
@@ -389,8 +415,8 @@ fn join(
     identity.join(disk, &config.data_dir, &cluster_id)?;
     vote::write(disk, &config.data_dir, Vote::default())?;
     write_founding(disk, &config.data_dir, &[], |_| SavedSnapshot::default())?;
-    info!(cluster_id, "joined the cluster: the metadata comes from its leader");
-    Ok(Bootstrapped { cluster_id, members: members(introduced) })
+    info!(cluster_id, node = identity.node_id, "joined the cluster: the metadata comes from its leader");
+    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced) })
 }
 
 fn introductions(introduced: &[IntroduceResponse]) -> impl Iterator<Item = (&Introduction, [u8; 16])> {

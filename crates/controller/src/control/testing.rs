@@ -54,7 +54,7 @@ pub(crate) fn on_metadata_leader(test: impl AsyncFnOnce(&MetadataFixture, &Arc<C
     };
     let joined: [_; 2] = event_loop().unwrap().block_on(async { tokio::join!(join(0), join(1)) }).into();
     let parts = configs.into_iter().zip(opened).zip(joined).zip(listeners);
-    let members = parts.map(|(((config, (identity, storage)), Bootstrapped { cluster_id, members }), listener)| {
+    let members = parts.map(|(((config, (identity, storage)), Bootstrapped { cluster_id, members, .. }), listener)| {
         MetadataFixture::member(config, storage, &Identity { cluster_id, ..identity }, members, listener)
     });
     let members: Vec<_> = members.collect();

@@ -66,6 +66,9 @@ pub struct Introduction {
     /// The version of its program, for people; empty if it does not say.
     #[prost(string, tag = "8")]
     pub program: String,
+    /// The settings that define its founders, if it has no [[peers]]. Until it has joined, its `node_id` may then be -1.
+    #[prost(string, optional, tag = "20")]
+    pub discovery: Option<String>,
 }
 
 /// The range of levels of `chronik.version` that a program supports.
@@ -107,6 +110,16 @@ pub(crate) struct IntroduceRequest {
     /// A member has passed the request on to the metadata leader.
     #[prost(bool, tag = "4")]
     pub is_forwarded: bool,
+    /// The sender has no [[peers]], and asks for admission. Without this field, such a sender changes nothing.
+    #[prost(message, optional, tag = "5")]
+    pub application: Option<Application>,
+}
+
+/// The facts that `add-node` would supply, besides the addresses.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Application {
+    #[prost(string, optional, tag = "1")]
+    pub rack: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -130,6 +143,9 @@ pub(crate) struct IntroduceResponse {
     /// The answer holds for this entry of the metadata log or a later one; 0 if unknown.
     #[prost(uint64, tag = "22")]
     pub applied_index: u64,
+    /// The ID under which the cluster has the asker's directory, or -1; absent from programs without discovery.
+    #[prost(int32, optional, tag = "23")]
+    pub known_as: Option<i32>,
 }
 
 /// Messages of the metadata's Raft group, in order.

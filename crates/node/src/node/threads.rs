@@ -125,6 +125,10 @@ impl Node {
         main.spawn_local(boxed(socket.serve()));
         let audit = Arc::clone(&self.kafka.audit);
         main.spawn_local(boxed(async move { audit.keep_reporting_left_out().await }));
+        if let Some(cluster) = self.controller.cluster.clone() {
+            let (config, transport) = (Arc::clone(&self.runtime.config), Arc::clone(&self.controller.transport));
+            main.spawn_local(boxed(chronik_controller::bootstrap::keep_announcing(config, cluster, transport)));
+        }
     }
 
     /// Starts the replication thread, on a node that has followers or leaders.

@@ -1,5 +1,6 @@
 //! The configuration that a node starts with. Plain data: `chronik-config` parses and checks it.
 
+pub mod discovery;
 pub mod http;
 pub mod security;
 
@@ -141,8 +142,10 @@ impl Detail {
 /// A cluster, as the file of one of its nodes describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// The founding nodes of the cluster, including this one, by ascending id.
+    /// The founding nodes of the cluster, including this one, by ascending id. With `discovery`, only this node.
     pub peers: Vec<Peer>,
+    /// The source of the other nodes' addresses, if the configuration lists no peers.
+    pub discovery: Option<discovery::Discovery>,
     /// The address on which this node receives records from leaders.
     pub wal_listen: SocketAddr,
     /// No setting gives the port of `wal_listen`. If it is in use, the node takes a free port and registers that.
@@ -252,6 +255,7 @@ impl ClusterConfig {
     pub fn new(peers: Vec<Peer>, wal_listen: SocketAddr, raft_listen: SocketAddr) -> Self {
         ClusterConfig {
             peers,
+            discovery: None,
             wal_listen,
             has_default_wal_port: false,
             raft_listen,

@@ -10,6 +10,9 @@ use chronik_config::schema::{MIN_INSYNC_REPLICAS, REPLICATION_FACTOR};
 use super::nodes::{address_text, find};
 use crate::text::escaped;
 
+/// A cluster that has one of these keys has no `[[peers]]`.
+const DISCOVERY_KEYS: [&str; 2] = ["cluster.discovery.join =", "cluster.discovery.expect ="];
+
 /// Returns the file for the node that `command` adds or replaces. After a dry run, the report does not list that node.
 pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
     let (id, own) = (command.node_id, addresses(command, report));
@@ -28,6 +31,9 @@ pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
     let host = if own.kafka.host.contains(':') { format!("[{}]", own.kafka.host) } else { own.kafka.host.clone() };
     text.extend(report.shared_settings.replace(OWN_HOST, &host).lines().map(|line| shared_line(line, peers.len())));
     text += &format!("\n[node.addresses]\n{}", address_lines(&own, listen_address));
+    if report.shared_settings.lines().any(|line| DISCOVERY_KEYS.iter().any(|key| line.starts_with(key))) {
+        return text + &format!("\n[node.advertise]\n{}", address_lines(&own, address_text));
+    }
     for (id, addresses) in peers {
         text += &format!("\n[[peers]]\nid = {id}\n{}", address_lines(addresses, address_text));
     }

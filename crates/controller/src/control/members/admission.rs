@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use chronik_state::discovery::UNNUMBERED;
 use chronik_state::metadata::members::{Applicant, Refusal, raft_id};
 use tracing::{info, warn};
 
@@ -15,9 +16,15 @@ pub(in crate::control) async fn introduce(control: &Control, request: IntroduceR
     if let Some(from) = request.from.as_ref().filter(|_| request.has_data) {
         super::addresses::note(control, from);
     }
-    let refusal = match applicant.as_ref().filter(|_| !request.has_data) {
-        Some(applicant) => admit(control, applicant, &request).await.err(),
-        None => None,
+    let discovers = request.from.as_ref().is_some_and(|from| from.discovery.is_some());
+    let refusal = match (applicant.as_ref().filter(|_| !request.has_data), &request.application) {
+        (Some(applicant), Some(application)) => {
+            super::enrolment::enrol(control, applicant, application, &request).await
+        }
+        (Some(applicant), None) if !discovers => {
+            admit(control, applicant, &request).await.err().map(|refusal| refusal.to_string())
+        }
+        _ => None,
     };
     // In this order: the image is at least as new as the index.
     let (applied_index, image) = (control.metadata.applied_index(), control.cluster.known());
@@ -26,8 +33,11 @@ pub(in crate::control) async fn introduce(control: &Control, request: IntroduceR
         from: Some(introduction(&control.node_config, control.cluster.directory_id)),
         cluster_id: control.cluster.cluster_id.clone(),
         knows_you: applicant.as_ref().is_some_and(|sender| image.is_member(sender.id, sender.directory_id)),
+        known_as: Some(
+            applicant.as_ref().and_then(|it| image.node_of_directory(it.directory_id)).unwrap_or(UNNUMBERED),
+        ),
         knows_your_number: Some(applicant.is_some_and(|sender| image.broker(sender.id).is_some())),
-        refusal: refusal.map(|refusal| refusal.to_string()),
+        refusal,
         applied_index,
     }
 }

@@ -3,6 +3,7 @@
 mod addresses;
 pub(super) mod admission;
 pub(crate) mod commands;
+mod enrolment;
 pub(super) mod reconcile;
 pub(super) mod removal;
 pub mod report;

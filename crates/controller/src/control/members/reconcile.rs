@@ -111,7 +111,7 @@ fn log_members(control: &Control, image: &Image, known: &mut Vec<BrokerId>, has_
         info!(nodes = ?known, "Cluster membership changed: {} → {} nodes", before.len(), known.len());
     }
     let listed: Vec<BrokerId> = control.config.peers.iter().map(|peer| peer.id).collect();
-    if listed != *known && !std::mem::replace(has_noted_peers, true) {
+    if listed != *known && control.config.discovery.is_none() && !std::mem::replace(has_noted_peers, true) {
         info!(
             "note: [[peers]] lists nodes {listed:?}, and the cluster has nodes {known:?}. The cluster stores its members \
              itself, so no restart is needed; update the list before this node ever starts with an empty data directory"

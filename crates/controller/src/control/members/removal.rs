@@ -18,7 +18,7 @@ const UNREACHED_AFTER_ANSWERS: u32 = 8;
 /// Finds out whether this directory was removed, or left out by a recovery.
 pub(in crate::control) async fn watch(control: Rc<Control>) {
     let from = Some(introduction(&control.node_config, control.cluster.directory_id));
-    let request = IntroduceRequest { version: VERSION, from, has_data: true, is_forwarded: false };
+    let request = IntroduceRequest { version: VERSION, from, has_data: true, ..IntroduceRequest::default() };
     tokio::join!(watch_membership(&control, &request), super::superseded::watch(&control, &request));
 }
 

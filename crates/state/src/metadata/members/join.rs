@@ -144,7 +144,7 @@ fn check_addresses(image: &Image, id: BrokerId, endpoints: &[Endpoint], what: &s
 }
 
 /// Writes addresses as the flags of `add-node`, each after a space.
-fn as_flags(endpoints: &[Endpoint]) -> String {
+pub(super) fn as_flags(endpoints: &[Endpoint]) -> String {
     let flag = |endpoint: &Endpoint| match endpoint.name.as_str() {
         "PLAINTEXT" => format!(" --kafka {}", address(endpoint)),
         name @ ("WAL" | "RAFT") => format!(" --{} {}", name.to_ascii_lowercase(), address(endpoint)),

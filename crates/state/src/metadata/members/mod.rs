@@ -11,6 +11,7 @@
 //! next small step from the image, and [`next_quorum_change`] makes the Raft group follow the image.
 
 mod command;
+mod enrol;
 mod join;
 mod leaders;
 mod plan;
@@ -21,6 +22,7 @@ pub mod recover;
 mod refusal;
 
 pub use command::{Command, LogEnds};
+pub use enrol::Enrolment;
 pub use join::Applicant;
 pub use plan::{Plan, PlannedMove, Sizes, plan};
 pub use progress::{Progress, progress};
