@@ -209,7 +209,9 @@ fn only_in_cluster(settings: &Settings) -> Vec<Problem> {
     let set = KEYS.iter().filter(|key| key.only_in_cluster && settings.entry(key).origin != Origin::Default && !is_of_use(key));
     let problem = |key: &&Key| {
         let entry = settings.entry(key);
-        let value = entry.value.as_ref().map(Value::to_string).unwrap_or_default();
+        // A URL can hold a password.
+        let value = entry.value.as_ref().filter(|_| key.path() != schema::discovery::URL.path());
+        let value = value.map_or_else(|| "…".to_owned(), Value::to_string);
         Problem::error(
             Code::Cluster,
             format!("`{}` applies only to the nodes of a cluster, and no peers are listed", key.path()),

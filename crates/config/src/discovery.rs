@@ -2,13 +2,15 @@
 
 use std::path::PathBuf;
 
+use chronik_log::Identity;
+use chronik_log::disk::RealDisk;
 use chronik_registry::{Product, Registry, RegistryConfig, check_url};
 use chronik_runtime::config::discovery::{Discovery, Seeds};
 use chronik_runtime::config::{Config, Dns, HostPort};
 use chronik_security::Secret;
 
 use crate::addresses::is_wildcard;
-use crate::problem::{Code, Problem};
+use crate::problem::{Code, Problem, Severity};
 use crate::schema::discovery::{
     CA_FILE, EXPECT, INSECURE, JOIN, PASSWORD_FILE, PREFIX, SERVICE, TOKEN_FILE, URL, USER,
 };
@@ -159,6 +161,13 @@ fn registry(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Registry
 pub(crate) fn check_files(node: &Config, problems: &mut Vec<Problem>) {
     let discovery = node.cluster.as_ref().and_then(|cluster| cluster.discovery.as_ref());
     let Some(Discovery { seeds: Seeds::Registry { config, .. }, .. }) = discovery else { return };
+    let identity = Identity::read_any(&RealDisk, &node.data_dir).ok().flatten();
+    problems.extend(file_problems(config, identity.is_some_and(|it| !it.founded_alone && !it.cluster_id.is_empty())));
+}
+
+/// A member runs without its registry, so it gets only warnings.
+fn file_problems(config: &RegistryConfig, is_member: bool) -> Vec<Problem> {
+    let mut problems = Vec::new();
     let secret_file = match &config.product {
         Product::Consul { token_file, .. } => token_file.as_ref(),
         Product::Etcd { login, .. } => login.as_ref().map(|(_, password_file)| password_file),
@@ -169,6 +178,10 @@ pub(crate) fn check_files(node: &Config, problems: &mut Vec<Problem>) {
     }
     problems
         .extend(Registry::new(config).err().map(|error| Problem::error(Code::Unreadable, error.why).fix(error.fix)));
+    if is_member {
+        problems.iter_mut().for_each(|problem| problem.severity = Severity::Warning);
+    }
+    problems
 }
 
 /// Returns the addresses at which a command looks for the cluster. All nodes are taken to have the Kafka port of `local`.
@@ -180,4 +193,37 @@ pub(crate) fn kafka_addresses(settings: &Settings, local: Address) -> Vec<Addres
         return vec![local];
     }
     hosts.into_iter().map(|host| Address { host: Some(host), port: local.port }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_file_stops_only_an_empty_node() {
+        let absent = PathBuf::from("absent");
+        for product in [
+            Product::Consul { service: "c".to_owned(), token_file: Some(absent.clone()) },
+            Product::Etcd { prefix: "/c".to_owned(), login: Some(("u".to_owned(), absent.clone())) },
+        ] {
+            let config = RegistryConfig { urls: vec!["http://127.0.0.1:1".to_owned()], ca_file: None, product };
+            let severities =
+                |is_member| file_problems(&config, is_member).iter().map(|it| it.severity).collect::<Vec<_>>();
+            assert_eq!([false, true].map(severities), [[Severity::Error], [Severity::Warning]]);
+        }
+    }
+
+    #[test]
+    fn no_problem_shows_the_login_of_a_url() {
+        for keys in [
+            r#"url = "http://u:pencil@a:1""#,
+            r#"url = ["http://u:pencil@a:1", "http://u:pen/@pencil@b:1"]"#,
+            r#"url = ["u:pencil@a:1"]"#,
+            r#"urls = "http://u:pencil@a:1""#,
+            r#"url = "http://u:pencil@a:1"#,
+        ] {
+            let problems = crate::check_text(&format!("[cluster.discovery]\n{keys}\n")).problems.concat();
+            assert!(problems.contains("error[") && !problems.contains("pencil"), "{problems}");
+        }
+    }
 }

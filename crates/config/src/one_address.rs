@@ -13,7 +13,7 @@ const SERVICES: [(&Key, &Key, u16); 2] =
     [(&LISTEN_KAFKA, &ADVERTISE_KAFKA, KAFKA_PORT), (&LISTEN_WAL, &ADVERTISE_WAL, WAL_PORT)];
 
 /// Gives each peer the addresses that it lacks: the host of its `raft` address, with the ports of this node. For another
-/// node these are guesses, which have the origin [`Origin::Default`] and never reach a new cluster's metadata.
+/// node these are guesses, which have the origin [`Origin::Default`] and never reach the metadata.
 pub(crate) fn complete(settings: &mut Settings) {
     let Some(mut peers) = settings.peers.take() else { return };
     for peer in &mut peers {

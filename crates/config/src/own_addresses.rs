@@ -68,6 +68,11 @@ impl Machine {
         (self.resolve)(host, RAFT_PORT).unwrap_or_default()
     }
 
+    /// Returns the source addresses of the routes to a host.
+    fn sources(&self, host: &str) -> Vec<IpAddr> {
+        self.addresses(host).into_iter().filter_map(self.route).collect()
+    }
+
     /// A member keeps its name while DNS is down.
     fn has(&self, host: &str) -> bool {
         match &self.addresses(host)[..] {
@@ -137,7 +142,17 @@ fn find(settings: &Settings, machine: &Machine) -> Result<Found, Problem> {
         Some((host, None, "the host of the last run".to_owned()))
     };
     let found = listed(settings, machine)?.or_else(stored).or_else(|| routed(settings, machine));
-    found.or_else(|| of_key(&ADVERTISE_KAFKA)).map_or_else(|| only_interface(machine), Ok)
+    if let Some(found) = found {
+        return Ok(found);
+    }
+    // An outage must not make the address for clients that for nodes: the data directory would keep it.
+    match route_targets(settings).into_iter().find(|(host, _)| machine.sources(host).is_empty()) {
+        Some((host, _)) => only_interface(machine).map_err(|problem| {
+            let why = format!("{host} does not resolve or has no route, and {}", problem.why);
+            problem.why(why).fix(format!("start this node again when {host} resolves and has a route, or {SET_IT}"))
+        }),
+        None => of_key(&ADVERTISE_KAFKA).map_or_else(|| only_interface(machine), Ok),
+    }
 }
 
 /// Returns the entry of `join` that belongs to this machine.
@@ -160,14 +175,17 @@ fn listed(settings: &Settings, machine: &Machine) -> Result<Option<Found>, Probl
 /// Returns the address from which this machine reaches a node of `join` or the registry. The route to a registry on
 /// loopback, such as a Consul agent, says nothing about the way to other nodes.
 fn routed(settings: &Settings, machine: &Machine) -> Option<Found> {
-    let nodes = discovery::join_list(settings).iter().filter_map(|address| Some((address.host.clone()?, true)));
-    let urls = discovery::urls(settings);
-    let registries = urls.iter().filter_map(|url| Some((chronik_registry::host_of(url)?, false)));
-    nodes.chain(registries).find_map(|(host, is_node)| {
-        let mut sources = machine.addresses(&host).into_iter().filter_map(machine.route);
-        let source = sources.find(|source| is_node || !source.is_loopback())?;
+    route_targets(settings).into_iter().find_map(|(host, is_node)| {
+        let source = machine.sources(&host).into_iter().find(|source| is_node || !source.is_loopback())?;
         Some((source.to_string(), None, format!("the route to {host}")))
     })
+}
+
+/// Returns the hosts of `join` and of the registry, each with whether it is a node.
+fn route_targets(settings: &Settings) -> Vec<(String, bool)> {
+    let nodes = discovery::join_list(settings).iter().filter_map(|address| Some((address.host.clone()?, true)));
+    let urls = discovery::urls(settings);
+    nodes.chain(urls.iter().filter_map(|url| Some((chronik_registry::host_of(url)?, false)))).collect()
 }
 
 fn only_interface(machine: &Machine) -> Result<Found, Problem> {

@@ -229,12 +229,21 @@ impl Place {
 /// operators try such names, and copy them from Kafka's configuration.
 pub(crate) fn without_secret(assignment: &str) -> String {
     const NAMES: [&str; 6] = ["password", "secret", "token", "jaas", "keystore.key", "keystore_key"];
+    let assignment = &without_login(assignment);
     let lower = assignment.to_ascii_lowercase();
     let name = NAMES.iter().filter_map(|name| lower.find(name)).min();
     match name.and_then(|start| lower[start..].find('=').map(|length| start + length)) {
         Some(equals) => format!("{}=[hidden]", &assignment[..equals]),
         None => assignment.to_owned(),
     }
+}
+
+/// Hides the user and the password of URLs. A password may hold any character, so the hidden part ends at the last `@`.
+fn without_login(assignment: &str) -> String {
+    let Some((login, rest)) = assignment.rsplit_once('@') else { return assignment.to_owned() };
+    let is_url = |equals: &usize| login[..*equals].trim_end().to_ascii_lowercase().ends_with("url");
+    let start = login.find("://").map(|scheme| scheme + 3).or_else(|| Some(login.find('=').filter(is_url)? + 1));
+    start.map_or_else(|| assignment.to_owned(), |start| format!("{}[hidden]@{rest}", &login[..start]))
 }
 
 impl fmt::Display for Problem {

@@ -100,7 +100,12 @@ impl Prepared {
             info!(address, "waiting for the leader to connect");
             let cluster_id = self.replication.first_leader(&self.transport).await.map_err(StartError::System)?;
             self.identity.join(self.storage.disk(), &self.config.data_dir, &cluster_id)?;
-            return Ok(Some(Bootstrapped { cluster_id, node_id: self.config.node_id, members: BTreeMap::new() }));
+            return Ok(Some(Bootstrapped {
+                cluster_id,
+                node_id: self.config.node_id,
+                members: BTreeMap::new(),
+                introduced: Vec::new(),
+            }));
         }
         let Some((cluster, listener)) = self.config.cluster.as_ref().zip(self.peers.as_ref()) else { return Ok(None) };
         let is_single = metadata::is_of_single_node(self.storage.disk(), &self.config.data_dir, &self.identity)?;
@@ -114,6 +119,7 @@ impl Prepared {
             listener,
         )
         .await?;
+        founded.complete_peers(&mut self.config);
         if discovery::discovers(&self.config) {
             self.identity.node_id = founded.node_id;
             discovery::set_node_id(&mut self.config, founded.node_id);

@@ -78,6 +78,16 @@ fn a_member_keeps_its_host_while_the_machine_has_it() {
 }
 
 #[test]
+fn a_moved_member_does_not_take_the_address_for_clients_while_its_registry_does_not_resolve() {
+    let (gone, for_clients) = ("mode = \"etcd\"\nurl = \"http://gone:2379\"", "[node.advertise]\nkafka = \"proxy:1\"");
+    let moved = Machine { stored_host: Some("10.0.0.9".to_owned()), ..machine() };
+    let problem = completed(&moved, gone, for_clients).unwrap_err();
+    assert!(problem.contains("gone does not resolve") && problem.contains("set `raft` in"), "{problem}");
+    let with_one_address = Machine { interfaces: vec![IpAddr::from([10, 0, 0, 2])], ..moved };
+    assert_eq!(advertised(&with_one_address, gone, for_clients), "proxy:1 10.0.0.2:9291 10.0.0.2:5001");
+}
+
+#[test]
 fn a_pod_has_its_name_and_the_number_after_its_ordinal() {
     let dns = "mode = \"dns\"\ndns_service = \"c.svc.\"";
     assert!(advertised(&machine(), dns, "").ends_with(" chronik-4.c.svc:5001"));

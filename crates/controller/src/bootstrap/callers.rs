@@ -24,15 +24,19 @@ pub(crate) struct Callers {
     state: Mutex<State>,
 }
 
+#[derive(Default)]
 struct State {
     addresses: BTreeMap<BrokerId, HostPort>,
     ignored: BTreeSet<BrokerId>,
+    /// Members of another cluster, whose IDs the members of this node's cluster may have too.
+    ignored_addresses: Vec<HostPort>,
+    has_met_member: bool,
 }
 
 impl Callers {
     /// Starts to listen. The `listed` nodes are asked in any case.
     pub(crate) fn listen(listed: impl IntoIterator<Item = BrokerId>) -> Self {
-        let state = State { addresses: BTreeMap::new(), ignored: listed.into_iter().collect() };
+        let state = State { ignored: listed.into_iter().collect(), ..State::default() };
         Callers { listening_since: Instant::now(), state: Mutex::new(state) }
     }
 
@@ -40,7 +44,10 @@ impl Callers {
         let mut state = self.state.lock();
         let is_wanted = !state.ignored.contains(&id) && state.addresses.len() < CALLERS_MAX;
         if let Some(port) = u16::try_from(raft.port).ok().filter(|_| is_wanted) {
-            state.addresses.insert(id, HostPort { host: raft.host.clone(), port });
+            let address = HostPort { host: raft.host.clone(), port };
+            if !state.ignored_addresses.contains(&address) {
+                state.addresses.insert(id, address);
+            }
         }
     }
 
@@ -49,6 +56,20 @@ impl Callers {
         let mut state = self.state.lock();
         state.addresses.remove(&id);
         state.ignored.insert(id);
+    }
+
+    /// The caller at this address, if there is one, belongs to another cluster.
+    pub(crate) fn ignore_address(&self, address: &HostPort) {
+        let mut state = self.state.lock();
+        if state.addresses.values().any(|caller| caller == address) {
+            state.addresses.retain(|_, caller| caller != address);
+            state.ignored_addresses.push(address.clone());
+        }
+    }
+
+    /// A member has answered this node, which proves the same as a call.
+    pub(crate) fn forbid_new_cluster(&self) {
+        self.state.lock().has_met_member = true;
     }
 
     /// Returns the callers with their `raft` addresses. One that falls silent stays, because its cluster still exists.
@@ -63,6 +84,28 @@ impl Callers {
 
     /// Returns whether this node may take part in creating a cluster.
     pub(crate) fn permit_new_cluster(&self) -> bool {
-        self.listening_left().is_none() && self.state.lock().addresses.is_empty()
+        let state = self.state.lock();
+        self.listening_left().is_none() && state.addresses.is_empty() && !state.has_met_member
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_caller_of_another_cluster_permits_a_new_one_and_a_member_does_not() {
+        let listening_since = Instant::now().checked_sub(2 * LISTEN_FOR).unwrap();
+        let callers = Callers { listening_since, ..Callers::listen([]) };
+        let call = |host: &str| callers.note(2, &Address { host: host.to_owned(), port: 1 });
+        call("stranger");
+        assert!(!callers.permit_new_cluster());
+        callers.ignore_address(&callers.addresses()[&2]);
+        call("stranger");
+        assert!(callers.permit_new_cluster());
+        callers.forbid_new_cluster();
+        assert!(!callers.permit_new_cluster());
+        call("member");
+        assert_eq!(callers.addresses()[&2].host, "member");
     }
 }

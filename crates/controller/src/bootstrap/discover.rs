@@ -7,10 +7,10 @@ use std::sync::Arc;
 use chronik_log::Identity;
 use chronik_log::disk::Disk;
 use chronik_runtime::clock::steady_ms;
-use chronik_runtime::config::discovery::Discovery;
+use chronik_runtime::config::discovery::{Discovery, Seeds};
 use chronik_runtime::config::{Config, HostPort};
 use chronik_security::nodes::Transport;
-use chronik_state::discovery::{Answer, Candidate, Discoverer, Founder, Round, Step};
+use chronik_state::discovery::{Answer, Candidate, Discoverer, Founder, Member, PEERS, Round, Step};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -43,6 +43,7 @@ impl Search<'_> {
         let mut discoverer =
             Discoverer::new(directory_id(&self.identity.directory_id), self.own.node_id, seeds.to_string());
         let (mut reader, mut waiting) = (SeedReader::new(seeds, raft), Waiting::since(Instant::now()));
+        let is_listed = |name: &str| matches!(seeds, Seeds::Join(list) if list.iter().any(|it| it.to_string() == name));
         info!(raft = %raft, "looking for the cluster with {seeds}");
         loop {
             let listing = reader.read().await;
@@ -50,10 +51,20 @@ impl Search<'_> {
             let responses = self.ask_all(listing.addresses.into_iter().chain(callers).collect()).await;
             let round = Round {
                 source: listing.source,
-                answers: responses.iter().filter_map(|(name, (_, it))| Some((name.clone(), answer(it)?))).collect(),
+                answers: responses
+                    .iter()
+                    .filter_map(|(name, (_, it))| Some((name.clone(), answer(it, is_listed(name))?)))
+                    .collect(),
                 callers: self.callers.addresses().values().map(HostPort::to_string).collect(),
             };
-            let step = match other_version(&responses).unwrap_or_else(|| discoverer.decide(&round, steady_ms())) {
+            let step = other_version(&responses).unwrap_or_else(|| discoverer.decide(&round, steady_ms()));
+            if discoverer.has_met_member() {
+                self.callers.forbid_new_cluster();
+            }
+            for stranger in discoverer.strangers(&round) {
+                self.callers.ignore_address(&responses[stranger].0);
+            }
+            let step = match step {
                 Step::Found(founders) => return self.found(&founders, &responses),
                 Step::Join { cluster_id, node_id } => return self.join(&cluster_id, node_id, &responses),
                 Step::Apply { address } => self.apply(&responses[&address].0).await,
@@ -117,20 +128,23 @@ impl Search<'_> {
     }
 }
 
-fn answer(response: &IntroduceResponse) -> Option<Answer> {
+fn answer(response: &IntroduceResponse, is_listed: bool) -> Option<Answer> {
+    let settings = response.from.as_ref().and_then(|from| from.discovery.clone()).unwrap_or_else(|| PEERS.to_owned());
     if !response.cluster_id.is_empty() {
-        return Some(Answer::Member {
+        return Some(Answer::Member(Member {
             cluster_id: response.cluster_id.clone(),
             known_as: response.known_as.filter(|id| *id >= 0),
             applied_index: response.applied_index,
-        });
+            settings,
+            is_listed,
+        }));
     }
     let from = response.from.as_ref()?;
     let address = |it: chronik_state::metadata::record::Endpoint| HostPort { host: it.host, port: it.port }.to_string();
     Some(Answer::Empty(Candidate {
         directory_id: from.directory_id.as_slice().try_into().ok()?,
         node_id: from.node_id,
-        settings: from.discovery.clone().unwrap_or_else(|| "[[peers]]".to_owned()),
+        settings,
         endpoints: endpoints(from)?.into_iter().map(address).collect(),
     }))
 }

@@ -81,6 +81,25 @@ pub struct Bootstrapped {
     pub node_id: i32,
     /// The others, where the metadata does not tell yet.
     pub members: BTreeMap<u64, Member>,
+    /// The peers of a single node that grows, as they have introduced themselves.
+    pub introduced: Vec<Introduction>,
+}
+
+impl Bootstrapped {
+    /// Gives the peers of a growing node the `kafka` and `wal` addresses that they advertise. The list may lack them, and
+    /// the cluster admits a peer only with the addresses that were reserved for it.
+    pub fn complete_peers(&self, config: &mut Config) {
+        let host_port = |address: &Option<Address>| {
+            let address = address.as_ref()?;
+            Some(HostPort { host: address.host.clone(), port: u16::try_from(address.port).ok()? })
+        };
+        for peer in config.cluster.iter_mut().flat_map(|cluster| &mut cluster.peers) {
+            let node = self.introduced.iter().find(|node| node.node_id == peer.id);
+            if let Some((kafka, wal)) = node.and_then(|node| host_port(&node.kafka).zip(host_port(&node.wal))) {
+                (peer.kafka, peer.wal) = (kafka, wal);
+            }
+        }
+    }
 }
 
 /// Who this node is.
@@ -113,8 +132,12 @@ pub async fn bootstrap(
     listener: &TcpListener,
 ) -> Result<Bootstrapped, BootstrapError> {
     let disk = storage.disk();
-    let as_it_is =
-        Bootstrapped { cluster_id: identity.cluster_id.clone(), node_id: identity.node_id, members: BTreeMap::new() };
+    let as_it_is = Bootstrapped {
+        cluster_id: identity.cluster_id.clone(),
+        node_id: identity.node_id,
+        members: BTreeMap::new(),
+        introduced: Vec::new(),
+    };
     if !is_single && has_founded(disk, &config.data_dir)? {
         return Ok(as_it_is);
     }
@@ -155,7 +178,10 @@ pub async fn bootstrap(
     } else {
         let introduced = gather(transport, cluster, &own, callers.as_deref()).await;
         match introduced.iter().find(|answer| answer.knows_you) {
-            _ if is_single => check_peers_of_single(&introduced, config).map(|()| as_it_is),
+            _ if is_single => check_peers_of_single(&introduced, config).map(|()| Bootstrapped {
+                introduced: introduced.iter().filter_map(|answer| answer.from.clone()).collect(),
+                ..as_it_is
+            }),
             Some(member) => join(disk, config, identity, &introduced, member),
             None => begin(disk, config, identity, &introduced),
         }
@@ -400,7 +426,7 @@ fn begin(
     write_founding(disk, &config.data_dir, &records, founding)?;
     let ids: Vec<_> = nodes.iter().map(|(node, _)| node.node_id).collect();
     info!(cluster_id, nodes = ?ids, "cluster created");
-    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced) })
+    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced), introduced: Vec::new() })
 }
 
 /// The cluster counts this directory as a member, and its leader sends a snapshot.
@@ -416,7 +442,7 @@ fn join(
     vote::write(disk, &config.data_dir, Vote::default())?;
     write_founding(disk, &config.data_dir, &[], |_| SavedSnapshot::default())?;
     info!(cluster_id, node = identity.node_id, "joined the cluster: the metadata comes from its leader");
-    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced) })
+    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced), introduced: Vec::new() })
 }
 
 fn introductions(introduced: &[IntroduceResponse]) -> impl Iterator<Item = (&Introduction, [u8; 16])> {
@@ -539,3 +565,6 @@ impl Peer for Greeter {
 fn too_early() -> Status {
     Status::unavailable("this node is being founded")
 }
+
+#[cfg(test)]
+mod tests;

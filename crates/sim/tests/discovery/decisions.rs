@@ -1,6 +1,8 @@
 //! Single decisions of an empty node, and of the cluster that it asks for admission.
 
-use chronik_state::discovery::{Answer, Candidate, Discoverer, Round, Source, Step, UNCLAIMED_MIN_MS, UNNUMBERED};
+use chronik_state::discovery::{
+    Answer, Candidate, Discoverer, Member, PEERS, Round, Source, Step, UNCLAIMED_MIN_MS, UNNUMBERED,
+};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::members::{Applicant, Command, Enrolment};
 use chronik_state::metadata::record::{BrokerRecord, Record};
@@ -14,7 +16,14 @@ fn empty(directory: u8, node_id: BrokerId, advertised: &str) -> Answer {
 }
 
 fn member(cluster_id: &str, known_as: Option<BrokerId>, applied_index: u64) -> Answer {
-    Answer::Member { cluster_id: cluster_id.to_owned(), known_as, applied_index }
+    let (cluster_id, settings) = (cluster_id.to_owned(), "any settings".to_owned());
+    Answer::Member(Member { cluster_id, known_as, applied_index, settings, is_listed: true })
+}
+
+/// Returns a member that has called, or that DNS or a registry names.
+fn unlisted(cluster_id: &str, settings: &str) -> Answer {
+    let (cluster_id, settings) = (cluster_id.to_owned(), settings.to_owned());
+    Answer::Member(Member { cluster_id, known_as: None, applied_index: 1, settings, is_listed: false })
 }
 
 /// Returns a round in which the listed nodes `a`, `b`, … give these answers.
@@ -66,6 +75,40 @@ fn a_node_that_a_member_has_called_creates_no_cluster() {
     let mut round = round(&[empty(1, UNNUMBERED, "a"), empty(2, UNNUMBERED, "b")]);
     round.callers.push("d".to_owned());
     assert_refused(step(UNNUMBERED, &round), "the node at d has called this node");
+}
+
+#[test]
+fn a_node_applies_only_to_a_cluster_with_its_source() {
+    let (service, list) = (r#"service = "y", expect = 3"#, r#"join = ["a:1", "b:1"]"#);
+    let apply = |address: &str| Step::Apply { address: address.to_owned() };
+    let discoverer = |settings: &str| Discoverer::new([1; 16], UNNUMBERED, settings.to_owned());
+    for (own, other, is_stranger) in [
+        (service, r#"service = "x", expect = 3"#, true),
+        (service, list, true),
+        (service, PEERS, false),
+        (list, r#"join = ["a:1", "c:1"]"#, true),
+        (list, r#"join = ["b:1"]"#, false),
+    ] {
+        let (mut discoverer, alone) = (discoverer(own), round(&[unlisted("x", other)]));
+        assert_refused(discoverer.decide(&alone, 0), "neither joins that cluster nor creates one");
+        assert_eq!(!discoverer.strangers(&alone).is_empty(), is_stranger, "{own} and {other}");
+        assert!(!discoverer.has_met_member());
+        assert_eq!(discoverer.decide(&round(&[unlisted("x", other), unlisted("y", own)]), 0), apply("b"));
+    }
+    let grown = round(&[unlisted("y", r#"service = "y", expect = 5"#)]);
+    assert_eq!(discoverer(service).decide(&grown, 0), apply("a"));
+}
+
+#[test]
+fn a_node_that_a_member_has_answered_creates_no_cluster() {
+    let mut founders = round(&[empty(1, UNNUMBERED, "a"), empty(2, UNNUMBERED, "b")]);
+    let mut discoverer = Discoverer::new([1; 16], UNNUMBERED, "the settings".to_owned());
+    founders.answers.insert("d".to_owned(), unlisted("x", "the settings"));
+    assert_eq!(discoverer.decide(&founders, 0), Step::Apply { address: "d".to_owned() });
+    founders.answers.remove("d");
+    for _ in 0..3 {
+        assert_refused(discoverer.decide(&founders, 0), "the node at d has answered as a member");
+    }
 }
 
 #[test]

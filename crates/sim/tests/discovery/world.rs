@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use chronik_sim::random::Random;
-use chronik_state::discovery::{Answer, Candidate, Claimant, DirectoryId, Discoverer, Round, Source, Step, UNNUMBERED};
+use chronik_state::discovery::{
+    Answer, Candidate, Claimant, DirectoryId, Discoverer, Member, Round, Source, Step, UNNUMBERED,
+};
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::members::{Applicant, Enrolment};
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Record};
@@ -79,7 +81,14 @@ impl World {
         }
         world.loss_percent = 0;
         world.nodes.iter_mut().for_each(|node| node.speed = 100);
-        (0..CALM_STEPS).try_for_each(|_| world.step())?;
+        for _ in 0..CALM_STEPS {
+            world.step()?;
+            // The operator follows the fix of a node whose cluster is gone.
+            for node in world.nodes.iter_mut().filter(|node| node.refusal.contains("no member answers now")) {
+                node.refusal.clear();
+                node.restart();
+            }
+        }
         world.check_numbers()?;
         world.check_progress().map(|()| world.clusters.len())
     }
@@ -117,10 +126,7 @@ impl World {
         } else if self.random.below(300) == 0 {
             // A restart, after which the registration has expired.
             self.registered.remove(&at);
-            let node = &mut self.nodes[at];
-            if node.membership().is_none() {
-                (node.discoverer, node.stage) = (discoverer(node.directory_id, &node.list), Stage::Idle);
-            }
+            self.nodes[at].restart();
         }
     }
 
@@ -185,7 +191,8 @@ impl World {
             });
         };
         let known_as = self.clusters[cluster].image().node_of_directory(self.nodes[asker].directory_id);
-        Answer::Member { cluster_id: cluster.to_string(), known_as, applied_index: 1 }
+        let (settings, is_listed) = (format!("{:?}", node.list), self.mode != Mode::Registry);
+        Answer::Member(Member { cluster_id: cluster.to_string(), known_as, applied_index: 1, settings, is_listed })
     }
 
     fn carry_out(&mut self, at: usize, step: Step, is_lost: bool) -> Result<Stage, String> {
@@ -263,6 +270,12 @@ impl Node {
         let directory_id = (u128::from(random.number()) << 64 | 1).to_be_bytes();
         let (speed, discoverer) = (*random.pick(&[10, 100, 100]), discoverer(directory_id, &list));
         Node { directory_id, list, speed, discoverer, stage: Stage::Idle, refusal: String::new() }
+    }
+
+    fn restart(&mut self) {
+        if self.membership().is_none() {
+            (self.discoverer, self.stage) = (discoverer(self.directory_id, &self.list), Stage::Idle);
+        }
     }
 
     fn membership(&self) -> Option<(usize, BrokerId)> {

@@ -94,7 +94,7 @@ pub(super) fn to_claim(
 fn candidate<'a>(round: &'a Round, address: &str) -> Option<&'a Candidate> {
     match round.answers.get(address)? {
         Answer::Empty(candidate) => Some(candidate),
-        Answer::Member { .. } => None,
+        Answer::Member(_) => None,
     }
 }
 

@@ -4,12 +4,15 @@
 //! [`Discoverer::decide`]. Only the first founder creates the cluster; all other nodes join it.
 
 mod founders;
+mod settings;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+pub use self::settings::PEERS;
+use self::settings::{have_same_source, may_share_cluster};
 use crate::ids::BrokerId;
 use crate::rule::{Rule, upheld};
 
@@ -33,6 +36,8 @@ pub struct Discoverer {
     /// The founders of the previous round, if that round allowed a new cluster.
     ready: Option<Vec<Founder>>,
     unclaimed_since_ms: Option<i64>,
+    /// The address of the last member of this node's cluster that has answered.
+    member_address: Option<String>,
 }
 
 /// The results of one round.
@@ -72,8 +77,30 @@ pub struct Claimant {
 pub enum Answer {
     /// The node belongs to no cluster.
     Empty(Candidate),
-    /// The node is a member. `known_as` is the ID under which its cluster has the directory of the asking node.
-    Member { cluster_id: String, known_as: Option<BrokerId>, applied_index: u64 },
+    /// The node belongs to a cluster.
+    Member(Member),
+}
+
+/// A member of this node's cluster, or of another one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    pub cluster_id: String,
+    /// The ID under which its cluster has the directory of the asking node.
+    pub known_as: Option<BrokerId>,
+    pub applied_index: u64,
+    /// Its discovery settings as text, or [`PEERS`].
+    pub settings: String,
+    /// The asking node has its address in `join`. Addresses from DNS, a registry or a call may have changed hands.
+    pub is_listed: bool,
+}
+
+impl Round {
+    fn members(&self) -> impl Iterator<Item = (&String, &Member)> + Clone {
+        self.answers.iter().filter_map(|(address, answer)| match answer {
+            Answer::Member(member) => Some((address, member)),
+            Answer::Empty(_) => None,
+        })
+    }
 }
 
 /// An empty node, as it describes itself.
@@ -117,7 +144,28 @@ pub enum Step {
 impl Discoverer {
     /// `node_id` is the configured ID, or [`UNNUMBERED`]. All founders must have equal `settings`.
     pub fn new(directory_id: DirectoryId, node_id: BrokerId, settings: String) -> Self {
-        Discoverer { directory_id, node_id, settings, ready: None, unclaimed_since_ms: None }
+        Discoverer { directory_id, node_id, settings, ready: None, unclaimed_since_ms: None, member_address: None }
+    }
+
+    /// Returns whether a member of this node's cluster has answered. The node then takes part in no new cluster.
+    pub fn has_met_member(&self) -> bool {
+        self.member_address.is_some()
+    }
+
+    /// Returns the addresses of members that belong to another cluster. Their calls do not prevent a new cluster.
+    pub fn strangers<'a>(&self, round: &'a Round) -> Vec<&'a String> {
+        let own_clusters = self.own_clusters(round);
+        let is_stranger = |member: &Member| {
+            !own_clusters.contains(&member.cluster_id) && !may_share_cluster(&self.settings, &member.settings)
+        };
+        round.members().filter(|(_, member)| is_stranger(member)).map(|(address, _)| address).collect()
+    }
+
+    /// Returns the IDs of the clusters that the settings of this node lead to, or that have its directory.
+    fn own_clusters<'a>(&self, round: &'a Round) -> BTreeSet<&'a String> {
+        let is_own =
+            |it: &&Member| it.is_listed || it.known_as.is_some() || have_same_source(&self.settings, &it.settings);
+        round.members().map(|(_, member)| member).filter(is_own).map(|member| &member.cluster_id).collect()
     }
 
     /// Returns the next step. Each round must begin after the previous one has ended.
@@ -125,6 +173,15 @@ impl Discoverer {
         let (ready, unclaimed_since_ms) = (self.ready.take(), self.unclaimed_since_ms.take());
         if let Some(step) = self.towards_members(round) {
             return step;
+        }
+        if let Some((address, Member { cluster_id, settings, .. })) = round.members().next() {
+            return Step::Refuse(format!(
+                "the node at {address} is a member of cluster {cluster_id} with {settings}, but this node has {}, so it \
+                 neither joins that cluster nor creates one. Fix: to join it, give both nodes the same \
+                 [cluster.discovery]. Otherwise remove the stale address from that cluster, DNS or the registry, and \
+                 restart this node",
+                self.settings
+            ));
         }
         if let Some(address) = round.callers.first() {
             return Step::Refuse(format!(
@@ -135,6 +192,11 @@ impl Discoverer {
         }
         let founders = match &round.source {
             Source::Failed(text) => Err(Step::Refuse(text.clone())),
+            _ if let Some(address) = &self.member_address => Err(Step::Refuse(format!(
+                "the node at {address} has answered as a member of an existing cluster, and no member answers now. Fix: \
+                 start one, or check the network to it. To create a new cluster instead, stop the old one and restart \
+                 this node"
+            ))),
             Source::Incomplete(text) => Err(Step::Wait(text.clone())),
             Source::Unclaimed { expect, registered } => {
                 let since_ms = *self.unclaimed_since_ms.insert(unclaimed_since_ms.unwrap_or(now_ms));
@@ -146,26 +208,22 @@ impl Discoverer {
         founders.map_or_else(|step| step, |founders| self.found(founders, ready))
     }
 
-    /// Returns the step towards an existing cluster, if a member has answered.
-    fn towards_members(&self, round: &Round) -> Option<Step> {
-        let members = || {
-            round.answers.iter().filter_map(|(address, answer)| match answer {
-                Answer::Member { cluster_id, known_as, applied_index } => {
-                    Some((address, cluster_id, *known_as, *applied_index))
-                }
-                Answer::Empty(_) => None,
-            })
-        };
-        let (address, cluster_id, known_as, _) = members().max_by_key(|(.., known_as, index)| (*index, *known_as))?;
-        if members().map(|(_, cluster_id, ..)| cluster_id).collect::<BTreeSet<_>>().len() > 1 {
-            let places: Vec<_> = members().map(|(address, id, ..)| format!("{address} to {id}")).collect();
+    /// Returns the step towards an existing cluster, if a member of this node's cluster has answered.
+    fn towards_members(&mut self, round: &Round) -> Option<Step> {
+        let own_clusters = self.own_clusters(round);
+        let members = round.members().filter(|(_, member)| own_clusters.contains(&member.cluster_id));
+        let (address, Member { cluster_id, known_as, .. }) =
+            members.clone().max_by_key(|(_, member)| (member.applied_index, member.known_as))?;
+        self.member_address = Some(address.clone());
+        if own_clusters.len() > 1 {
+            let places: Vec<_> = members.map(|(address, it)| format!("{address} to {}", it.cluster_id)).collect();
             return Some(Step::Refuse(format!(
                 "the nodes belong to different clusters ({}), so this node joins none. Fix: stop the nodes of the wrong \
                  cluster, or correct [cluster.discovery]",
                 places.join(", ")
             )));
         }
-        Some(match known_as {
+        Some(match *known_as {
             Some(node_id) if [UNNUMBERED, node_id].contains(&self.node_id) => {
                 Step::Join { cluster_id: cluster_id.clone(), node_id }
             }
