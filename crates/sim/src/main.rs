@@ -10,7 +10,7 @@ use chronik_metadata_raft::order::Order;
 use chronik_sim::{bank, tier};
 use chronik_sim::cluster::{self, MEMBER_ORDERS, MEMBER_RULES};
 use chronik_sim::crash::{self, Plan, Statistics};
-use chronik_sim::model::{self, Action, BY_SCENARIO, Bounds, LARGE, Push, SMALL, WALKED};
+use chronik_sim::model::{self, Action, BY_SCENARIO, Bounds, LARGE, Push, SMALL, WALKED, WALKED_WITH_QUORUM};
 use chronik_state::rule::Rule;
 
 const USAGE: &str = "chronik-sim soak                        whole clusters, seed after seed, until one breaks a promise or it is stopped\n\
@@ -212,13 +212,13 @@ fn promise(what: &str) -> String {
 }
 
 fn model() -> ExitCode {
-    println!("records crashes fencings breaks lags min changed durable eager |   worlds depth");
+    println!("records crashes fencings breaks lags min changed quorum switches handovers durable eager |   worlds depth");
     let explored = SMALL.iter().chain(&LARGE).map(|bounds| {
         let explored = model::explore(*bounds);
         println!("{} | {:8} {:5}", columns(bounds), explored.unique, explored.depth);
         explored.broken.is_none_or(|(what, actions)| tell_way(what, &actions))
     });
-    let walked = WALKED.iter().map(|bounds| {
+    let walked = WALKED.iter().chain(&WALKED_WITH_QUORUM).map(|bounds| {
         let (mut steps, mut good) = (0, true);
         for seed in 0..WALKS {
             let walked = model::walk(&Push { bounds: *bounds }, seed);
@@ -233,8 +233,8 @@ fn model() -> ExitCode {
 }
 
 fn columns(bounds: &Bounds) -> String {
-    let Bounds { records, crashes, fencings, breaks, lags, min_in_sync_replicas, minimums, durable, eager } = bounds;
-    format!("{records:7} {crashes:7} {fencings:8} {breaks:6} {lags:4} {min_in_sync_replicas:3} {minimums:7} {durable:7} {eager:5}")
+    let Bounds { records, crashes, fencings, breaks, lags, min_in_sync_replicas, minimums, quorum, switches, handovers, durable, eager } = bounds;
+    format!("{records:7} {crashes:7} {fencings:8} {breaks:6} {lags:4} {min_in_sync_replicas:3} {minimums:7} {quorum:6} {switches:8} {handovers:9} {durable:7} {eager:5}")
 }
 
 fn tell_way(what: &str, actions: &[Action]) -> bool {

@@ -1,7 +1,7 @@
 //! The model of the push stream: small worlds whole, larger ones at random, and each rule missed when it is taken out.
 
 use chronik_sim::cluster::MEMBER_RULES;
-use chronik_sim::model::{self, BY_SCENARIO, Push, SMALL, WALKED};
+use chronik_sim::model::{self, BY_SCENARIO, Push, SMALL, WALKED, WALKED_WITH_QUORUM};
 use chronik_state::rule::Rule;
 
 /// More and larger worlds: `cargo run --release -p chronik-sim -- model`.
@@ -21,7 +21,7 @@ fn small_worlds_hold_in_every_order_of_events() {
 
 #[test]
 fn larger_worlds_hold_wherever_chance_leads() {
-    for bounds in WALKED {
+    for bounds in WALKED.into_iter().chain(WALKED_WITH_QUORUM) {
         for seed in 0..chronik_sim::seeds(WALKS_IN_GATE, WALKS) {
             let walked = model::walk(&Push { bounds }, seed);
             assert_eq!(walked.broken, None, "{bounds:?}, seed {seed}: {:?}", walked.actions);

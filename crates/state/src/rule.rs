@@ -329,6 +329,44 @@ pub enum Rule {
     CommittedRecordsStay,
     /// An unclean election is noted in the partition's record. Else replicas with more records never follow again.
     LossIsDeclared,
+    /// A record is committed when the leader and so many voters have it that they are the minimum. Else an election can miss it.
+    QuorumConfirms,
+    /// After the minimum was lowered, a commit still needs one of any voters that can elect. The record's number of reports is the old one.
+    CommitsOverlapElections,
+    /// A leader commits nothing before voters are agreed in its epoch. Else the long log of a deposed leader wins against
+    /// committed records (figure 8 of the Raft paper).
+    LeadersCommitWithOwnVoters,
+    /// A replica becomes a voter only after its log was compared with the leader's. Else its end says nothing of its records.
+    NewVotersAreMatched,
+    /// Voters change only when a quorum of the new ones has the committed records. Else the new ones elect without them.
+    NewVotersHaveTheCommitted,
+    /// The same for the records from before this leadership, which an earlier leader may have committed.
+    NewVotersHaveTheEpochStart,
+    /// While a change of the voters is unanswered, a commit satisfies the agreed record: the change may be refused.
+    AgreedVotersCount,
+    /// It also satisfies the proposed record: the change may have been agreed.
+    ProposedVotersCount,
+    /// A partition with voters gets a record without a leader, and elects by the reports that follow it. An in-sync
+    /// replica may lack committed records.
+    VotersElectByReports,
+    /// An election hears as many voters as the record says, or the last leader. Else none of them has a committed record.
+    EnoughVotersReport,
+    /// The elected log is at least as long as those that the election has counted.
+    VotersLeadWithTheBound,
+    /// A voter's report counts when its whole log is synced. Else it leaves out records that a leader has counted as written.
+    VotersReportAfterTheirSync,
+    /// The report of a crashed voter does not bound the committed records at once: its disk may have lost its end.
+    CrashedVotersAreCompared,
+    /// A voter that may have lost confirmed records is no member any more. Else its short log counts in an election.
+    LostLogsLeaveTheVoters,
+    /// The number of reports stays when such a voter leaves. Else the remaining ones elect without its records.
+    ReportsNeededStay,
+    /// A preferred replica leads only after the leader has given up the voters. Until then it may lack committed records.
+    SuccessorsWaitForAllRecords,
+    /// A move ends only without voters. Else it removes the replicas that have the committed records.
+    MovesEndWithoutVoters,
+    /// A probe needs the echoes of voters, also outside the in-sync set: they can elect another leader.
+    VotersEcho,
 }
 
 impl Rule {
@@ -343,6 +381,28 @@ impl Rule {
         Rule::UnsyncedCandidatesAllReport,
         Rule::CommittedRecordsStay,
         Rule::LossIsDeclared,
+    ];
+
+    /// The rules of quorum commit, which are not in [`Rule::ALL`].
+    pub const QUORUM: [Rule; 18] = [
+        Rule::QuorumConfirms,
+        Rule::CommitsOverlapElections,
+        Rule::LeadersCommitWithOwnVoters,
+        Rule::NewVotersAreMatched,
+        Rule::NewVotersHaveTheCommitted,
+        Rule::NewVotersHaveTheEpochStart,
+        Rule::AgreedVotersCount,
+        Rule::ProposedVotersCount,
+        Rule::VotersElectByReports,
+        Rule::EnoughVotersReport,
+        Rule::VotersLeadWithTheBound,
+        Rule::VotersReportAfterTheirSync,
+        Rule::CrashedVotersAreCompared,
+        Rule::LostLogsLeaveTheVoters,
+        Rule::ReportsNeededStay,
+        Rule::SuccessorsWaitForAllRecords,
+        Rule::MovesEndWithoutVoters,
+        Rule::VotersEcho,
     ];
 
     /// The rules for transactions in a partition.

@@ -33,6 +33,7 @@ fn image(replicas: &[i32], adding: &[i32]) -> Image {
         recovering: false,
         crashed: Default::default(),
         unclean_epoch: 0,
+        quorum: Default::default(),
         min_in_sync_replicas: 2,
         adding: adding.to_vec(),
         removing: Vec::new(),

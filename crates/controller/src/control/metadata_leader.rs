@@ -372,6 +372,7 @@ fn proposal(message: &InSyncProposal) -> Option<(TopicId, i32, Proposal)> {
         leader_epoch: message.leader_epoch,
         partition_epoch: message.partition_epoch,
         in_sync: message.in_sync.iter().map(|member| (member.node_id, member.broker_epoch)).collect(),
+        voters: Default::default(),
     };
     Some((TopicId(message.topic_id.as_slice().try_into().ok()?), message.partition, proposal))
 }
@@ -501,6 +502,7 @@ mod tests {
                 recovering: false,
                 crashed: Default::default(),
                 unclean_epoch: 0,
+                quorum: Default::default(),
                 min_in_sync_replicas: 1,
                 adding: Vec::new(),
                 removing: Vec::new(),

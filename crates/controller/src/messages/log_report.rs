@@ -50,6 +50,7 @@ impl ReportedLog {
             offsets: self.start_offset..self.end_offset,
             epochs: epochs.map(|(&epoch, &start_offset)| EpochStart { epoch, start_offset }).collect(),
             is_damaged: self.is_damaged,
+            awaits_sync: false,
         };
         (0..=self.end_offset).contains(&self.start_offset).then_some((log, report))
     }

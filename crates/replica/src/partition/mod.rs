@@ -297,7 +297,7 @@ fn rules(settings: &TopicSettings, lag_max_ms: i64) -> Rules {
         SyncPolicy::Commit => Confirmation::Durable,
         SyncPolicy::Interval => Confirmation::Written,
     };
-    Rules { confirmation, lag_max_ms }
+    Rules { confirmation, lag_max_ms, lag_max_records: None }
 }
 
 /// What a frame says of a batch.

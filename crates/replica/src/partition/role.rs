@@ -175,6 +175,7 @@ impl Partition {
                 in_sync: agreed.in_sync,
                 copies: agreed.copies,
                 min_in_sync_replicas: agreed.min_in_sync_replicas,
+                quorum: agreed.quorum,
                 log_start_offset,
                 log_end_offset,
                 durable_end_offset,

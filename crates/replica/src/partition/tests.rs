@@ -37,6 +37,7 @@ fn assign(fixture: &ReplicaFixture, partition: &Arc<Partition>, leader: i32, lea
         in_sync: [1, 2, 3].into(),
         copies: 3,
         min_in_sync_replicas: 1,
+        quorum: Default::default(),
     };
     partition.assign(Assignment { broker_id: SELF, broker_epoch: 1, leader, agreed, unclean_epoch: i32::MAX, queue: fixture.replication.queue() });
 }

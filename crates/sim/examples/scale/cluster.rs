@@ -41,6 +41,7 @@ pub(crate) fn even(nodes: i32, partitions: i32, per_topic: i32) -> Controller {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
+            quorum: Default::default(),
             min_in_sync_replicas: 2,
             adding: Vec::new(),
             removing: Vec::new(),

@@ -271,6 +271,7 @@ fn image() -> Image {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
+            quorum: Default::default(),
             min_in_sync_replicas: 1,
             adding: Vec::new(),
             removing: Vec::new(),

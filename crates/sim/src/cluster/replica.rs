@@ -369,6 +369,7 @@ impl Replica {
                 in_sync: agreed.in_sync,
                 copies: agreed.copies,
                 min_in_sync_replicas: agreed.min_in_sync_replicas,
+                quorum: agreed.quorum,
                 log_start_offset,
                 log_end_offset,
                 durable_end_offset: self.durable_end_offset,

@@ -231,7 +231,7 @@ impl World {
             next_record: 1,
             committer: Committer::default(),
             group_records: BTreeMap::new(),
-            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS },
+            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS, lag_max_records: None },
             one_may_do,
             members: plan.changes_members.then(|| Members::draw(&mut random)),
             history: History::default(),

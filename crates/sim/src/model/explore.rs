@@ -12,16 +12,23 @@ const NOTHING: Bounds = Bounds {
     lags: 0,
     min_in_sync_replicas: 2,
     minimums: 0,
+    quorum: false,
+    switches: 0,
+    handovers: 0,
     durable: true,
     eager: true,
 };
 
 /// Worlds of some ten thousand states: explored at each test.
-pub const SMALL: [Bounds; 3] =
-    [Bounds { eager: false, ..NOTHING }, Bounds { fencings: 1, ..NOTHING }, Bounds { breaks: 1, ..NOTHING }];
+pub const SMALL: [Bounds; 4] = [
+    Bounds { eager: false, ..NOTHING },
+    Bounds { fencings: 1, ..NOTHING },
+    Bounds { breaks: 1, ..NOTHING },
+    Bounds { quorum: true, ..NOTHING },
+];
 
 /// Worlds of up to some million states: explored by command.
-pub const LARGE: [Bounds; 7] = [
+pub const LARGE: [Bounds; 8] = [
     Bounds { fencings: 1, minimums: 1, ..NOTHING },
     Bounds { crashes: 1, ..NOTHING },
     Bounds { crashes: 1, durable: false, ..NOTHING },
@@ -29,6 +36,7 @@ pub const LARGE: [Bounds; 7] = [
     Bounds { records: 2, fencings: 1, ..NOTHING },
     Bounds { fencings: 1, breaks: 1, ..NOTHING },
     Bounds { breaks: 1, lags: 1, ..NOTHING },
+    Bounds { quorum: true, fencings: 1, ..NOTHING },
 ];
 
 /// What there was in a world.

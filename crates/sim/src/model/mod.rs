@@ -17,5 +17,5 @@ mod walk;
 mod world;
 
 pub use explore::{Explored, LARGE, SMALL, explore};
-pub use walk::{BY_SCENARIO, WALKED, Walk, missed, walk};
+pub use walk::{BY_SCENARIO, WALKED, WALKED_WITH_QUORUM, Walk, missed, walk};
 pub use world::{Action, Bounds, Push, World};

@@ -3,7 +3,7 @@
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::follower::{self, Follower, Following};
-use chronik_state::partition::leader::{self, AgreedPartition, Confirmation, Election, Leader, Rules, Standing};
+use chronik_state::partition::leader::{self, AgreedPartition, AgreedQuorum, Confirmation, Election, Leader, Rules, Standing};
 use chronik_state::partition::stream::{BatchBounds, Frame, SessionId};
 
 use super::world::{LAG_MAX_MS, Version};
@@ -75,12 +75,13 @@ impl Node {
             replicas: version.replicas(),
             in_sync: partition.in_sync.iter().copied().collect(),
             copies: partition.copies(),
-            min_in_sync_replicas: partition.min_in_sync_replicas as usize,
+            min_in_sync_replicas: partition.minimum(),
+            quorum: AgreedQuorum::of(partition),
             log_start_offset: 0,
             log_end_offset: self.end(),
             durable_end_offset: self.durable as Offset,
             high_watermark: self.high_watermark,
-            rules: Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS },
+            rules: Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS, lag_max_records: None },
             now_ms,
         });
         self.high_watermark = leader.high_watermark();
@@ -157,7 +158,8 @@ impl Version {
             replicas: self.replicas(),
             in_sync: self.partition.in_sync.iter().copied().collect(),
             copies: self.partition.copies(),
-            min_in_sync_replicas: self.partition.min_in_sync_replicas as usize,
+            min_in_sync_replicas: self.partition.minimum(),
+            quorum: AgreedQuorum::of(&self.partition),
         }
     }
 }

@@ -14,6 +14,9 @@ const MUCH: Bounds = Bounds {
     lags: 2,
     min_in_sync_replicas: 2,
     minimums: 0,
+    quorum: false,
+    switches: 0,
+    handovers: 0,
     durable: true,
     eager: false,
 };
@@ -69,6 +72,17 @@ pub const WALKED: [Bounds; 5] = [
     Bounds { minimums: 2, ..MUCH },
 ];
 
+const QUORUM: Bounds = Bounds { quorum: true, records: 8, ..MUCH };
+
+/// The same with quorum commit, alone and switched under load.
+pub const WALKED_WITH_QUORUM: [Bounds; 5] = [
+    QUORUM,
+    Bounds { fencings: 4, crashes: 0, lags: 1, handovers: 1, ..QUORUM },
+    Bounds { crashes: 1, durable: false, ..QUORUM },
+    Bounds { min_in_sync_replicas: 1, switches: 3, handovers: 2, ..QUORUM },
+    Bounds { quorum: false, switches: 2, minimums: 2, handovers: 1, ..QUORUM },
+];
+
 const STEPS_MAX: usize = 2_000;
 
 /// What came of a walk.
@@ -116,7 +130,8 @@ fn choose(possible: &[Action], random: &mut Random) -> Action {
 /// Walks without `rule` until it is missed: the seed, and what broke. Each of the worlds is walked through with each seed.
 pub fn missed(rule: Rule, seeds: u64) -> Option<(u64, &'static str)> {
     rule::without(rule, || {
-        let walks = (0..seeds).flat_map(|seed| WALKED.iter().map(move |bounds| (seed, Push { bounds: *bounds })));
+        let worlds = if Rule::QUORUM.contains(&rule) { &WALKED_WITH_QUORUM } else { &WALKED };
+        let walks = (0..seeds).flat_map(|seed| worlds.iter().map(move |bounds| (seed, Push { bounds: *bounds })));
         walks.into_iter().find_map(|(seed, model)| Some((seed, walk(&model, seed).broken?)))
     })
 }

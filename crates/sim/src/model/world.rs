@@ -5,12 +5,15 @@ mod messages;
 mod push;
 mod roles;
 mod settle;
+mod voters;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::Partition;
+use chronik_state::metadata::quorum::Quorum;
+use chronik_state::metadata::survey::LogReport;
 use chronik_state::partition::leader::{Outcome, Proposal, Standing};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId};
 
@@ -36,6 +39,12 @@ pub struct Bounds {
     pub min_in_sync_replicas: i32,
     /// How often that is changed: to anything where a record counts once it is on disk, and not to less where a crash may take it.
     pub minimums: u8,
+    /// The topic has `chronik.commit=quorum` at the beginning.
+    pub quorum: bool,
+    /// How often the kind of commit is switched.
+    pub switches: u8,
+    /// How often another replica is asked to lead.
+    pub handovers: u8,
     /// A record counts once it is on disk; otherwise once it is written, and a crashed broker is not trusted.
     pub durable: bool,
     /// What is waited for by nobody happens at once: a leader sends what there is as soon as it is there, and a disk is quick
@@ -78,6 +87,8 @@ pub struct World {
     pipes: Vec<Vec<Message>>,
     proposals: Vec<(BrokerId, Proposal)>,
     outcomes: Vec<(BrokerId, i32, Outcome)>,
+    /// Each node's last report for an election among voters, with its broker epoch.
+    reports: [Option<(i64, LogReport)>; NODES as usize],
     spent: Spent,
     now_ms: i64,
     /// Answered as committed: offset and value.
@@ -100,6 +111,8 @@ struct Spent {
     breaks: u8,
     lags: u8,
     minimums: u8,
+    switches: u8,
+    handovers: u8,
 }
 
 /// Something happens.
@@ -135,6 +148,14 @@ pub enum Action {
     Lag(BrokerId),
     /// `min.insync.replicas` becomes this.
     Minimum(i32),
+    /// The topic gets the other kind of commit.
+    Switch,
+    /// This in-sync replica is to lead.
+    HandOver(BrokerId),
+    /// The controller gets a node's report of its log.
+    Report(BrokerId),
+    /// The controller elects this voter.
+    Elect(BrokerId),
 }
 
 impl World {
@@ -151,6 +172,7 @@ impl World {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
+            quorum: Quorum { is_wanted: bounds.quorum, voters: None },
             min_in_sync_replicas: bounds.min_in_sync_replicas,
             moving: None,
         };
@@ -162,6 +184,7 @@ impl World {
             pipes: vec![Vec::new(); (NODES * NODES) as usize],
             proposals: Vec::new(),
             outcomes: Vec::new(),
+            reports: Default::default(),
             spent: Spent::default(),
             now_ms: 1_000_000,
             acked: BTreeSet::new(),
@@ -215,6 +238,7 @@ impl Action {
         matches!(
             self,
             Action::Crash(..) | Action::Fence(_) | Action::Break(..) | Action::Unheard(_) | Action::Lag(_) | Action::Minimum(_)
+                | Action::Switch | Action::HandOver(_)
         )
     }
 }

@@ -15,6 +15,9 @@ const BOUNDS: Bounds = Bounds {
     lags: 0,
     min_in_sync_replicas: 2,
     minimums: 0,
+    quorum: false,
+    switches: 0,
+    handovers: 0,
     durable: false,
     eager: false,
 };

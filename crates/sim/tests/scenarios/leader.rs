@@ -90,7 +90,7 @@ fn who_is_in_sync_has_its_time_after_an_election() {
 /// Twenty records were committed as soon as both had written them; then the topic asks for the disk, which has ten of them.
 fn shown_after_more_is_asked_of_a_confirmation() -> Offset {
     let (mut leader, _) = leader_of(agreed(&two_of_three()), 2, 0);
-    let rules = |confirmation| Rules { confirmation, lag_max_ms: 1000 };
+    let rules = |confirmation| Rules { confirmation, lag_max_ms: 1000, lag_max_records: None };
     let _ = leader.on_rules(rules(Confirmation::Written), 0);
     let session = asks(&mut leader, 10);
     let _ = leader.on_append(20, 0);

@@ -68,7 +68,7 @@ pub(crate) fn send(controller: &mut Controller, replicas: &[BrokerId]) {
 pub(crate) fn ask_for_in_sync(controller: &mut Controller, by: BrokerId, members: &[BrokerId]) {
     let partition = partition(controller);
     let in_sync = members.iter().map(|id| (*id, i64::from(*id))).collect();
-    let proposal = Proposal { leader_epoch: partition.leader_epoch, partition_epoch: partition.partition_epoch, in_sync };
+    let proposal = Proposal { leader_epoch: partition.leader_epoch, partition_epoch: partition.partition_epoch, in_sync, voters: Default::default() };
     let command = AlterPartitions { broker_id: by, broker_epoch: by.into(), proposals: vec![(TOPIC, 0, proposal)] };
     let records = controller.alter_partitions(&command).records;
     records.iter().for_each(|record| controller.apply(record));
@@ -91,11 +91,12 @@ pub(crate) fn leader_of(agreed: AgreedPartition, min_in_sync_replicas: usize, hi
         in_sync: agreed.in_sync,
         copies: agreed.copies,
         min_in_sync_replicas,
+        quorum: agreed.quorum,
         log_start_offset: 0,
         log_end_offset: 10,
         durable_end_offset: 10,
         high_watermark,
-        rules: Rules { confirmation: Confirmation::Durable, lag_max_ms: 1000 },
+        rules: Rules { confirmation: Confirmation::Durable, lag_max_ms: 1000, lag_max_records: None },
         now_ms: 0,
     })
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::ids::{BrokerId, PartitionIndex, TopicId};
 use crate::metadata::elect::Edit;
 use crate::metadata::image::{Image, Partition};
+use crate::metadata::quorum::VoterChange;
 use crate::metadata::record::Record;
 use crate::metadata::{Controller, Decision, MetadataError};
 use crate::partition::leader::{Outcome, Proposal};
@@ -128,6 +129,9 @@ pub fn alter_with(
     if !are_replicas && upheld(Rule::InSyncAreReplicas) {
         return Err(AlterError::Invalid);
     }
+    if !are_valid_voters(partition, &members, &proposal.voters) {
+        return Err(AlterError::Invalid);
+    }
     for (id, epoch) in &proposal.in_sync {
         let Some((registered, is_eligible)) = standing(*id) else { return Err(AlterError::IneligibleReplica(*id)) };
         let is_registered = registered == *epoch || !upheld(Rule::JoinsAsRegistered);
@@ -137,6 +141,22 @@ pub fn alter_with(
     }
     let mut edit = Edit::of(partition);
     edit.set_in_sync(&members);
+    edit.change_voters(&proposal.voters);
     edit.recovered();
     Ok(edit.finish().unwrap_or_else(|| partition.clone()))
+}
+
+fn are_valid_voters(partition: &Partition, in_sync: &[BrokerId], change: &VoterChange) -> bool {
+    match change {
+        VoterChange::Keep => true,
+        VoterChange::Set { members, reports_needed } => {
+            partition.quorum.is_wanted
+                && members.is_sorted_by(|one, next| one < next)
+                && members.contains(&partition.leader)
+                && members.iter().all(|id| in_sync.contains(id) && !partition.adding().contains(id))
+                && (1..=members.len()).contains(reports_needed)
+                && in_sync.len() >= partition.required_in_sync()
+        }
+        VoterChange::Clear => in_sync.len() >= partition.required_in_sync(),
+    }
 }

@@ -18,6 +18,9 @@
 //!   replicas 1 2 ──reassign 3 2──▶ replicas 3 2 1, adding 3, removing 1 ──3 is in sync──▶ replicas 3 2
 //!                                        │ called off ▶ replicas 2 1                     in a new leader epoch
 //! ```
+//! While a partition has voters, its leader is not taken from the in-sync set: see `elect/voters.rs`.
+
+mod voters;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -93,6 +96,7 @@ impl<'a> Edit<'a> {
 
     /// The same, by an unclean election.
     pub(super) fn elect_reported_unclean(&mut self, leader: BrokerId) {
+        self.abandon_voters();
         self.elect_reported(leader, &[]);
         self.after.recovering = true;
         self.lost.extend(self.before.replicas.iter());
@@ -117,7 +121,8 @@ impl<'a> Edit<'a> {
     /// others.
     pub fn relieve(&mut self, broker: BrokerId, may_lead: impl Fn(BrokerId) -> bool) -> bool {
         self.change_standing(broker, |other| other != broker && may_lead(other));
-        let stays = self.after.leader == NO_LEADER && self.before.leader == broker && upheld(Rule::OnlyCopyIsKept);
+        let has_no_other = self.after.leader == NO_LEADER && !self.before.has_enough_voters(|other| other != broker && may_lead(other));
+        let stays = has_no_other && self.before.leader == broker && upheld(Rule::OnlyCopyIsKept);
         if stays {
             self.after = self.before.clone();
         }
@@ -177,13 +182,14 @@ impl<'a> Edit<'a> {
         }
         // As an eligible leader, and not by an unclean election: that would hold up the move off a node that never returns.
         self.heirs = survivors;
+        self.abandon_voters();
         self.after.recovering = false;
         self.elect_another(Policy::Clean, may_lead);
     }
 
-    /// Returns the leader after this change.
+    /// Returns the leader after this change, or the replica to which it hands over.
     pub(super) fn leader(&self) -> BrokerId {
-        self.after.leader
+        self.after.voters().and_then(|voters| voters.successor).unwrap_or(self.after.leader)
     }
 
     /// Returns the record of this change; none if nothing changed.
@@ -237,19 +243,22 @@ impl<'a> Edit<'a> {
         let preferred = self.after.replicas.first().copied();
         let is_in_sync = |id: &BrokerId| self.after.in_sync.contains(id) || !upheld(Rule::PreferredIsInSync);
         if let Some(preferred) = preferred.filter(|id| is_in_sync(id) && may_lead(*id)) {
-            self.after.leader = preferred;
+            self.pass_leadership(preferred);
         }
     }
 
     /// The first assigned replica that is in sync and may lead does; if there is none, nothing changes.
     pub fn hand_over(&mut self, may_lead: impl Fn(BrokerId) -> bool) {
         let next = self.after.replicas.iter().copied().find(|id| self.after.in_sync.contains(id) && may_lead(*id));
-        self.after.leader = next.unwrap_or(self.after.leader);
+        if let Some(next) = next {
+            self.pass_leadership(next);
+        }
     }
 
     /// What the partition becomes; none if nothing changed.
     pub fn finish(mut self) -> Option<Partition> {
         self.complete_move();
+        self.update_voters();
         self.after.eligible_leaders = self.eligible_leaders();
         self.after.crashed = self.crashed();
         if self.is_another_leadership() {
@@ -271,7 +280,8 @@ impl<'a> Edit<'a> {
     /// who go may have what the leader lacks. If they are gone for good nobody ever ends that but who asks for the move after it.
     fn complete_move(&mut self) {
         let is_in_sync = |id: BrokerId| self.after.in_sync.contains(&id) || !upheld(Rule::MovesWaitForAll);
-        let waits = self.after.recovering && !self.is_told;
+        let has_voters = self.after.voters().is_some() && upheld(Rule::MovesEndWithoutVoters);
+        let waits = has_voters || (self.after.recovering && !self.is_told);
         if self.after.moving.is_none() || waits || !self.after.target().all(is_in_sync) {
             return;
         }
@@ -315,6 +325,13 @@ impl<'a> Edit<'a> {
     }
 
     fn elect_another(&mut self, policy: Policy, may_lead: impl Fn(BrokerId) -> bool) {
+        if self.elects_by_reports() {
+            if policy == Policy::Clean || !self.after.replicas.iter().any(|id| may_lead(*id)) {
+                self.after.leader = NO_LEADER;
+                return;
+            }
+            self.abandon_voters();
+        }
         let first = |eligible: &dyn Fn(BrokerId) -> bool| {
             self.after.replicas.iter().copied().find(|id| eligible(*id) && may_lead(*id))
         };
@@ -350,7 +367,7 @@ impl<'a> Edit<'a> {
     /// leaders, and when an operator gives up records.
     fn crashed(&self) -> Arc<[BrokerId]> {
         let before = self.before;
-        if !self.is_below_minimum() || !self.heirs.is_empty() || (self.crashed.is_empty() && before.crashed.is_empty()) {
+        if !self.is_below_minimum() || before.voters().is_some() || !self.heirs.is_empty() || (self.crashed.is_empty() && before.crashed.is_empty()) {
             return Arc::default();
         }
         let is_new = |id: &BrokerId| self.crashed.contains(id) && (before.in_sync.contains(id) || before.is_candidate(*id));
@@ -365,7 +382,8 @@ impl<'a> Edit<'a> {
         if !self.is_below_minimum() && upheld(Rule::EligibleOnlyBelowMinimum) {
             return Arc::default();
         }
-        let was = |id: &BrokerId| self.before.in_sync.contains(id) || self.before.eligible_leaders.contains(id);
+        let was_in_sync = |id: &BrokerId| self.before.in_sync.contains(id) && self.before.voters().is_none();
+        let was = |id: &BrokerId| was_in_sync(id) || self.before.eligible_leaders.contains(id);
         let is = |id: &BrokerId| !self.after.in_sync.contains(id) && (self.heirs.contains(id) || (was(id) && !self.lost.contains(id)));
         self.after.replicas.iter().copied().filter(is).collect()
     }

@@ -47,7 +47,7 @@ impl Controller {
                 topic.partitions.iter().filter(|(_, partition)| unheard.contains(&partition.leader))
             {
                 let mut edit = Edit::of(partition);
-                edit.hand_over(may_lead);
+                edit.depose(may_lead);
                 let after = edit.finish().filter(|_| upheld(Rule::UnheardLeadNothing));
                 records
                     .extend(after.map(|after| Record::PartitionChange(partition.change_to(&after, topic.id, *index))));

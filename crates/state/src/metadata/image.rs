@@ -15,6 +15,7 @@ use crate::access::users::Users;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, PartitionIndex, ProducerId, TopicId};
 use crate::metadata::configs::ConfigMap;
 use crate::metadata::features::implied_level;
+use crate::metadata::quorum::Quorum;
 use crate::metadata::record::*;
 use crate::metadata::shared_map::SharedMap;
 use crate::metadata::topic_name::{may_collide, unified};
@@ -91,6 +92,9 @@ pub struct Partition {
     pub crashed: Arc<[BrokerId]>,
     /// Committed records of earlier leader epochs were given up by an unclean election or an operator; 0 for none.
     pub unclean_epoch: LeaderEpoch,
+    /// The kind of commit, and the voters. While there are voters, an in-sync replica may lack committed records, and
+    /// there are no eligible leaders.
+    pub quorum: Quorum,
     /// `min.insync.replicas` of the topic.
     pub min_in_sync_replicas: i32,
     /// The move that is under way, if one is.
@@ -451,6 +455,7 @@ impl Image {
             recovering: record.recovering,
             crashed: shared(&record.crashed),
             unclean_epoch: record.unclean_epoch,
+            quorum: record.quorum.clone(),
             min_in_sync_replicas: record.min_in_sync_replicas,
             moving: Move::of(&record.adding, &record.removing),
         };
@@ -498,6 +503,7 @@ impl Image {
         partition.recovering = record.recovering;
         partition.crashed = shared(&record.crashed);
         partition.unclean_epoch = record.unclean_epoch;
+        partition.quorum = record.quorum.clone();
         partition.min_in_sync_replicas = record.min_in_sync_replicas;
         if let Some(assignment) = &record.assignment {
             partition.replicas = assignment.replicas.as_slice().into();
@@ -625,7 +631,13 @@ impl Partition {
 
     /// How many replicas have to be in sync before anything is committed.
     pub fn required_in_sync(&self) -> usize {
-        effective_min_in_sync(usize::try_from(self.min_in_sync_replicas).unwrap_or(0), self.copies())
+        effective_min_in_sync(self.minimum(), self.copies())
+    }
+
+    /// Returns `min.insync.replicas`, raised to a majority of the copies for quorum commit.
+    pub fn minimum(&self) -> usize {
+        let setting = usize::try_from(self.min_in_sync_replicas).unwrap_or(0);
+        self.quorum.minimum(setting, self.copies())
     }
 
     /// Whether there is no other copy: what a move is adding is none before it is in sync.
@@ -648,6 +660,7 @@ impl Partition {
             recovering: self.recovering,
             crashed: self.crashed.to_vec(),
             unclean_epoch: self.unclean_epoch,
+            quorum: self.quorum.clone(),
             min_in_sync_replicas: self.min_in_sync_replicas,
             adding: self.adding().to_vec(),
             removing: self.removing().to_vec(),
@@ -669,6 +682,7 @@ impl Partition {
             recovering: after.recovering,
             crashed: after.crashed.to_vec(),
             unclean_epoch: after.unclean_epoch,
+            quorum: after.quorum.clone(),
             min_in_sync_replicas: after.min_in_sync_replicas,
             assignment: (!stays).then(|| Assignment {
                 replicas: after.replicas.to_vec(),

@@ -18,6 +18,7 @@ mod image;
 pub mod members;
 mod placement;
 mod producer_ids;
+pub mod quorum;
 mod reassign;
 pub mod record;
 mod replicas;

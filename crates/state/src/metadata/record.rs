@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 use crate::access::acl::Acl;
 use crate::access::users::UserRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, PartitionIndex, ProducerId, TopicId};
+use crate::metadata::quorum::Quorum;
 use crate::rule::{Rule, upheld};
 use crate::tier::TierRecord;
 
@@ -257,6 +258,8 @@ pub struct PartitionRecord {
     /// See [`PartitionChangeRecord`].
     pub unclean_epoch: LeaderEpoch,
     /// See [`PartitionChangeRecord`].
+    pub quorum: Quorum,
+    /// See [`PartitionChangeRecord`].
     pub min_in_sync_replicas: i32,
     /// See [`Assignment`].
     pub adding: Vec<BrokerId>,
@@ -300,6 +303,8 @@ pub struct PartitionChangeRecord {
     pub crashed: Vec<BrokerId>,
     /// Committed records of earlier leader epochs were given up by an unclean election or an operator. 0 below level 6.
     pub unclean_epoch: LeaderEpoch,
+    /// The kind of commit, and the voters.
+    pub quorum: Quorum,
     /// `min.insync.replicas` of the topic, here so that leader and controller never disagree upon it.
     pub min_in_sync_replicas: i32,
     /// Where it is from now on; none where it stays.

@@ -27,7 +27,9 @@ impl Controller {
             partition.in_sync.iter().any(|other| *other != broker && self.image.is_active(*other))
         };
         let mut partitions = self.image.topics().flat_map(|topic| topic.partitions.iter());
-        partitions.all(|(_, partition)| partition.leader != broker || !could_be_led(partition)) || !upheld(Rule::StopsWhenOthersLead)
+        // The election of its successor may need its report.
+        let leads = |partition: &Partition| partition.leader == broker || (partition.voters().is_some() && partition.latest_leader() == broker);
+        partitions.all(|(_, partition)| !leads(partition) || !could_be_led(partition)) || !upheld(Rule::StopsWhenOthersLead)
     }
 
     /// Elects leaders for partitions without one whose topics allow an unclean election once `records` are applied: behind them.
@@ -66,14 +68,14 @@ impl Controller {
     ) -> Decision<Vec<Result<(), MetadataError>>> {
         let mut records = Vec::new();
         let elect = |(topic, index): &(Arc<str>, PartitionIndex)| {
-            records.push(self.elect(election, topic, *index, survey)?);
+            records.extend(self.elect(election, topic, *index, survey)?);
             Ok(())
         };
         let reply = partitions.iter().map(elect).collect();
         Decision { records, reply }
     }
 
-    fn elect(&self, election: ElectionType, name: &str, index: PartitionIndex, survey: &Survey) -> Result<Record, MetadataError> {
+    fn elect(&self, election: ElectionType, name: &str, index: PartitionIndex, survey: &Survey) -> Result<Option<Record>, MetadataError> {
         let unknown = MetadataError::UnknownTopicOrPartition;
         let topic = self.image.topic(name).ok_or_else(|| unknown(format!("No such topic as {name}")))?;
         let partition =
@@ -97,7 +99,9 @@ impl Controller {
                 MetadataError::EligibleLeadersNotAvailable
             }
         };
-        let elected = edit.finish().filter(|after| after.leader != partition.leader).ok_or(error)?;
-        Ok(Record::PartitionChange(partition.change_to(&elected, topic.id, index)))
+        if edit.leader() == partition.leader || (election == ElectionType::Preferred && partition.replicas.first() != Some(&edit.leader())) {
+            return Err(error);
+        }
+        Ok(edit.into_record(LogId { topic: topic.id, partition: index }))
     }
 }

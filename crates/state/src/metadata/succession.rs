@@ -172,6 +172,7 @@ impl Controller {
             // By what this node was started with: its predecessor may have asked for more.
             partition.min_in_sync_replicas = min_in_sync_replicas(&self.settings, &self.image, &topic.configs);
             not_in_sync += usize::from(is_promotion && !partition.in_sync.contains(&own));
+            partition.quorum = Default::default();
             if *partition.replicas == *replicas && *partition.in_sync == [own] && partition.leader == own {
                 return;
             }

@@ -319,6 +319,7 @@ fn preferred_replicas_lead_again_and_who_stops_leads_nothing_that_others_could()
         leader_epoch: partition.leader_epoch,
         partition_epoch: partition.partition_epoch,
         in_sync: [1, 2].map(|id| (id, controller.image().broker(id).unwrap().epoch)).into(),
+        voters: Default::default(),
     };
     let command = alter_partition::AlterPartitions {
         broker_id: 2,
@@ -401,6 +402,7 @@ fn led_by(in_sync: &[BrokerId], leader: BrokerId, alive: &[BrokerId]) -> Control
         recovering: false,
         crashed: Default::default(),
         unclean_epoch: 0,
+        quorum: Default::default(),
         min_in_sync_replicas: 1,
         assignment: None,
     }));
@@ -463,6 +465,7 @@ fn a_record_that_does_not_fit_changes_nothing() {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
+            quorum: Default::default(),
             min_in_sync_replicas: 1,
             assignment: None,
         })
@@ -593,6 +596,7 @@ fn catch_up(controller: &Controller, name: usize) -> Vec<Record> {
         leader_epoch: partition.leader_epoch,
         partition_epoch: partition.partition_epoch,
         in_sync: alive.map(|id| (*id, epoch_of(controller, *id))).collect(),
+        voters: Default::default(),
     };
     let (broker_id, broker_epoch) = (partition.leader, epoch_of(controller, partition.leader));
     let proposals = vec![(topic.id, 0, proposal)];

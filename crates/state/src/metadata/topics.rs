@@ -250,6 +250,7 @@ impl Controller {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
+            quorum: Default::default(),
             min_in_sync_replicas,
             adding: Vec::new(),
             removing: Vec::new(),

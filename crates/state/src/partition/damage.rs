@@ -22,11 +22,13 @@ pub fn waits_for_mending(partition: &Partition, broker: BrokerId, is_damaged: bo
     is_damaged && (!is_in_sync || (partition.can_spare(broker) && known_ms < PATIENCE_MS))
 }
 
-/// Whether a leader whose damaged records were never replicated gives way to a candidate, which has all committed records.
+/// Whether a leader whose damaged records were never replicated gives way to a candidate, which has all committed records,
+/// or to an election among the other voters.
 pub fn resigns(partition: &Partition, broker: BrokerId, may_lead: impl Fn(BrokerId) -> bool) -> bool {
     partition.leader == broker
         && *partition.in_sync == [broker]
-        && partition.replicas.iter().any(|other| partition.is_candidate(*other) && may_lead(*other))
+        && (partition.replicas.iter().any(|other| partition.is_candidate(*other) && may_lead(*other))
+            || partition.has_enough_voters(|other| other != broker && may_lead(other)))
         && upheld(Rule::UnreplicatedDamageResigns)
 }
 

@@ -84,6 +84,7 @@ impl Session {
             in_sync: command.list("isr").into_iter().collect(),
             copies: command.maybe("copies").unwrap_or(self.standings.len()),
             min_in_sync_replicas: command.value("min"),
+            quorum: Default::default(),
             log_start_offset: command.maybe("start").unwrap_or(0),
             log_end_offset: end,
             durable_end_offset: command.maybe("durable").unwrap_or(end),
@@ -126,6 +127,7 @@ fn agreed(command: &Command, leader: &Leader, standings: &mut BTreeMap<BrokerId,
         in_sync: command.list("isr").into_iter().collect(),
         copies: command.maybe("copies").unwrap_or(standings.len()),
         min_in_sync_replicas: command.maybe("min").unwrap_or(leader.min_in_sync_replicas()),
+        quorum: Default::default(),
     }
 }
 
@@ -134,7 +136,7 @@ fn rules(command: &Command) -> Rules {
         true => Confirmation::Written,
         false => Confirmation::Durable,
     };
-    Rules { confirmation, lag_max_ms: command.maybe("lag").unwrap_or(1000) }
+    Rules { confirmation, lag_max_ms: command.maybe("lag").unwrap_or(1000), lag_max_records: None }
 }
 
 fn asked(command: &Command) -> Replicate {

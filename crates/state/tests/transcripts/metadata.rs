@@ -114,6 +114,7 @@ impl Session {
             leader_epoch: command.maybe("epoch").unwrap_or(partition.as_ref().map_or(0, |known| known.leader_epoch)),
             partition_epoch: command.maybe("version").unwrap_or(partition.as_ref().map_or(0, |known| known.partition_epoch)),
             in_sync: command.list::<String>("isr").iter().map(member).collect(),
+            voters: Default::default(),
         };
         let broker_id = command.value("from");
         let alter = AlterPartitions {

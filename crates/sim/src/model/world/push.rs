@@ -58,6 +58,12 @@ impl Model for Push {
             if !standing.eligible && node.known as i64 >= node.broker_epoch && node.broker_epoch == standing.broker_epoch {
                 actions.push(Action::Unfence(id));
             }
+            if world.new_report(node, bounds.durable).is_some() {
+                actions.push(Action::Report(id));
+            }
+            if spent.handovers < bounds.handovers && version.partition.leader >= 0 && version.partition.leader != id {
+                actions.push(Action::HandOver(id));
+            }
             match &node.role {
                 Role::Leader(machine) => {
                     if spent.records < bounds.records && machine.check_in_sync().is_ok() {
@@ -95,6 +101,10 @@ impl Model for Push {
             let others = (lowest..=NODES).filter(|min| *min != version.partition.min_in_sync_replicas);
             actions.extend(others.map(Action::Minimum));
         }
+        if spent.switches < bounds.switches {
+            actions.push(Action::Switch);
+        }
+        actions.extend(world.elected().map(Action::Elect));
         actions.extend((0..world.proposals.len()).map(Action::Decide));
         actions.extend((0..world.outcomes.len()).map(Action::Hear));
         if spent.breaks < bounds.breaks {
@@ -150,6 +160,22 @@ impl Model for Push {
                 let standings = world.latest().standings;
                 world.change(|edit, _| edit.set_min_in_sync_replicas(min), standings);
             }
+            Action::Switch => {
+                world.spent.switches += 1;
+                let (is_wanted, standings) = (world.latest().partition.quorum.is_wanted, world.latest().standings);
+                world.change(|edit, _| edit.set_wants_quorum(!is_wanted), standings);
+            }
+            Action::HandOver(id) => {
+                world.spent.handovers += 1;
+                let standings = world.latest().standings;
+                world.change(|edit, may_lead| edit.hand_over(|other| other == id && may_lead(id)), standings);
+            }
+            Action::Report(id) => world.reports[id as usize] = world.new_report(&world.nodes[id as usize], self.bounds.durable),
+            Action::Elect(id) => {
+                world.reports = Default::default();
+                let standings = world.latest().standings;
+                world.change(|edit, _| edit.elect_voter(id), standings);
+            }
             Action::Lag(id) => {
                 world.spent.lags += 1;
                 world.now_ms += LAG_MAX_MS + 1;
@@ -196,10 +222,14 @@ impl Model for Push {
             }),
             Property::always("electable replicas have all acknowledged records", |model: &Push, world: &World| {
                 let partition = &world.latest().partition;
-                let members = partition.in_sync.iter().chain(partition.eligible_leaders.iter());
+                let in_sync = partition.in_sync.iter().filter(|_| partition.voters().is_none());
+                let members = in_sync.chain(partition.eligible_leaders.iter());
                 // One that lost records it was not to lose says so when it comes back, before it is elected.
                 let nodes = members.map(|id| &world.nodes[*id as usize]).filter(|node| node.up || model.bounds.durable);
                 nodes.into_iter().all(|node| World::holds(node, &world.acked))
+            }),
+            Property::always("enough voters have all acknowledged records", |model: &Push, world: &World| {
+                world.voters_cover_the_commit(|node| node.up || model.bounds.durable)
             }),
             Property::sometimes(WITNESS, |_, world: &World| {
                 world.acked.iter().any(|(_, value)| *value > 1) && world.led.len() > 1

@@ -51,6 +51,7 @@ impl Shard {
                 recovering: false,
                 crashed: Default::default(),
                 unclean_epoch: 0,
+                quorum: Default::default(),
                 min_in_sync_replicas: 1,
                 adding: vec![],
                 removing: vec![],

@@ -255,6 +255,7 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
     let id = broker.id;
     let held = || image.partitions().filter(|(_, partition)| partition.replicas.contains(&id));
     let depends = |held: &Partition| match broker.raft_id() {
+        _ if held.voters().is_some() => !held.voters_can_lose(id),
         // The crashed replicas had every committed record that this one has.
         Some(_) if !held.crashed.is_empty() && !held.in_sync.contains(&id) && !held.is_candidate(id) => false,
         Some(_) => held.in_sync.iter().chain(&*held.eligible_leaders).all(|other| *other == id),

@@ -12,6 +12,7 @@ use core::cmp::Reverse;
 
 use super::{LEVEL, NO_DIRECTORY, Refusal, raft_id};
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset};
+use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{
     BrokerRecord, ClusterRecord, MoveOriginRecord, NO_LEADER, ProducerIdsRecord, RebalanceRecord, Record, Transition,
 };
@@ -50,7 +51,7 @@ pub struct LogEnd {
 pub struct SurvivingCopy {
     pub node: BrokerId,
     pub end: LogEnd,
-    /// The newest metadata has it in sync, or as an eligible leader.
+    /// The newest metadata has it in sync, or as an eligible leader. Of voters, only the leader counts.
     pub was_in_sync: bool,
 }
 
@@ -210,7 +211,10 @@ fn ranked_copies(survivors: &[Survivor], log: LogId, partition: &Partition) -> V
         let node = survivor.id;
         // A replica without records may have no log on the disk.
         let end = survivor.logs.get(&log).copied().or(partition.replicas.contains(&node).then(LogEnd::default))?;
-        let was_in_sync = partition.in_sync.contains(&node) || partition.eligible_leaders.contains(&node);
+        let was_in_sync = match partition.voters() {
+            Some(voters) => partition.latest_leader() == node && voters.members.contains(&node),
+            None => partition.in_sync.contains(&node) || partition.eligible_leaders.contains(&node),
+        };
         Some(SurvivingCopy { node, end, was_in_sync })
     };
     let mut copies: Vec<SurvivingCopy> = survivors.iter().filter_map(copy).collect();
@@ -257,6 +261,7 @@ fn recover_partition(
         recovering: false,
         crashed: Default::default(),
         unclean_epoch: 0,
+        quorum: Quorum { is_wanted: before.quorum.is_wanted, voters: None },
         min_in_sync_replicas: before.min_in_sync_replicas,
         moving: None,
     }

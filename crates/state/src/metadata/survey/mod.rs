@@ -7,14 +7,18 @@
 //! *candidate*: it had all committed records, and nothing was committed since. Of two candidates that had synced their
 //! records, one still has them all unless both disks failed. Other replicas report as well, because the first nodes that
 //! restart leave the in-sync set with complete logs. `docs/adr/0040-elections-by-log-ends.md` has the reasons.
+//!
+//! A partition with voters elects every leader from the same reports (`voters.rs`).
 
 mod report;
+mod voters;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 pub use report::LogReport;
 use report::longest;
+pub use voters::{Count, ReplicaReport};
 
 use crate::ids::{BrokerId, LogId, TimestampMs};
 use crate::metadata::elect::{Edit, Policy};
@@ -94,14 +98,27 @@ impl Survey {
         })
     }
 
-    fn of<'a>(&'a self, image: &'a Image, log: LogId, partition: &'a Partition) -> Reports<'a> {
-        let valid = |id: &BrokerId| {
-            let received = self.reports.get(&log)?.get(id)?;
-            let broker = image.broker(*id).filter(|broker| broker.may_lead())?;
-            let is_current =
-                (received.report.leader_epoch, received.broker_epoch) == (partition.leader_epoch, broker.epoch);
-            (is_current || !upheld(Rule::ReportsAreFenced)).then_some((*id, received))
+    /// Returns a replica's report of the present leader epoch and broker epoch.
+    fn current(&self, image: &Image, log: LogId, partition: &Partition, id: BrokerId) -> Option<&Received> {
+        let received = self.reports.get(&log)?.get(&id)?;
+        let epochs = (partition.leader_epoch, image.broker(id)?.epoch);
+        let is_current = (received.report.leader_epoch, received.broker_epoch) == epochs;
+        (is_current || !upheld(Rule::ReportsAreFenced)).then_some(received)
+    }
+
+    /// Counts the reports of a partition that has voters.
+    fn count(&self, image: &Image, log: LogId, partition: &Partition) -> Option<Count> {
+        let voters = partition.voters()?;
+        let replica = |&id: &BrokerId| {
+            let log = self.current(image, log, partition, id).map(|received| &received.report);
+            ReplicaReport { id, may_lead: image.is_active(id), log }
         };
+        Some(voters.count(partition, &Vec::from_iter(partition.replicas.iter().map(replica))))
+    }
+
+    fn of<'a>(&'a self, image: &'a Image, log: LogId, partition: &'a Partition) -> Reports<'a> {
+        let valid =
+            |id: &BrokerId| Some((*id, self.current(image, log, partition, *id).filter(|_| image.is_active(*id))?));
         let is_tiered = image.topic_by_id(log.topic).is_some_and(|topic| crate::tier::is_enabled(&topic.configs));
         Reports { image, partition, is_tiered, received: partition.replicas.iter().filter_map(valid).collect() }
     }
@@ -130,6 +147,19 @@ impl Controller {
             // After the level was lowered, an eligible leader needs no report.
             edit.elect(Policy::Clean, |id| self.image.is_active(id));
             let mut is_unclean = false;
+            match survey.count(&self.image, *log, partition) {
+                Some(Count::Elects(leader)) => edit.elect_voter(leader),
+                Some(Count::ElectsAfterWait { leader, is_alone }) => {
+                    let is_long = is_alone && !self.allows_unclean_elections(topic);
+                    let wait_ms = if is_long { waits.long_ms } else { waits.short_ms };
+                    if survey.of(&self.image, *log, partition).waited_ms(now_ms)? < wait_ms {
+                        return None;
+                    }
+                    edit.elect_voter(leader);
+                }
+                Some(Count::AwaitsReport) => return None,
+                Some(Count::TooFew) | None => {}
+            }
             if edit.is_leaderless() && self.compares_logs() && !partition.awaits_recovered_leader() {
                 let reports = survey.of(&self.image, *log, partition);
                 let wait_ms = reports.wait_ms(self.allows_unclean_elections(topic), waits)?;
@@ -155,6 +185,11 @@ impl Controller {
         edit.elect(Policy::Clean, is_active);
         if !edit.is_leaderless() {
             return;
+        }
+        match survey.count(&self.image, log, partition) {
+            Some(Count::Elects(leader) | Count::ElectsAfterWait { leader, .. }) => return edit.elect_voter(leader),
+            Some(Count::AwaitsReport) => return,
+            Some(Count::TooFew) | None => {}
         }
         let reports = survey.of(&self.image, log, partition);
         let running = partition.replicas.iter().filter(|id| is_active(**id)).count();

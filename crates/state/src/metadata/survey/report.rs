@@ -12,7 +12,7 @@ use crate::rule::{Rule, upheld};
 const EPOCHS_MAX: usize = 16;
 
 /// Describes the log of a replica that has applied a record without a leader. The log cannot change in that epoch.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct LogReport {
     /// The leader epoch of that record.
     pub leader_epoch: LeaderEpoch,
@@ -22,6 +22,8 @@ pub struct LogReport {
     pub epochs: Vec<EpochStart>,
     /// Some batches wait for a repair.
     pub is_damaged: bool,
+    /// The log has more records than `offsets`, which are not on the disk yet.
+    pub awaits_sync: bool,
 }
 
 impl LogReport {
@@ -30,7 +32,7 @@ impl LogReport {
         let end = offsets.end + Offset::from(offsets.is_empty());
         let with_records = epochs.entries().partition_point(|entry| entry.start_offset < end);
         let epochs = epochs.entries()[with_records.saturating_sub(EPOCHS_MAX)..with_records].to_vec();
-        LogReport { leader_epoch, offsets, epochs, is_damaged }
+        LogReport { leader_epoch, offsets, epochs, is_damaged, awaits_sync: false }
     }
 
     /// Returns whether this log has every record of `other` that was not deleted, and more. A log that has missed a

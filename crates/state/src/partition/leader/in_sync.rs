@@ -8,8 +8,9 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use super::{Effects, Leader, Replica, Standing};
+use super::{AgreedQuorum, Effects, Leader, Replica, Standing};
 use crate::ids::{BrokerId, LeaderEpoch, TimestampMs};
+use crate::metadata::quorum::VoterChange;
 use crate::metadata::{Image, Partition};
 use crate::rule::{Rule, upheld};
 
@@ -22,6 +23,8 @@ pub struct Proposal {
     pub partition_epoch: i32,
     /// The set as it should be, each member with its incarnation.
     pub in_sync: Vec<(BrokerId, i64)>,
+    /// The change of the voters that goes with it.
+    pub voters: VoterChange,
 }
 
 /// What the controller said to a proposal.
@@ -49,8 +52,10 @@ pub struct AgreedPartition {
     pub in_sync: BTreeSet<BrokerId>,
     /// How many copies it is meant to have: as many as replicas, unless it moves.
     pub copies: usize,
-    /// The topic's `min.insync.replicas`.
+    /// The topic's `min.insync.replicas`; for quorum commit at least a majority.
     pub min_in_sync_replicas: usize,
+    /// The kind of commit, and the voters.
+    pub quorum: AgreedQuorum,
 }
 
 impl AgreedPartition {
@@ -63,7 +68,8 @@ impl AgreedPartition {
             replicas: partition.replicas.iter().map(standing).collect(),
             in_sync: partition.in_sync.iter().copied().collect(),
             copies: partition.copies(),
-            min_in_sync_replicas: usize::try_from(partition.min_in_sync_replicas).unwrap_or(0),
+            min_in_sync_replicas: partition.minimum(),
+            quorum: AgreedQuorum::of(partition),
         }
     }
 }
@@ -82,7 +88,7 @@ impl Standing {
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) struct Pending {
     pub(super) in_sync: BTreeSet<BrokerId>,
-    proposal: Proposal,
+    pub(super) proposal: Proposal,
     /// Called outdated: nothing but newer metadata ends it.
     waits_for_metadata: bool,
 }
@@ -93,6 +99,7 @@ impl Leader {
         let mut effects = Effects::default();
         // Time alone may end the courtesy towards one who was about to join.
         self.advance(now_ms, &mut effects);
+        self.count_lagging_ticks();
         self.consider_shrinking(now_ms, &mut effects);
         self.consider_all(now_ms, &mut effects);
         effects
@@ -137,7 +144,9 @@ impl Leader {
         self.min_in_sync_replicas = agreed.min_in_sync_replicas as u32;
         self.pending = None;
         self.take_replicas(&agreed, &mut effects);
+        self.take_quorum(agreed.quorum);
         self.advance(now_ms, &mut effects);
+        self.consider_voters(&mut effects);
         effects
     }
 
@@ -155,7 +164,7 @@ impl Leader {
 
     /// Slow is who has not had everything for `lag_max_ms`; that it said something lately does not help it.
     fn consider_shrinking(&mut self, now_ms: TimestampMs, effects: &mut Effects) {
-        let slow = |replica: &Replica| replica.in_sync && !self.has_everything(replica, now_ms);
+        let slow = |replica: &Replica| replica.in_sync && (!self.has_everything(replica, now_ms) || replica.lagging_ticks > 1);
         let slow: BTreeSet<BrokerId> =
             self.followers.iter().filter(|replica| slow(replica)).map(|replica| replica.broker_id).collect();
         if self.pending.is_some() || slow.is_empty() {
@@ -174,24 +183,25 @@ impl Leader {
         for id in followers {
             self.consider_expanding(id, now_ms, effects);
         }
+        self.consider_voters(effects);
     }
 
     /// A follower joins if all of this holds at one moment (KAFKA-15221): it has confirmed everything that is committed,
     /// and everything from before this leadership, in this leader epoch; its broker may be in sync; and the incarnation
     /// that confirmed is the one that is registered.
     pub(super) fn consider_expanding(&mut self, id: BrokerId, now_ms: TimestampMs, effects: &mut Effects) {
-        if self.pending.is_none() && self.may_join(id) && self.probation_is_over(id, now_ms) {
+        if self.pending.is_none() && self.may_join(id, now_ms) && self.probation_is_over(id, now_ms) {
             let in_sync = self.in_sync().chain([id]).collect();
             self.propose(in_sync, effects);
         }
     }
 
-    fn may_join(&self, id: BrokerId) -> bool {
+    fn may_join(&self, id: BrokerId, now_ms: TimestampMs) -> bool {
         let Some(replica) = self.follower(id).filter(|replica| !replica.in_sync) else { return false };
         let (Some(position), Some(session)) = (self.position(replica), replica.session) else { return false };
         let is_eligible = replica.standing.eligible || !upheld(Rule::OnlyEligibleJoin);
         let is_registered = replica.standing.broker_epoch == session.broker_epoch || !upheld(Rule::JoinsAsRegistered);
-        let has_committed = position >= self.high_watermark || !upheld(Rule::JoinsWithTheCommitted);
+        let has_committed = position >= self.high_watermark || self.may_join_as_voter(replica, now_ms) || !upheld(Rule::JoinsWithTheCommitted);
         let has_earlier = position >= self.epoch_start_offset || !upheld(Rule::JoinsFromEpochStart);
         let has_what_was_there = position >= replica.joins_from || !upheld(Rule::JoinsWithWhatWasThere);
         is_eligible && is_registered && has_committed && has_earlier && has_what_was_there && self.has_log_start(id)
@@ -218,11 +228,12 @@ impl Leader {
         }
     }
 
-    fn propose(&mut self, in_sync: BTreeSet<BrokerId>, effects: &mut Effects) {
+    pub(super) fn propose(&mut self, in_sync: BTreeSet<BrokerId>, effects: &mut Effects) {
         let proposal = Proposal {
             leader_epoch: self.leader_epoch,
             partition_epoch: self.partition_epoch,
             in_sync: in_sync.iter().map(|id| (*id, self.incarnation(*id))).collect(),
+            voters: self.safe_change(&in_sync),
         };
         effects.propose = Some(proposal.clone());
         self.pending = Some(Box::new(Pending { in_sync, proposal, waits_for_metadata: false }));

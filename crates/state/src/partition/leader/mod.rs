@@ -13,9 +13,11 @@
 //!
 //! Each rule fences something else; what would be lost without it stands at the rule. State is here; what happens to it is
 //! in the files of this module: sessions with followers in `session.rs`, changes of the in-sync set in `in_sync.rs`.
+//! While the partition has voters, `quorum.rs` decides the high watermark.
 
 mod in_sync;
 mod probe;
+mod quorum;
 mod session;
 
 use alloc::boxed::Box;
@@ -24,6 +26,7 @@ use alloc::vec::Vec;
 
 pub use in_sync::{AgreedPartition, Outcome, Proposal};
 pub use probe::{Probe, Proof};
+pub use quorum::AgreedQuorum;
 pub use session::{Confirmed, Lag};
 
 use crate::ids::{BrokerId, LeaderEpoch, Offset, TimestampMs};
@@ -47,6 +50,8 @@ pub struct Rules {
     pub confirmation: Confirmation,
     /// `replica_lag_max_ms`: a follower that has not had everything for so long leaves the in-sync set.
     pub lag_max_ms: i64,
+    /// `replica_lag_max_entries`: a follower that lacks more committed records at two ticks in a row leaves it too.
+    pub lag_max_records: Option<i64>,
 }
 
 /// What the metadata says of the broker that holds a replica.
@@ -77,6 +82,8 @@ pub struct Election {
     pub copies: usize,
     /// The topic's `min.insync.replicas`, as the partition's record has it.
     pub min_in_sync_replicas: usize,
+    /// The kind of commit, and the voters.
+    pub quorum: AgreedQuorum,
     /// Offset of the first record there is.
     pub log_start_offset: Offset,
     /// One past the last record of its log: where its epoch begins.
@@ -134,6 +141,8 @@ struct Replica {
     /// Where the log ended when it became a replica in this leadership. It has to have all before that to be in sync: a leader that was
     /// alone answered for its own disk only, and may be about to do so yet.
     joins_from: Offset,
+    /// The ticks in a row at which it lacked more than `lag_max_records`.
+    lagging_ticks: u8,
 }
 
 /// A partition as its leader sees it.
@@ -149,6 +158,7 @@ pub struct Leader {
     followers: Box<[Replica]>,
     pending: Option<Box<in_sync::Pending>>,
     probes: Option<Box<probe::Probes>>,
+    quorum: Option<Box<quorum::QuorumState>>,
     sessions_opened: u32,
     copies: u32,
     min_in_sync_replicas: u32,
@@ -182,6 +192,7 @@ impl Leader {
             followers: replicas.into_iter().filter(|(id, _)| *id != broker_id).map(follower).collect(),
             pending: None,
             probes: None,
+            quorum: None,
             sessions_opened: 0,
             copies: election.copies as u32,
             min_in_sync_replicas: election.min_in_sync_replicas as u32,
@@ -194,6 +205,7 @@ impl Leader {
             },
             rules: election.rules,
         };
+        leader.take_quorum(election.quorum);
         let mut effects = Effects::default();
         leader.advance(now_ms, &mut effects);
         (leader, effects)
@@ -317,18 +329,26 @@ impl Leader {
         if self.in_sync().count() < self.required_in_sync() && upheld(Rule::StrictMinimum) {
             return;
         }
-        let Some(confirmed) = self.confirmed_by_all(now_ms) else { return };
+        let confirmed = match &self.quorum {
+            None => self.confirmed_by_all(now_ms),
+            Some(state) => self.confirmed_by_quorum(state, now_ms),
+        };
+        let Some(confirmed) = confirmed else { return };
         if confirmed > self.high_watermark || !upheld(Rule::LeadersWatermarkStays) {
             self.high_watermark = confirmed;
             effects.high_watermark_advanced = Some(confirmed);
         }
     }
 
-    /// Nothing while one replica of the maximal in-sync set is unknown. Never beyond the log's end: news of the disk may
-    /// overtake news of the append.
-    fn confirmed_by_all(&self, now_ms: TimestampMs) -> Option<Offset> {
+    /// Never beyond the log's end: news of the disk may overtake news of the append.
+    fn own_position(&self) -> Offset {
         let own = if upheld(Rule::OwnDiskCounts) { self.own.counted(self.rules.confirmation) } else { self.own.written };
-        let mut smallest = if upheld(Rule::WatermarkWithinItsLog) { self.log_end_offset.min(own) } else { own };
+        if upheld(Rule::WatermarkWithinItsLog) { self.log_end_offset.min(own) } else { own }
+    }
+
+    /// Nothing while one replica of the maximal in-sync set is unknown.
+    fn confirmed_by_all(&self, now_ms: TimestampMs) -> Option<Offset> {
+        let mut smallest = self.own_position();
         for replica in self.maximal_followers() {
             match self.position(replica) {
                 Some(position) => smallest = smallest.min(position),
@@ -350,6 +370,7 @@ impl Leader {
             && replica.session.is_some()
             && replica.on_probation_since_ms.is_none()
             && self.has_everything(replica, now_ms)
+            && !self.would_join_as_voter(replica)
     }
 
     fn maximal_followers(&self) -> impl Iterator<Item = &Replica> {
@@ -393,6 +414,7 @@ impl Replica {
             mark: None,
             on_probation_since_ms: None,
             joins_from: 0,
+            lagging_ticks: 0,
         }
     }
 }

@@ -88,10 +88,12 @@ impl Leader {
         let is_live = |replica: &Replica| {
             replica.standing.eligible && replica.session.is_some() && upheld(Rule::LiveReplicasEchoTheLogStart)
         };
+        let voters_follow = self.voters_follow(|id| probes.echoed(id) >= number);
+        let is_needless = |replica: &Replica| has_minimum && !is_live(replica) && !self.is_voter(replica);
         match proof {
-            Proof::StillFollowed => in_sync_follow || rest_cannot_commit,
-            Proof::NoSuccessor => in_sync_follow && (has_minimum || rest_cannot_commit),
-            Proof::LogStart => in_sync_follow && silent().all(|replica| has_minimum && !is_live(replica)),
+            Proof::StillFollowed => voters_follow.unwrap_or(in_sync_follow) || rest_cannot_commit,
+            Proof::NoSuccessor => voters_follow.unwrap_or(in_sync_follow && (has_minimum || rest_cannot_commit)),
+            Proof::LogStart => in_sync_follow && silent().all(is_needless),
         }
     }
 
@@ -189,11 +191,12 @@ mod tests {
             in_sync: in_sync.iter().copied().collect(),
             copies: 3,
             min_in_sync_replicas: 2,
+            quorum: Default::default(),
             log_start_offset: 0,
             log_end_offset: END,
             durable_end_offset: END,
             high_watermark: END,
-            rules: Rules { confirmation: Confirmation::Durable, lag_max_ms: LAG_MAX_MS },
+            rules: Rules { confirmation: Confirmation::Durable, lag_max_ms: LAG_MAX_MS, lag_max_records: None },
             now_ms: 0,
         };
         Leader::elect(election).0

@@ -20,6 +20,8 @@ pub struct Confirmed {
 pub struct Lag {
     /// Records that it lacks.
     pub records: i64,
+    /// Committed records that it lacks. An in-sync follower lacks any only while the partition has voters.
+    pub committed_records: i64,
     /// Since when it has not had everything; none for one that had not yet in this leadership.
     pub behind_ms: Option<i64>,
 }
@@ -75,7 +77,8 @@ impl Leader {
         let confirmed = replica.confirmed?;
         let has_all = confirmed.counted(self.rules.confirmation) >= self.log_end_offset;
         let behind_ms = if has_all { Some(0) } else { replica.caught_up_ms.map(|at_ms| now_ms.saturating_sub(at_ms).max(0)) };
-        Some(Lag { records: (self.log_end_offset - confirmed.written).max(0), behind_ms })
+        let committed_records = (self.high_watermark - confirmed.counted(self.rules.confirmation)).max(0);
+        Some(Lag { records: (self.log_end_offset - confirmed.written).max(0), committed_records, behind_ms })
     }
 
     /// Records up to `end_offset` were put on their way. False if the session is over: nothing is to be sent.
@@ -165,7 +168,10 @@ impl Leader {
         let id = SessionId { leader_epoch: self.leader_epoch, number: self.sessions_opened };
         let session = Session { id, ask: asked.ask, broker_epoch: asked.broker_epoch, sent_end_offset: asked.log_end_offset };
         let log_end_offset = self.log_end_offset;
+        // A voter may join without the newest records, but not with a log that was lost since it last had everything.
+        let committed = if self.quorum.is_some() { self.high_watermark } else { 0 };
         let replica = self.follower_mut(asked.broker_id).expect("looked at in `refuse`");
+        replica.joins_from = replica.joins_from.max(committed);
         replica.session = Some(session);
         replica.mark = Some((now_ms, log_end_offset));
         let confirmed = Confirmed { written: asked.log_end_offset, durable: asked.durable_end_offset };
@@ -181,6 +187,7 @@ impl Leader {
         replica.caught_up(counted, log_end_offset, now_ms);
         self.advance(now_ms, effects);
         self.consider_expanding(id, now_ms, effects);
+        self.consider_voters(effects);
     }
 
     /// Before the first record that they lack is appended, followers have everything.

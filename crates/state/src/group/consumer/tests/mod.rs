@@ -70,6 +70,7 @@ impl Coordinator {
                 recovering: false,
                 crashed: Default::default(),
                 unclean_epoch: 0,
+                quorum: Default::default(),
                 min_in_sync_replicas: 1,
                 adding: vec![],
                 removing: vec![],

@@ -1,0 +1,96 @@
+//! The election of a partition that has voters (see [`quorum`](crate::metadata::quorum)).
+//!
+//! A report is made after the replica has ended its role, so it bounds all that the replica has ever confirmed. The
+//! reports of `reports_needed` members, or that of the last leader, therefore bound the committed records. Each voter
+//! whose log reaches that bound has them all: the logs of voters differ only after the committed records.
+//!
+//! A disk can return from a crash without its last writes. So an election that needs a crashed voter takes the longest
+//! log, and waits a while for a report more than it needs.
+
+use alloc::vec::Vec;
+
+use super::report::{LogReport, longest};
+use crate::ids::{BrokerId, Offset};
+use crate::metadata::Partition;
+use crate::metadata::quorum::Voters;
+use crate::rule::{Rule, upheld};
+
+/// What the metadata leader knows of one replica of a partition without a leader.
+#[derive(Debug, Clone, Copy)]
+pub struct ReplicaReport<'a> {
+    pub id: BrokerId,
+    /// Its broker is neither fenced nor shutting down.
+    pub may_lead: bool,
+    /// Its report of the current leader epoch and broker epoch.
+    pub log: Option<&'a LogReport>,
+}
+
+/// The result of counting the reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Count {
+    /// This voter has all committed records.
+    Elects(BrokerId),
+    /// The same, unless a crashed disk has lost its end.
+    ElectsAfterWait { leader: BrokerId, is_alone: bool },
+    /// The report of a running voter is on its way.
+    AwaitsReport,
+    /// The running voters may all lack committed records.
+    TooFew,
+}
+
+type Log<'a> = (BrokerId, &'a LogReport);
+
+impl Voters {
+    /// Counts the reports of a partition's `replicas`, which are given in the order of its assignment.
+    pub fn count(&self, partition: &Partition, replicas: &[ReplicaReport<'_>]) -> Count {
+        let last_leader = partition.last_known_leader;
+        let voters = || replicas.iter().filter(|replica| self.includes(replica.id));
+        let awaits_report = voters().any(|voter| voter.may_lead && voter.synced_log().is_none());
+        let running = || voters().filter(|voter| voter.may_lead).filter_map(ReplicaReport::synced_log);
+
+        let is_intact = |(id, _): &Log| !self.crashed.contains(id) || !upheld(Rule::CrashedVotersAreCompared);
+        let reported = voters().filter_map(ReplicaReport::synced_log).filter(is_intact);
+        if let Some(bound) = self.committed_bound(reported, last_leader) {
+            // The last leader was deposed for a reason.
+            let drawbacks = |(id, log): &Log| (log.is_damaged, *id == last_leader);
+            let reaches = |(_, log): &Log| log.offsets.end >= bound || !upheld(Rule::VotersLeadWithTheBound);
+            let best = running().filter(is_intact).filter(reaches).min_by_key(drawbacks);
+            if let Some((leader, _)) = best.filter(|best| !awaits_report || drawbacks(best) == (false, false)) {
+                return Count::Elects(leader);
+            }
+        }
+        if awaits_report {
+            return Count::AwaitsReport;
+        }
+
+        let Some((leader, _)) = longest(running()) else { return Count::TooFew };
+        let members = running().filter(|(id, _)| self.members.contains(id)).count();
+        // A voter that confirmed before a sync still has its records if only its process has crashed.
+        let all_report = running().count() == voters().count()
+            && (voters().count() >= self.reports_needed || self.includes(last_leader));
+        if members > self.reports_needed || all_report {
+            Count::Elects(leader)
+        } else if self.committed_bound(running(), last_leader).is_some() {
+            Count::ElectsAfterWait { leader, is_alone: running().count() == 1 }
+        } else {
+            Count::TooFew
+        }
+    }
+
+    /// Returns the lowest offset that these logs show to be at or after the end of the committed records.
+    fn committed_bound<'a>(&self, logs: impl Iterator<Item = Log<'a>>, last_leader: BrokerId) -> Option<Offset> {
+        let members = logs.filter(|(id, _)| self.members.contains(id));
+        let mut ends: Vec<(Offset, BrokerId)> = members.map(|(id, log)| (log.offsets.end, id)).collect();
+        ends.sort_unstable();
+        let needed = self.reports_needed - usize::from(!upheld(Rule::EnoughVotersReport));
+        let bound = ends.iter().zip(1..).find(|((_, id), count)| *count >= needed || *id == last_leader);
+        bound.map(|((end, _), _)| *end)
+    }
+}
+
+impl<'a> ReplicaReport<'a> {
+    fn synced_log(&self) -> Option<Log<'a>> {
+        let log = self.log.filter(|log| !log.awaits_sync || !upheld(Rule::VotersReportAfterTheirSync))?;
+        Some((self.id, log))
+    }
+}
