@@ -112,6 +112,10 @@ fn what_cannot_hold_together_is_refused_with_the_fix() {
             "every follower holds a replica of every partition",
         ],
     );
+    refused(
+        "[kafka]\n\"chronik.commit\" = \"quorum\"\n[replication]\nfollowers = [\"a:1\"]\n",
+        &["error[CHK0113]: `chronik.commit` cannot be `quorum` with one configured leader", "[[peers]]"],
+    );
     let once = Workplace::with_file("replication_factor = 3\n[replication]\nfollowers = [\"a:1\"]\n").run(CHECK, &[]);
     assert_eq!(once.stderr.matches("error[").count(), 1, "one thing is told once: {}", once.stderr);
     refused(

@@ -16,6 +16,7 @@ const SHOWN: &[(&str, &[&str])] = &[
     ("crates/replica/src/partition/validate/tests.rs::the_topic_says_how_records_are_compressed", &["compression.type"]),
     ("crates/node/src/tests/replication/leading.rs::a_follower_that_lags_leaves_the_set_and_comes_back", &["replica.lag.time.max.ms"]),
     ("crates/replica/src/replication/tests/mod.rs::a_topic_that_does_not_wait_for_the_disk_is_replicated_too", &["chronik.sync"]),
+    ("tests/e2e/cases/cluster_quorum.py::a_stopped_follower_delays_no_commit_and_does_not_become_leader", &["chronik.commit"]),
     ("crates/node/src/tests/replication/reading.rs::a_reader_is_sent_to_the_replica_in_its_rack", &["broker.rack"]),
     ("crates/cli/tests/keys.rs::a_connection_above_the_limit_is_closed", &["max.connections"]),
     ("crates/cli/tests/keys.rs::a_silent_connection_and_a_request_that_is_too_large_are_closed", &["connections.max.idle.ms", "socket.request.max.bytes"]),

@@ -54,6 +54,7 @@ pub(crate) fn config(
         problems.extend([&FOLLOWERS, &RECEIVER].into_iter().filter_map(|key| with_peers(settings, key)));
         return None;
     }
+    problems.extend(quorum(settings));
     let replica_lag_max_ms = settings.integer(&schema::REPLICA_LAG).unsigned_abs();
     match (settings.entry(&FOLLOWERS).value.is_some(), settings.address(&RECEIVER)) {
         (false, None) => None,
@@ -116,6 +117,17 @@ fn factor(settings: &Settings) -> Option<Problem> {
             .why("every follower holds a replica of every partition")
             .fix("remove it; `min_insync_replicas` sets how many nodes must have a record before it is acknowledged"),
     )
+}
+
+fn quorum(settings: &Settings) -> Option<Problem> {
+    let key = schema::find("kafka.chronik.commit").expect("it is in the schema");
+    let is_quorum = settings.entry(key).value.as_ref().is_some_and(|value| value.to_string() == "quorum");
+    (is_quorum && is_configured(settings)).then(|| {
+        Problem::error(Code::Contradiction, "`chronik.commit` cannot be `quorum` with one configured leader")
+            .at(place(settings, key))
+            .why("quorum commit needs elections: a follower that is promoted could lack acknowledged records")
+            .fix("remove the setting, or list the nodes in [[peers]] to run a cluster with elections")
+    })
 }
 
 fn check_followers(settings: &Settings, kafka_listen: &[SocketAddr], resolve: Resolve) -> Vec<Problem> {

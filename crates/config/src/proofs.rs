@@ -57,6 +57,7 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("raft.max_inflight_messages", RAFT),
     ("raft.max_append_entries_size", RAFT),
     ("replication.session_timeout_ms", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
+    ("replication.replica_lag_max_entries", ("tests/e2e/cases/cluster_quorum.py", "a_follower_that_lacks_too_many_committed_records_leaves")),
     ("replication.replica_lag_max_ms", ("crates/node/src/tests/replication/leading.rs", "a_follower_that_lags_leaves_the_set_and_comes_back")),
     ("replication.enable_leadership_transfer", (OPERATOR, "a_node_that_stops_hands_on_what_it_leads_as_it_was_told")),
     ("replication.leadership_transfer_timeout_ms", (OPERATOR, "a_node_that_stops_hands_on_what_it_leads_as_it_was_told")),

@@ -266,6 +266,14 @@ pub(crate) const REPLICA_LAG: Key = Key {
     about: "Time after which a follower that has not caught up with its leader leaves the in-sync set. Kafka's `replica.lag.time.max.ms`.",
     ..cluster_key("replication", "replica_lag_max_ms")
 };
+pub(crate) const REPLICA_LAG_ENTRIES: Key = Key {
+    kind: Kind::Integer { min: 0, max: i64::MAX, unit: NO_UNIT },
+    default: Some("0"),
+    about: "Number of committed records that a follower may lack. If it lacks more at two checks in a row, it leaves \
+            the in-sync set; 0 means no limit. An in-sync follower lacks committed records only with \
+            `chronik.commit=quorum`.",
+    ..cluster_key("replication", "replica_lag_max_entries")
+};
 pub(crate) const FOLLOWERS: Key = Key {
     kind: Kind::Addresses,
     unset: "without peers, this node does not replicate",
@@ -457,6 +465,7 @@ pub static KEYS: &[&Key] = &[
     &MAX_APPEND_ENTRIES_SIZE,
     &SESSION_TIMEOUT,
     &REPLICA_LAG,
+    &REPLICA_LAG_ENTRIES,
     &FOLLOWERS,
     &RECEIVER,
     &LEADERSHIP_TRANSFER,
@@ -749,6 +758,11 @@ pub static KEYS: &[&Key] = &[
         Some("2147483647"),
         "Maximum number of members in a group.",
     ),
+    &Key {
+        about: "Whether a write with `acks=all` waits for all in-sync replicas, or for a majority of the replicas. Give \
+                all nodes the same value. Topics override it with `chronik.commit`.",
+        ..described("chronik.commit", NO_UNIT)
+    },
     &Key {
         about: "Whether old segments are deleted, compacted, or both. Topics override it with `cleanup.policy`.",
         ..described("log.cleanup.policy", NO_UNIT)

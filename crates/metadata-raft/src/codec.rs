@@ -9,6 +9,7 @@
 
 mod acl;
 mod members;
+mod quorum;
 mod quota;
 mod users;
 mod tier;
@@ -272,6 +273,8 @@ struct Certainty {
     crashed: Vec<i32>,
     #[prost(sint32, tag = "6")]
     unclean_epoch: i32,
+    #[prost(message, optional, tag = "7")]
+    quorum: Option<quorum::Quorum>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -351,6 +354,7 @@ impl From<&Record> for Kind {
                     recovering: record.recovering,
                     crashed: record.crashed.clone(),
                     unclean_epoch: record.unclean_epoch,
+                    quorum: quorum::encode(&record.quorum),
                     min_in_sync_replicas: record.min_in_sync_replicas,
                 }),
                 adding: record.adding.clone(),
@@ -369,6 +373,7 @@ impl From<&Record> for Kind {
                     recovering: record.recovering,
                     crashed: record.crashed.clone(),
                     unclean_epoch: record.unclean_epoch,
+                    quorum: quorum::encode(&record.quorum),
                     min_in_sync_replicas: record.min_in_sync_replicas,
                 }),
                 assignment: record.assignment.as_ref().map(|assignment| Assignment {
@@ -468,7 +473,7 @@ impl TryFrom<Kind> for Record {
                     recovering: certainty.recovering,
                     crashed: certainty.crashed,
                     unclean_epoch: certainty.unclean_epoch,
-                    quorum: Default::default(),
+                    quorum: quorum::decode(certainty.quorum)?,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
                     adding: message.adding,
                     removing: message.removing,
@@ -488,7 +493,7 @@ impl TryFrom<Kind> for Record {
                     recovering: certainty.recovering,
                     crashed: certainty.crashed,
                     unclean_epoch: certainty.unclean_epoch,
-                    quorum: Default::default(),
+                    quorum: quorum::decode(certainty.quorum)?,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
                     assignment: message.assignment.map(|Assignment { replicas, adding, removing }| state::Assignment {
                         replicas,

@@ -149,6 +149,7 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
                 adding: partition.adding(),
                 removing: partition.removing(),
                 min_in_sync: Some(partition.min_in_sync_replicas),
+                commits_by_quorum: partition.quorum.is_wanted,
             });
         }
     }

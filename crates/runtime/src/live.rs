@@ -11,7 +11,8 @@ use chronik_state::metadata::configs::{BROKER_CONFIGS, BrokerLayers, ConfigMap, 
 use crate::config::{Config, MetricsConfig};
 
 /// Topic defaults that the metadata leader decides by: every node of the cluster reads them at its start and goes on with them.
-const DECIDED_BY_CONTROLLER: &[&str] = &["chronik.sync", "min.insync.replicas", "unclean.leader.election.enable"];
+const DECIDED_BY_CONTROLLER: &[&str] =
+    &["chronik.commit", "chronik.sync", "min.insync.replicas", "unclean.leader.election.enable"];
 
 /// Returns whether [`LiveConfig::replace`] replaces the setting with this Kafka name. It replaces the defaults of
 /// topics, except those that the controller uses.

@@ -1,5 +1,7 @@
 """Clusters of brokers as processes on loopback: each node in a directory of its own, told of all the others."""
 
+import os
+
 from harness import wire
 from harness.broker import Chronik, Kafka, free_port
 from harness.context import eventually
@@ -7,13 +9,15 @@ from harness.context import eventually
 # Times that a case can wait for; the rest is as it comes.
 SESSION_TIMEOUT_MS = 3000
 HEARTBEAT_INTERVAL_MS = 500
+# `E2E_COMMIT=quorum` runs any case with this default of `chronik.commit`.
+COMMIT = {"chronik.commit": os.environ["E2E_COMMIT"]} if "E2E_COMMIT" in os.environ else {}
 
 
 class ChronikNode(Chronik):
     """A node of our own."""
 
     def __init__(self, directory, settings, node_id, **tables):
-        super().__init__(directory, {**settings, "node.id": str(node_id)}, **tables)
+        super().__init__(directory, {**COMMIT, **settings, "node.id": str(node_id)}, **tables)
         self.wal_port, self.raft_port = free_port(), free_port()
         self.nodes = []
 

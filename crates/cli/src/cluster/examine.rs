@@ -32,7 +32,8 @@ pub(super) fn examine(found: &Found) -> Health {
                 in_sync: &partition.isr_nodes,
                 adding: moves.map_or(&[], |moves| &moves.adding),
                 removing: moves.map_or(&[], |moves| &moves.removing),
-                min_in_sync: found.minima.get(name).copied(),
+                min_in_sync: found.minima.get(name).map(|minimum| minimum.min_in_sync),
+                commits_by_quorum: found.minima.get(name).is_some_and(|minimum| minimum.commits_by_quorum),
             });
         }
     }

@@ -42,6 +42,7 @@ const WAL_DISK_FREE: &str = "chronik.wal.disk.free.bytes";
 /// The name of `disk_reserve` there.
 const DISK_RESERVE: &str = "chronik.disk.reserve.bytes";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
+const COMMIT: &str = "chronik.commit";
 
 /// What was found.
 pub(super) struct Found {
@@ -51,8 +52,8 @@ pub(super) struct Found {
     pub(super) metadata: MetadataResponse,
     /// None while nobody leads.
     pub(super) quorum: Option<Quorum>,
-    /// `min.insync.replicas` of the topics whose health depends on it.
-    pub(super) minima: BTreeMap<String, i32>,
+    /// Of the topics whose health depends on it.
+    pub(super) minima: BTreeMap<String, Minimum>,
     /// Partitions that move, by topic and index.
     pub(super) moves: Moves,
     /// The nodes of `[[peers]]`, if the addresses came from there.
@@ -63,6 +64,12 @@ pub(super) struct Found {
     pub(super) silent: Vec<(Target, Silence)>,
     /// The ids of other clusters, by the addresses of the list or of members at which they answer.
     pub(super) other_clusters: BTreeMap<String, String>,
+}
+
+/// The configs of a topic that say how many replicas have to be in sync.
+pub(super) struct Minimum {
+    pub(super) min_in_sync: i32,
+    pub(super) commits_by_quorum: bool,
 }
 
 /// The metadata's Raft group.
@@ -352,7 +359,7 @@ pub(super) async fn ask_metadata(speaker: &mut Speaker) -> Option<MetadataRespon
 
 /// Returns the minima of the topics that lack in-sync replicas, or have fewer replicas than there are `nodes`. Without a metadata
 /// leader the in-sync sets may be old, so all topics are asked for.
-async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, is_led: bool, nodes: usize) -> BTreeMap<String, i32> {
+async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, is_led: bool, nodes: usize) -> BTreeMap<String, Minimum> {
     let lacking = metadata.topics.iter().filter(|topic| {
         !is_led
             || topic.partitions.iter().any(|partition| {
@@ -361,7 +368,7 @@ async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, is_led: bool
     });
     let resources: Vec<_> = lacking
         .filter_map(|topic| {
-            let configuration_keys = Some(vec![MIN_IN_SYNC.into()]);
+            let configuration_keys = Some(vec![MIN_IN_SYNC.into(), COMMIT.into()]);
             Some(message!(DescribeConfigsResource {
                 resource_type: TOPIC,
                 resource_name: topic.name.clone()?,
@@ -377,8 +384,9 @@ async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, is_led: bool
         return BTreeMap::new();
     };
     let minimum = |result: &chronik_client::messages::describe_configs_response::DescribeConfigsResult| {
-        let config = result.configs.iter().find(|config| config.name.as_str() == MIN_IN_SYNC)?;
-        Some((result.resource_name.to_string(), config.value.as_ref()?.parse().ok()?))
+        let value = |name| result.configs.iter().find(|config| config.name.as_str() == name)?.value.as_ref();
+        let commits_by_quorum = value(COMMIT).is_some_and(|value| value.as_str() == "quorum");
+        Some((result.resource_name.to_string(), Minimum { min_in_sync: value(MIN_IN_SYNC)?.parse().ok()?, commits_by_quorum }))
     };
     response.results.iter().filter_map(minimum).collect()
 }

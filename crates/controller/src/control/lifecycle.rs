@@ -207,6 +207,10 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
             },
         ),
     };
+    if request.logs.iter().any(|log| log.awaits_sync) {
+        // An election among voters waits for the report after the sync.
+        control.cluster.hurry_heartbeat();
+    }
     let response = match control.leader() {
         Leader::Me => metadata_leader::heartbeat(control, request).await,
         // Late is as good as not at all: the next one is due.
@@ -346,6 +350,7 @@ fn message(id: LogId, proposal: &Proposal) -> InSyncProposal {
         leader_epoch: proposal.leader_epoch,
         partition_epoch: proposal.partition_epoch,
         in_sync: members.collect(),
+        voters: ProposedVoters::of(&proposal.voters),
     }
 }
 

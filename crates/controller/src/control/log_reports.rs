@@ -130,7 +130,7 @@ mod tests {
             }));
         }
         let epochs = vec![EpochStart { epoch: 0, start_offset: 2 }, EpochStart { epoch: 2, start_offset: 7 }];
-        let report = LogReport { leader_epoch: 3, offsets: 2..9, epochs, is_damaged: true, awaits_sync: false };
+        let report = LogReport { leader_epoch: 3, offsets: 2..9, epochs, is_damaged: true, awaits_sync: true };
         let reporter = Reporter::default();
         let pages = [(); 3].map(|()| reporter.next_page(&image, 1, |_| Some(report.clone())));
         assert_eq!(pages.each_ref().map(Vec::len), [PAGE, 2, PAGE]);

@@ -372,7 +372,7 @@ fn proposal(message: &InSyncProposal) -> Option<(TopicId, i32, Proposal)> {
         leader_epoch: message.leader_epoch,
         partition_epoch: message.partition_epoch,
         in_sync: message.in_sync.iter().map(|member| (member.node_id, member.broker_epoch)).collect(),
-        voters: Default::default(),
+        voters: ProposedVoters::parse(message.voters.as_ref()),
     };
     Some((TopicId(message.topic_id.as_slice().try_into().ok()?), message.partition, proposal))
 }
@@ -522,6 +522,7 @@ mod tests {
             leader_epoch: 0,
             partition_epoch: 0,
             in_sync: vec![member(own), member(*added)],
+            voters: None,
         });
         let request = AlterPartitionsRequest {
             version: VERSION,

@@ -26,6 +26,8 @@ pub(crate) struct ReportedLog {
     epoch_start_offsets: Vec<i64>,
     #[prost(bool, tag = "8")]
     is_damaged: bool,
+    #[prost(bool, tag = "9")]
+    pub(crate) awaits_sync: bool,
 }
 
 impl ReportedLog {
@@ -39,6 +41,7 @@ impl ReportedLog {
             epochs: report.epochs.iter().map(|entry| entry.epoch).collect(),
             epoch_start_offsets: report.epochs.iter().map(|entry| entry.start_offset).collect(),
             is_damaged: report.is_damaged,
+            awaits_sync: report.awaits_sync,
         }
     }
 
@@ -50,7 +53,7 @@ impl ReportedLog {
             offsets: self.start_offset..self.end_offset,
             epochs: epochs.map(|(&epoch, &start_offset)| EpochStart { epoch, start_offset }).collect(),
             is_damaged: self.is_damaged,
-            awaits_sync: false,
+            awaits_sync: self.awaits_sync,
         };
         (0..=self.end_offset).contains(&self.start_offset).then_some((log, report))
     }

@@ -10,6 +10,7 @@ mod log_report;
 mod origin;
 mod share_state;
 mod tier;
+mod voters;
 
 use chronik_consensus::Message as RaftMessage;
 use chronik_state::metadata::LevelRange;
@@ -19,6 +20,7 @@ pub(crate) use self::log_report::ReportedLog;
 pub use self::origin::Origin;
 pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
 pub use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
+pub(crate) use voters::ProposedVoters;
 
 /// What this program speaks.
 pub(crate) const VERSION: u32 = 1;
@@ -422,6 +424,8 @@ pub(crate) struct InSyncProposal {
     pub partition_epoch: i32,
     #[prost(message, repeated, tag = "5")]
     pub in_sync: Vec<InSyncMember>,
+    #[prost(message, optional, tag = "6")]
+    pub voters: Option<ProposedVoters>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -396,6 +396,18 @@ pub(crate) const REPLICA_LAG_BYTES: Metric = Metric {
     help: "Bytes that a follower lacks, for partitions that this node leads. Estimated if they are no longer in memory.",
     ..gauge("chronik_replica_lag_bytes")
 };
+pub(crate) const REPLICA_LAG_COMMITTED: Metric = Metric {
+    labels: &["topic", "partition", "follower"],
+    detail: Detail::Partition,
+    help: "Committed records that a follower lacks, for partitions with quorum commit that this node leads.",
+    ..gauge("chronik_replica_lag_committed_records")
+};
+pub(crate) const VOTERS: Metric = Metric {
+    labels: &["topic", "partition"],
+    detail: Detail::Partition,
+    help: "Voters of a partition with quorum commit that this node leads. With 0, a write waits for all in-sync replicas.",
+    ..gauge("chronik_partition_voters")
+};
 pub(crate) const ISR_SHRINKS: Metric = Metric {
     help: "Replicas removed from the in-sync sets of partitions that this node leads.",
     ..counter("chronik_isr_shrinks_total")
@@ -832,6 +844,8 @@ pub static METRICS: &[&Metric] = &[
     &LEADER_EPOCH,
     &REPLICA_LAG,
     &REPLICA_LAG_BYTES,
+    &REPLICA_LAG_COMMITTED,
+    &VOTERS,
     &FOLLOWER_LAG_ENTRIES,
     &FOLLOWER_LAG_MS,
     &FOLLOWER_LAG,

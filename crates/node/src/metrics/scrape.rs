@@ -231,10 +231,13 @@ fn topics(text: &mut Text, exporter: &Exporter, image: &Image) {
 }
 
 /// A partition that this node leads.
+#[derive(Clone)]
 struct Led {
     topic: Arc<str>,
     partition: String,
     in_sync: usize,
+    /// `None` for the in-sync commit.
+    voters: Option<usize>,
     elections: i32,
     followers: Vec<(String, Lag, u64)>,
 }
@@ -251,6 +254,12 @@ fn partitions(text: &mut Text, led: &[Led]) {
     lag_lines(text, &REPLICA_LAG_BYTES, led, |_, bytes| Some(bytes as f64));
     lag_lines(text, &FOLLOWER_LAG_ENTRIES, led, |lag, _| Some(lag.records as f64));
     lag_lines(text, &FOLLOWER_LAG_MS, led, behind_ms);
+    let mut voters = text.family(&VOTERS);
+    for (led, count) in led.iter().filter_map(|led| Some((led, led.voters?))) {
+        voters.sample(&[&led.topic, &led.partition], count as f64);
+    }
+    let by_quorum = Vec::from_iter(led.iter().filter(|led| led.voters.is_some()).cloned());
+    lag_lines(text, &REPLICA_LAG_COMMITTED, &by_quorum, |lag, _| Some(lag.committed_records as f64));
 }
 
 fn lag_lines(text: &mut Text, metric: &'static Metric, led: &[Led], value: impl Fn(&Lag, u64) -> Option<f64>) {
@@ -273,6 +282,7 @@ fn led(exporter: &Exporter, image: &Image) -> Vec<Led> {
                 topic: Arc::clone(&topic.name),
                 partition: index.to_string(),
                 in_sync: agreed.in_sync.len(),
+                voters: agreed.voters().map(|voters| voters.members.len()).or(agreed.quorum.is_wanted.then_some(0)),
                 elections: agreed.leader_epoch,
                 followers: held.as_deref().map(followers).unwrap_or_default(),
             });

@@ -288,16 +288,14 @@ impl Partition {
     }
 
     fn rules(&self, settings: &TopicSettings) -> Rules {
-        rules(settings, self.link.get().map_or(LAG_MAX_MS, |link| link.queue.lag_max_ms))
+        let confirmation = match settings.confirms() {
+            SyncPolicy::Commit => Confirmation::Durable,
+            SyncPolicy::Interval => Confirmation::Written,
+        };
+        let queue = self.link.get().map(|link| &link.queue);
+        let lag_max_ms = queue.map_or(LAG_MAX_MS, |queue| queue.lag_max_ms);
+        Rules { confirmation, lag_max_ms, lag_max_records: queue.and_then(|queue| queue.lag_max_records) }
     }
-}
-
-fn rules(settings: &TopicSettings, lag_max_ms: i64) -> Rules {
-    let confirmation = match settings.confirms() {
-        SyncPolicy::Commit => Confirmation::Durable,
-        SyncPolicy::Interval => Confirmation::Written,
-    };
-    Rules { confirmation, lag_max_ms, lag_max_records: None }
 }
 
 /// What a frame says of a batch.

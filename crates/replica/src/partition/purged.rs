@@ -42,7 +42,7 @@ impl Partition {
     }
 
     /// Returns the purged offset of this leader, if the session begins before it. It is at most the high watermark, so that no
-    /// in-sync replica drops its log.
+    /// replica with all committed records drops its log.
     pub(crate) fn purged_offset_for(&self, session: SessionId) -> Option<Offset> {
         let (from, committed) = self.committed_after(session)?;
         // If the offset cannot be read, a needless copy is the smaller harm.

@@ -18,6 +18,8 @@ pub(crate) type Proposals = UnboundedReceiver<(LogId, Proposal)>;
 pub struct ReplicationQueue {
     /// `replica_lag_max_ms`
     pub(crate) lag_max_ms: i64,
+    /// `replica_lag_max_entries`
+    pub(crate) lag_max_records: Option<i64>,
     /// The time from an election until an in-sync follower replicates from the new leader.
     pub(crate) discovery: Histogram,
     /// Wakes the replication thread.
@@ -28,10 +30,20 @@ pub struct ReplicationQueue {
 
 impl ReplicationQueue {
     /// Creates the queue, and the receiver of its proposals.
-    pub fn new(lag_max_ms: i64) -> (Arc<Self>, Proposals) {
+    pub fn new(lag_max_ms: i64, lag_max_records: Option<i64>) -> (Arc<Self>, Proposals) {
         let (proposals, receiver) = mpsc::unbounded_channel();
         let (discovery, wake) = (Histogram::default(), Notify::new());
-        (Arc::new(ReplicationQueue { lag_max_ms, discovery, wake, ready: Mutex::default(), proposals }), receiver)
+        (
+            Arc::new(ReplicationQueue {
+                lag_max_ms,
+                lag_max_records,
+                discovery,
+                wake,
+                ready: Mutex::default(),
+                proposals,
+            }),
+            receiver,
+        )
     }
 
     /// Removes and returns the partitions that have something to send.

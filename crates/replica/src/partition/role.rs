@@ -14,7 +14,7 @@ use chronik_state::partition::leader::{AgreedPartition, Election, Leader, Propos
 use super::follow::Following;
 use super::lead::NO_PROPOSAL;
 use super::queue::ReplicationQueue;
-use super::{Aftermath, LAG_MAX_MS, Link, Partition, rules};
+use super::{Aftermath, Link, Partition};
 
 /// Not in any leadership yet.
 const NO_EPOCH: LeaderEpoch = -1;
@@ -133,7 +133,11 @@ impl Partition {
             SyncPolicy::Interval => log_end_offset,
         };
         let offsets = log_start_offset..end_offset.clamp(log_start_offset, log_end_offset);
-        Some(LogReport::of(leader_epoch, offsets, &self.log.epochs(), self.log.is_damaged()))
+        let awaits_sync = offsets.end < log_end_offset;
+        Some(LogReport {
+            awaits_sync,
+            ..LogReport::of(leader_epoch, offsets, &self.log.epochs(), self.log.is_damaged())
+        })
     }
 
     /// Brokers came, went, or were fenced.
@@ -165,7 +169,6 @@ impl Partition {
             }
             // Before anyone is answered: an epoch without a record still ends the one before it.
             self.log.begin_epoch(leader_epoch);
-            let lag_max_ms = self.link.get().map_or(LAG_MAX_MS, |link| link.queue.lag_max_ms);
             let (leader, effects) = Leader::elect(Election {
                 broker_id,
                 broker_epoch,
@@ -180,7 +183,7 @@ impl Partition {
                 log_end_offset,
                 durable_end_offset,
                 high_watermark,
-                rules: rules(&self.settings(), lag_max_ms),
+                rules: self.rules(&self.settings()),
                 now_ms: steady_ms(),
             });
             if let Some(link) = self.link.get() {

@@ -344,7 +344,7 @@ async fn mend_at(
                     }
                 }
             },
-            Some((Answer::Behind, _)) if partition.in_sync.contains(&id) || partition.is_candidate(id) => {
+            Some((Answer::Behind, _)) if partition.in_sync.contains(&id) || partition.is_candidate(id) || partition.is_voter(id) => {
                 all_lack_them = false;
                 is_unreplicated |= offset >= log.high_watermark();
             }

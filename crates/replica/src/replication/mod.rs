@@ -158,7 +158,8 @@ impl Replication {
         let listener = address.map(bind).transpose()?;
         let lag_max_ms = config.cluster.as_ref().map(|cluster| cluster.replica_lag_max_ms);
         let lag_max_ms = lag_max_ms.or(config.one_leader.as_ref().map(|one| one.replica_lag_max_ms)).map_or(LAG_MAX_MS, |ms| ms as i64);
-        let (queue, receiver) = ReplicationQueue::new(lag_max_ms);
+        let lag_max_records = config.cluster.as_ref().and_then(|cluster| cluster.replica_lag_max_entries);
+        let (queue, receiver) = ReplicationQueue::new(lag_max_ms, lag_max_records);
         Ok(Replication {
             queue,
             catch_up_rate: AtomicU64::new(u64::MAX),

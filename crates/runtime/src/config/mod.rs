@@ -176,6 +176,8 @@ pub struct ClusterConfig {
     pub rpc_timeout_ms: u64,
     /// A follower that has not caught up for this long leaves the in-sync set.
     pub replica_lag_max_ms: u64,
+    /// A follower that lacks more committed records leaves it too.
+    pub replica_lag_max_entries: Option<i64>,
     /// A node that stops transfers the metadata's leadership first.
     pub enable_leadership_transfer: bool,
     /// The longest wait for that transfer.
@@ -271,6 +273,7 @@ impl ClusterConfig {
             max_append_entries_bytes: 1 << 20,
             rpc_timeout_ms: 5000,
             replica_lag_max_ms: 10_000,
+            replica_lag_max_entries: None,
             enable_leadership_transfer: true,
             leadership_transfer_timeout_ms: 5000,
             fetch_from_followers: true,

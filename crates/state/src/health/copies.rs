@@ -78,6 +78,7 @@ mod tests {
             adding: &[],
             removing: &[],
             min_in_sync,
+            commits_by_quorum: false,
         });
         examination.finish().problems.pop().map(|problem| problem.fix)
     }

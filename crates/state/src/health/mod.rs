@@ -19,6 +19,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::ids::BrokerId;
+use crate::metadata::quorum::Quorum;
 use crate::partition::effective_min_in_sync;
 
 pub use hidden::HiddenTopics;
@@ -125,6 +126,8 @@ pub struct PartitionFacts<'a> {
     pub removing: &'a [BrokerId],
     /// The topic's `min.insync.replicas`; none if that is not known.
     pub min_in_sync: Option<i32>,
+    /// The topic has `chronik.commit=quorum`: it needs a majority in sync, and waits for no more.
+    pub commits_by_quorum: bool,
 }
 
 /// What is wrong with a partition; the worst of it. Ordered: the worst is the greatest.
@@ -277,7 +280,9 @@ impl PartitionFacts<'_> {
     /// How many replicas have to be in sync for writes with `acks=all`, as `Partition::required_in_sync` has it; none if the setting is not known.
     fn required_in_sync(&self) -> Option<usize> {
         let copies = self.copies().min(self.replicas.len() - self.removing.len());
-        self.min_in_sync.map(|min| effective_min_in_sync(usize::try_from(min).unwrap_or(0), copies))
+        let quorum = Quorum { is_wanted: self.commits_by_quorum, voters: None };
+        let minimum = quorum.minimum(usize::try_from(self.min_in_sync?).unwrap_or(0), copies);
+        Some(effective_min_in_sync(minimum, copies))
     }
 }
 
@@ -499,7 +504,8 @@ impl Examination {
         let leader = partition.leader.and_then(|id| self.nodes.get(&id));
         leader.is_some_and(|node| node.shortage.is_some() || node.state == NodeState::DiskHangs)
             || (self.metadata_leader.is_none()
-                && (self.has_configured_leader || partition.in_sync.iter().any(|id| !self.serves(*id))))
+                && (self.has_configured_leader
+                    || (!partition.commits_by_quorum && partition.in_sync.iter().any(|id| !self.serves(*id)))))
     }
 
     /// Replicas that should have everything, and do not.

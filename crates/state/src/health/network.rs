@@ -164,6 +164,7 @@ mod tests {
             adding: &[3],
             removing: &[],
             min_in_sync: Some(2),
+            commits_by_quorum: false,
         });
         for from in [1, 2] {
             examination.wal_unreachable(from, 3, "c:9291", "connection refused");

@@ -10,7 +10,7 @@ fn nodes(states: &[NodeState]) -> Vec<NodeFacts> {
 fn partition<'a>(partition: i32, leader: Option<BrokerId>, in_sync: &'a [BrokerId]) -> PartitionFacts<'a> {
     const REPLICAS: [[BrokerId; 3]; 3] = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
     let replicas = &REPLICAS[partition as usize % 3];
-    PartitionFacts { topic: "orders", partition, leader, replicas, in_sync, adding: &[], removing: &[], min_in_sync: Some(2) }
+    PartitionFacts { topic: "orders", partition, leader, replicas, in_sync, adding: &[], removing: &[], min_in_sync: Some(2), commits_by_quorum: false }
 }
 
 fn examined(leader: Option<BrokerId>, states: &[NodeState], partitions: &[PartitionFacts<'_>]) -> Health {
@@ -351,6 +351,17 @@ fn writes_are_said_to_continue_only_if_that_is_known() {
     assert!(still_in_sync.contains("writes with acks=all wait or fail in 1 of them"), "{still_in_sync}");
     let taken_out_in_time = title(None, Unreachable, partition(0, Some(1), &[1, 2]));
     assert!(taken_out_in_time.contains("writes continue"), "{taken_out_in_time}");
+    let by_quorum = title(None, Unreachable, PartitionFacts { commits_by_quorum: true, ..partition(0, Some(1), ALL) });
+    assert!(by_quorum.contains("writes continue"), "{by_quorum}");
+}
+
+#[test]
+fn quorum_commit_needs_a_majority_in_sync() {
+    let verdict = |commits_by_quorum| {
+        let alone = PartitionFacts { min_in_sync: Some(1), commits_by_quorum, ..partition(0, Some(1), &[1]) };
+        examined(Some(1), &[Up, Up, Up], &[alone]).verdict
+    };
+    assert_eq!([false, true].map(verdict), [Verdict::Degraded, Verdict::Unavailable]);
 }
 
 #[test]

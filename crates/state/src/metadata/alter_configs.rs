@@ -10,13 +10,14 @@ use alloc::vec::Vec;
 use crate::access::quota::{QuotaSettings, is_connection_limit};
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
+use crate::metadata::commit_config::{COMMIT_CONFIG, wants_quorum};
 use crate::metadata::configs::{
     ConfigType, DynamicSettings, SyncPolicy, broker_config, items_of, needs_level_6, topic_config, validate_client_metrics,
     validate_dynamic_broker_configs, validate_group_configs, validate_topic_configs,
 };
 use crate::metadata::elect::Edit;
 use crate::metadata::record::{BrokerRecord, ConfigRecord, ConfigResource, ConfigResourceKind, Record, Unsynced};
-use crate::metadata::{ConfigMap, Controller, Decision, MIN_IN_SYNC, MetadataError, Topic, UNCLEAN_ELECTIONS, layers, min_in_sync_replicas, resolve};
+use crate::metadata::{ConfigMap, Controller, Decision, MIN_IN_SYNC, MetadataError, Partition, Topic, UNCLEAN_ELECTIONS, layers, min_in_sync_replicas, resolve};
 use crate::rule::{Rule, upheld};
 
 /// Change these configs, each resource for itself.
@@ -132,6 +133,7 @@ impl Controller {
             }
             let configs = configs?;
             self.validate_configs(resource, &configs)?;
+            self.check_commit_config(resource, self.current_configs(resource).get(COMMIT_CONFIG), &configs)?;
             records.extend(self.close_tiered_topic(resource, &configs));
             records.extend(differences(resource, self.current_configs(resource), &configs));
             Ok(())
@@ -170,10 +172,10 @@ impl Controller {
         }
     }
 
-    /// The partitions' records say what `min.insync.replicas` is: in the same batch as the config, so that no leader
+    /// The partitions' records say what `min.insync.replicas` and `chronik.commit` are: in the same batch as the config, so that no leader
     /// commits by the old one what the controller judges by the new.
     fn change_minimums(&self, records: &mut Vec<Record>) {
-        if !records.iter().any(|record| matches!(record, Record::Config(config) if config.name == MIN_IN_SYNC)) {
+        if !records.iter().any(|record| matches!(record, Record::Config(config) if config.name == MIN_IN_SYNC || config.name == COMMIT_CONFIG)) {
             return;
         }
         self.agree_on_minimums(records);
@@ -185,9 +187,12 @@ impl Controller {
         records.iter().for_each(|record| image.apply(record));
         for topic in image.topics() {
             let min = min_in_sync_replicas(&self.settings, &image, &topic.configs);
-            for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.min_in_sync_replicas != min) {
+            let wants_quorum = wants_quorum(&self.settings, &image, &topic.configs);
+            let differs = |partition: &Partition| partition.min_in_sync_replicas != min || partition.quorum.is_wanted != wants_quorum;
+            for (index, partition) in topic.partitions.iter().filter(|(_, partition)| differs(partition)) {
                 let mut edit = Edit::of(partition);
                 edit.set_min_in_sync_replicas(min);
+                edit.set_wants_quorum(wants_quorum);
                 if let Some(changed) = edit.finish() {
                     records.push(Record::PartitionChange(partition.change_to(&changed, topic.id, *index)));
                 }

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::ids::BrokerId;
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::{CHRONIK_VERSION, Controller, Decision, Image, LevelRange, MetadataError, topic_name};
+use crate::metadata::{CHRONIK_VERSION, Controller, Decision, Image, LevelRange, MetadataError, commit_config, topic_name};
 
 /// A feature, and the levels of it that this version of the server can take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -122,6 +122,10 @@ impl Controller {
                 Err(error) => return Decision::refuse(error),
             }
         }
+        if records.iter().any(|record| record.finalizes() >= Some(commit_config::LEVEL)) {
+            // The nodes' files may ask for quorum commit.
+            self.agree_on_minimums(&mut records);
+        }
         if command.validate_only {
             records.clear();
         }
@@ -204,7 +208,8 @@ impl Controller {
         let names = Vec::from_iter(broker_configs.collect::<BTreeSet<_>>()).join(", ");
         Some(match records.iter().map(Record::level).max()? {
             _ if !names.is_empty() => format!("Delete these dynamic broker configs first: {names}."),
-            6.. => "A change that needs level 6 has not ended: wait until chronik-server cluster status reports HEALTHY.".into(),
+            7.. => "Delete chronik.commit from the topics, the cluster's settings and the nodes' files first. The leaders then give up their voters.".into(),
+            6 => "A change that needs level 6 has not ended: wait until chronik-server cluster status reports HEALTHY.".into(),
             5 => "Delete all users, ACLs, quotas and dynamic connection limits, and the topics with tiered records or an unfinished restore first.".into(),
             4 => "Delete the configs of groups and client metrics, and raise the other features to their highest levels first.".into(),
             _ => "A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes.".into(),

@@ -7,9 +7,11 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, PartitionIndex, TopicId};
+use crate::metadata::commit_config::wants_quorum;
 use crate::metadata::configs::validate_topic_configs;
 use crate::metadata::image::Topic;
 use crate::metadata::placement::place;
+use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{
     ConfigRecord, ConfigResource, ConfigResourceKind, NO_LEADER, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
@@ -168,7 +170,12 @@ impl Controller {
         let replicas = self.held_by_all(replicas);
         let indexed = replicas.into_iter().zip(first..);
         let minimum = min_in_sync_replicas(&self.settings, &self.image, &topic.configs);
-        Ok(indexed.map(|(replicas, index)| self.new_partition(topic.id, index, replicas, minimum)).collect())
+        let quorum = self.new_quorum(&topic.configs);
+        Ok(indexed.map(|(replicas, index)| self.new_partition(topic.id, index, replicas, minimum, &quorum)).collect())
+    }
+
+    fn new_quorum(&self, configs: &ConfigMap) -> Quorum {
+        Quorum { is_wanted: wants_quorum(&self.settings, &self.image, configs), voters: None }
     }
 
     fn assigned(
@@ -231,11 +238,12 @@ impl Controller {
         partition: PartitionIndex,
         replicas: Vec<BrokerId>,
         min_in_sync_replicas: i32,
+        quorum: &Quorum,
     ) -> PartitionRecord {
         let (in_sync, others): (Vec<BrokerId>, Vec<BrokerId>) = replicas.iter().copied().partition(|id| self.image.is_active(*id));
         let leader = in_sync[0];
         // Nothing is committed before the set reaches its minimum: until then whoever has nothing lacks nothing (KIP-966).
-        let minimum = usize::try_from(min_in_sync_replicas).unwrap_or(0).min(replicas.len());
+        let minimum = quorum.minimum(usize::try_from(min_in_sync_replicas).unwrap_or(0), replicas.len()).min(replicas.len());
         let eligible_leaders = if in_sync.len() < minimum { others } else { Vec::new() };
         PartitionRecord {
             topic_id,
@@ -250,7 +258,7 @@ impl Controller {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
-            quorum: Default::default(),
+            quorum: quorum.clone(),
             min_in_sync_replicas,
             adding: Vec::new(),
             removing: Vec::new(),
@@ -304,6 +312,8 @@ impl CreationPart<'_, '_> {
         self.check_name(&topic.name)?;
         let configs = creation_configs(topic)?;
         self.controller.check_tiering(&topic.name, &configs)?;
+        let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.name.clone() };
+        self.controller.check_commit_config(&resource, None, &configs)?;
         let replicas = self.replicas(topic)?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;
@@ -420,7 +430,8 @@ impl CreationPart<'_, '_> {
         }));
         let controller = self.controller;
         let minimum = min_in_sync_replicas(&controller.settings, &controller.image, configs);
-        let partition = |(replicas, index)| controller.new_partition(topic_id, index, replicas, minimum);
+        let quorum = controller.new_quorum(configs);
+        let partition = |(replicas, index)| controller.new_partition(topic_id, index, replicas, minimum, &quorum);
         self.records.extend(replicas.into_iter().zip(0..).map(partition).map(Record::Partition));
     }
 }

@@ -9,6 +9,7 @@
 //!   level 4            compaction, transactions, and consumer, share and streams groups
 //!   level 5            users, ACLs, quotas, named listeners, and object storage
 //!   level 6            elections by log ends, and more broker settings that change while a node runs
+//!   level 7            quorum commit
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -16,8 +17,9 @@ use alloc::format;
 
 use crate::ids::BrokerId;
 use crate::metadata::features::implied_level;
+use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::{Controller, Image, MetadataError, members};
+use crate::metadata::{COMMIT_CONFIG, Controller, Image, MetadataError, commit_config, members};
 
 /// The feature's name.
 pub const CHRONIK_VERSION: &str = "chronik.version";
@@ -35,7 +37,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 6 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 7 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -103,6 +105,9 @@ impl Record {
             Record::Quota(_) => 5,
             Record::Config(config) if crate::access::quota::is_connection_limit(&config.name) => 5,
             Record::Config(config) if is_broker_config_of_level_6(config) => 6,
+            Record::Config(config) if config.name == COMMIT_CONFIG => commit_config::LEVEL,
+            Record::Partition(partition) if partition.quorum != Quorum::default() => commit_config::LEVEL,
+            Record::PartitionChange(change) if change.quorum != Quorum::default() => commit_config::LEVEL,
             Record::Config(config) => config.resource.kind.level(),
             Record::Cluster(_)
             | Record::FeatureLevel(_)

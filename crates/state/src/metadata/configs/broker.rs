@@ -5,7 +5,7 @@ use ConfigType::{Boolean, Double, Int, List, Long, Short, String};
 use Rule::{Any, AtLeast, Between, Fraction, GzipLevel, ListOf, OneOf};
 
 use super::rule::{ConfigType, Rule};
-use super::topic::{CLEANUP_POLICIES, COMPRESSION_TYPES, SYNC_POLICIES, TIMESTAMP_TYPES, TOPIC_CONFIGS};
+use super::topic::{CLEANUP_POLICIES, COMMIT_KINDS, COMPRESSION_TYPES, SYNC_POLICIES, TIMESTAMP_TYPES, TOPIC_CONFIGS};
 
 /// What is known of one broker config.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -113,6 +113,7 @@ pub static BROKER_CONFIGS: &[BrokerConfig] = &[
     dynamic_6("background.threads", Int, "10", AtLeast(1), NO_THREAD_POOLS),
     unset("broker.id", Int, AtLeast(0), "ID of the node. Former name of node.id."),
     unset("broker.rack", String, Any, "Rack or zone of the node. Replicas of a partition are distributed over racks."),
+    topic("chronik.commit", String, "in-sync", OneOf(COMMIT_KINDS)),
     unset("chronik.program", String, Any, "Version of the program that the node runs."),
     topic("chronik.sync", String, "commit", OneOf(SYNC_POLICIES)),
     topic("compression.gzip.level", Int, "-1", GzipLevel),

@@ -34,7 +34,7 @@ pub use offset_reset::OffsetReset;
 pub use rule::{ConfigType, Rule};
 pub use settings::{
     CompressionType, SyncPolicy, ThrottledLeaders, TimestampType, TopicSettings, allows_unclean_elections,
-    min_in_sync_replicas,
+    commits_by_quorum, min_in_sync_replicas,
 };
 pub use topic::{BrokerName, TOPIC_CONFIGS, TopicConfig, Unit, topic_config};
 

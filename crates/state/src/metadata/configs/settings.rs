@@ -193,6 +193,11 @@ pub fn allows_unclean_elections(topic: &ConfigMap, brokers: BrokerLayers<'_>) ->
     effective("unclean.leader.election.enable", topic, brokers).trim().eq_ignore_ascii_case("true")
 }
 
+/// Returns whether `chronik.commit` of a topic is `quorum`.
+pub fn commits_by_quorum(topic: &ConfigMap, brokers: BrokerLayers<'_>) -> bool {
+    effective("chronik.commit", topic, brokers).trim() == "quorum"
+}
+
 /// Where one value comes from.
 pub(super) struct Found {
     pub(super) source: ConfigSource,

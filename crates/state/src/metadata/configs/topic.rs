@@ -93,12 +93,16 @@ pub(super) const COMPRESSION_TYPES: &[&str] = &["uncompressed", "zstd", "lz4", "
 pub(super) const CLEANUP_POLICIES: &[&str] = &["compact", "delete"];
 pub(super) const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 pub(super) const SYNC_POLICIES: &[&str] = &["commit", "interval"];
+pub(super) const COMMIT_KINDS: &[&str] = &["in-sync", "quorum"];
 
 /// The largest array a Java client can be given.
 const ARRAY_BYTES_MAX: i64 = 2_147_483_639;
 
 /// By ascending name.
 pub static TOPIC_CONFIGS: &[TopicConfig] = &[
+    key("chronik.commit", String, "in-sync", OneOf(COMMIT_KINDS))
+        .from(&[same("chronik.commit")])
+        .doc("Which replicas a write with acks=all waits for. With in-sync, all in-sync replicas. With quorum, a majority of the replicas and at least min.insync.replicas, so that one slow follower of three does not delay producers."),
     key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()
         .doc("Set by chronik-server backup restore until the topic is complete. Clients cannot produce or fetch while it is set."),
     key("chronik.sync", String, "commit", OneOf(SYNC_POLICIES))

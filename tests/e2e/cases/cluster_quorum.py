@@ -1,0 +1,161 @@
+"""Quorum commit: `acks=all` is answered when a majority of the replicas has the record."""
+
+from confluent_kafka import ElectionType, TopicPartition
+from confluent_kafka.admin import NewTopic
+from harness import commands, http, wire
+from harness.cluster import tolerant
+from harness.context import equal, eventually
+from harness.flow import read_all
+from harness.groups import OFFSETS_TOPIC
+from harness.registry import breadth, case
+from harness.stage import PARTITIONS, with_flow
+
+from cases.cluster_failover import MANY, REQUEST_TIMED_OUT, kill, led_by
+from cases.librdkafka_admin import AlterConfigOpType, alter
+
+COMMIT = "chronik.commit"
+# No node is fenced and no follower leaves the in-sync set for its silence while a case runs.
+PATIENT = {"session_timeout_ms": 600_000, "replica_lag_max_ms": 600_000}
+# More than a leader sends to a follower that does not confirm.
+LARGE_RECORDS, LARGE_BYTES = 12, 900_000
+
+
+@case(nodes=3, only_chronik=True, settings={COMMIT: "quorum", "offsets.topic.num.partitions": "1"}, timeout_s=200)
+def a_stopped_follower_delays_no_commit_and_does_not_become_leader(cx):
+    cluster = cx.new_cluster(replication=PATIENT).start()
+    consumer = cx.consumer(group="readers")
+    consumer.committed([TopicPartition(cx.topic(), 0)], timeout=60)
+    coordinator, metadata_leader = cluster.leader(OFFSETS_TOPIC), cluster.metadata_leader()
+    stopped = next(node for node in cluster.nodes if node not in (coordinator, metadata_leader))
+    leader, holder = cluster.others(stopped)
+    quorum = create(cx, [leader, stopped, holder])
+    in_sync = create(cx, [leader, stopped, holder], {COMMIT: "in-sync"})
+    for topic in (quorum, OFFSETS_TOPIC):
+        wait_for_voters(cluster, topic, 3)
+    producer = cx.producer(acks="all", enable_idempotence=False, compression_type="none")
+    producer.produce(quorum, b"first")
+    equal(producer.flush(60), 0, "records without an answer")
+
+    stopped.pause()
+    errors = []
+    for _ in range(LARGE_RECORDS):
+        producer.produce(quorum, bytes(LARGE_BYTES), on_delivery=lambda error, _: errors.append(error))
+    equal((producer.flush(60), errors), (0, [None] * LARGE_RECORDS), "answers while a follower is stopped")
+    equal(produce(leader, in_sync, timeout_ms=200), REQUEST_TIMED_OUT, "a write that waits for all in-sync replicas")
+    consumer.commit(offsets=[TopicPartition(quorum, 0, 1)], asynchronous=False)
+    equal(len(cluster.partitions(quorum, leader)[0].in_sync), 3, "in-sync replicas")
+    labels = {"topic": quorum, "partition": 0, "follower": stopped.node_id}
+    assert http.scrape(leader)("chronik_replica_lag_committed_records", **labels) >= LARGE_RECORDS
+
+    leader.kill()
+    stopped.resume()
+
+    def next_leader():
+        known = cluster.partitions(quorum, holder)[0].leader
+        return known not in (-1, leader.node_id) and known
+
+    equal(eventually(tolerant(next_leader), "a leader is elected", timeout_s=90), holder.node_id, "the new leader")
+    equal(len(read_all(cx, quorum, 1)), 1 + LARGE_RECORDS, "records after the election")
+
+
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def the_commit_is_switched_and_leaders_change_under_load(cx):
+    def faults(stage):
+        def switch(value, voters):
+            alter(cx, stage.topic, [(COMMIT, value, AlterConfigOpType.SET)])
+            wait_for_voters(cx.cluster, stage.topic, voters, PARTITIONS)
+            stage.flow.progress(100)
+
+        def preferred_replicas_lead():
+            return all(known.leader == known.replicas[0] for known in cx.cluster.partitions(stage.topic).values())
+
+        switch("quorum", 3)
+        kill(stage, stage.leader())
+        wait_for_voters(cx.cluster, stage.topic, 3, PARTITIONS)
+        cx.admin().elect_leaders(ElectionType.PREFERRED).result(30)
+        eventually(preferred_replicas_lead, "the preferred replicas lead", timeout_s=60)
+        wait_for_voters(cx.cluster, stage.topic, 3, PARTITIONS)
+        switch("in-sync", None)
+
+    with_flow(cx, faults)
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=300)
+def nodes_restart_one_by_one_and_all_at_once(cx):
+    def faults(stage):
+        cluster = cx.cluster
+        commands.run(cx, "setting", "set", "--cluster", f"{COMMIT}=quorum")
+        for node in cluster.nodes:
+            wait_for_voters(cluster, stage.topic, 3, PARTITIONS)
+            equal(node.stop(), 0, f"node {node.node_id} stopped")
+            equal(led_by(cx, stage.topic, node), [], "partitions without another leader")
+            stage.flow.progress(MANY)
+            stage.back(node)
+        wait_for_voters(cluster, stage.topic, 3, PARTITIONS)
+        for node in cluster.nodes:
+            node.process.kill()
+        cluster.kill()
+        cluster.come_back()
+        stage.flow.progress(MANY)
+        cluster.wait_in_sync(stage.topic)
+
+    with_flow(cx, faults)
+
+
+@case(nodes=5, only_chronik=True, timeout_s=200)
+def commits_go_on_without_the_majority_of_the_metadata(cx):
+    cluster = cx.new_cluster(replication=PATIENT).start()
+    leader = cluster[1]
+    quorum = create(cx, cluster.nodes[:3], {COMMIT: "quorum"})
+    in_sync = create(cx, cluster.nodes[:3], {COMMIT: "in-sync"})
+    wait_for_voters(cluster, quorum, 3)
+    # The replica goes last, so that no metadata leader can fence it.
+    dead = [cluster[number] for number in (5, 4, 3)]
+    for node in dead:
+        node.kill()
+    equal([produce(leader, quorum) for _ in range(20)], [0] * 20, "answers of the quorum topic")
+    equal(produce(leader, in_sync, timeout_ms=200), REQUEST_TIMED_OUT, "the answer of the in-sync topic")
+    cluster.come_back(dead)
+    cluster.wait_in_sync(quorum)
+    equal(len(read_all(cx, quorum, 1)), 20, "records")
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def a_follower_that_lacks_too_many_committed_records_leaves(cx):
+    cluster = cx.new_cluster(replication={**PATIENT, "replica_lag_max_entries": 10}).start()
+    leader = cluster.metadata_leader()
+    stopped, holder = cluster.others(leader)
+    topic = create(cx, [leader, stopped, holder], {COMMIT: "quorum"})
+    wait_for_voters(cluster, topic, 3)
+    stopped.pause()
+    equal([produce(leader, topic) for _ in range(11)], [0] * 11, "answers")
+    eventually(lambda: stopped.node_id not in cluster.partitions(topic, leader)[0].in_sync, "the follower leaves", 60)
+    stopped.resume()
+
+
+def create(cx, replicas, configs=None):
+    """Creates a topic of one partition on these nodes, of which the first leads."""
+    name = cx.name()
+    assignment = [[node.node_id for node in replicas]]
+    cx.admin().create_topics([NewTopic(name, 1, replica_assignment=assignment, config=configs or {})])[name].result(30)
+    cx.cluster.wait_in_sync(name)
+    return name
+
+
+def produce(node, topic, timeout_ms=30_000):
+    """Sends one record with acks=all, and returns the error code."""
+    with wire.Connection(node.port, timeout_s=60) as connection:
+        body = wire.produce_body(topic, 0, wire.batch([b"record"]), timeout_ms=timeout_ms)
+        return wire.produce_error(connection.request(0, 3, body))[0]
+
+
+def wait_for_voters(cluster, topic, count, partitions=1):
+    """Waits until the leaders report so many voters for each partition; `None` for the in-sync commit."""
+
+    def found():
+        voters = [http.scrape(cluster.leader(topic, index))("chronik_partition_voters", topic=topic, partition=index) for index in range(partitions)]
+        return voters == [count] * partitions
+
+    eventually(tolerant(found), f"each partition of {topic} has {count} voters", timeout_s=60)
