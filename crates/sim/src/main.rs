@@ -20,6 +20,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim cluster replay SEED\n\
                      chronik-sim cluster rules --seeds N     takes out one rule after the other, and says which seed misses it\n\
                      chronik-sim members soak|replay|rules   as `cluster`, with nodes that join and leave\n\
+                     chronik-sim quorum soak|replay|rules    as `cluster`, with both kinds of commit; also quorum-members\n\
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
                      chronik-sim tier soak|replay            a tiered partition and a failing object store\n\
                      chronik-sim rules --seeds N             takes out each rule, in the model and in N clusters; see docs/simulation.md\n\
@@ -40,6 +41,9 @@ fn main() -> ExitCode {
         ["soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, soak),
         ["cluster", rest @ ..] => clusters(&cluster::Plan::default(), rest),
         ["members", rest @ ..] => clusters(&cluster::Plan::MEMBERS, rest),
+        ["quorum", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| quorum_rules(seeds)),
+        ["quorum", rest @ ..] => clusters(&cluster::Plan::QUORUM, rest),
+        ["quorum-members", rest @ ..] => clusters(&cluster::Plan::QUORUM_MEMBERS, rest),
         ["bank", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| bank_rules(seeds)),
         ["bank", rest @ ..] => scenario("bank", bank::run, rest),
         ["tier", rest @ ..] => scenario("tier", tier::run, rest),
@@ -67,7 +71,7 @@ const SEEDS_AT_ONCE: u64 = 100;
 
 fn soak_for_hours() -> ExitCode {
     let mut from = 0;
-    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS];
+    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS];
     while plans.iter().all(|plan| cluster_soak(plan, SEEDS_AT_ONCE, from) == ExitCode::SUCCESS) {
         from += SEEDS_AT_ONCE;
     }
@@ -75,7 +79,12 @@ fn soak_for_hours() -> ExitCode {
 }
 
 fn cluster_soak(plan: &cluster::Plan, seeds: u64, from: u64) -> ExitCode {
-    let kind = if plan.changes_members { "members" } else { "cluster" };
+    let kind = match (plan.mixes_commits, plan.changes_members) {
+        (false, false) => "cluster",
+        (false, true) => "members",
+        (true, false) => "quorum",
+        (true, true) => "quorum-members",
+    };
     let begun = Instant::now();
     let (mut total, mut failures) = (cluster::Statistics::default(), 0_u64);
     for seed in from..from.saturating_add(seeds) {
@@ -111,6 +120,17 @@ fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
             None => println!("{order:?}: not missed in {seeds} seeds"),
         }
     }
+    ExitCode::SUCCESS
+}
+
+/// Prints which walk and which cluster misses each rule of quorum commit.
+fn quorum_rules(seeds: u64) -> ExitCode {
+    println!("| rule removed | first model run that fails | first cluster that fails |\n|---|---|---|");
+    print_rows(&Rule::QUORUM, |rule| {
+        let walk = model::missed(*rule, WALKS_TO_MISS).map_or("–".to_owned(), |(seed, _)| seed.to_string());
+        let cluster = cluster::missed(*rule, &cluster::Plan::QUORUM, seeds).map_or("–".to_owned(), |(seed, _)| seed.to_string());
+        (format!("| `{rule:?}` | {walk} | {cluster} |"), true)
+    });
     ExitCode::SUCCESS
 }
 

@@ -48,6 +48,16 @@ impl Agreed {
         records.filter(ends).count()
     }
 
+    /// Returns how many leaders were elected by the reports of voters.
+    pub(super) fn voter_elections(&self) -> usize {
+        let images = || self.decisions.values().map(|decided| &decided.image);
+        let elected = |(before, after): (&Image, &Image)| {
+            let now = before.leaderless().filter_map(|(log, _)| after.partition(log.topic, log.partition));
+            now.filter(|partition| partition.leader >= 0 && partition.voters().is_some()).count()
+        };
+        images().zip(images().skip(1)).map(elected).sum()
+    }
+
     /// A node says that this was decided.
     ///
     /// # Errors

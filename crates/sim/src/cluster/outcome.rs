@@ -11,11 +11,17 @@ pub struct Plan {
     pub peaceful: bool,
     /// Operators add, remove and replace nodes, and the cluster heals itself.
     pub changes_members: bool,
+    /// Topics have up to five replicas and both kinds of commit, and are switched under load.
+    pub mixes_commits: bool,
 }
 
 impl Plan {
     /// Faults and membership changes.
-    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true };
+    pub const MEMBERS: Plan = Plan { peaceful: false, changes_members: true, mixes_commits: false };
+    /// Faults, with quorum commit.
+    pub const QUORUM: Plan = Plan { peaceful: false, changes_members: false, mixes_commits: true };
+    /// Faults and membership changes, with quorum commit.
+    pub const QUORUM_MEMBERS: Plan = Plan { mixes_commits: true, ..Plan::MEMBERS };
 }
 
 /// What a seed showed.
@@ -54,6 +60,8 @@ pub struct Statistics {
     pub breaks: u64,
     /// Leaderships of partitions.
     pub elections: u64,
+    /// Those among them that were elected by the reports of voters.
+    pub voter_elections: u64,
     /// Partitions that arrived on other nodes, or were called back.
     pub moves: u64,
     /// Terms of the metadata's Raft group that had a leader.
@@ -79,6 +87,7 @@ impl Statistics {
         self.slow += other.slow;
         self.breaks += other.breaks;
         self.elections += other.elections;
+        self.voter_elections += other.voter_elections;
         self.moves += other.moves;
         self.members.add(&other.members);
         self.terms += other.terms;
@@ -88,11 +97,11 @@ impl Statistics {
 
 impl fmt::Display for Statistics {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, hung, slow, breaks, elections, moves, terms, healing_ms, members } = self;
+        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, hung, slow, breaks, elections, voter_elections, moves, terms, healing_ms, members } = self;
         write!(
             formatter,
             "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {breaks} broken connections, \
-             {elections} leaderships, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most{members}"
+             {elections} leaderships, {voter_elections} elected by voters, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most{members}"
         )
     }
 }

@@ -158,7 +158,8 @@ impl Replica {
             Confirmation::Written => self.log.log_end_offset(),
         };
         let start_offset = self.log.log_start_offset();
-        LogReport::of(leader_epoch, start_offset..end_offset.max(start_offset), &self.log.epochs(), self.log.is_damaged())
+        let report = LogReport::of(leader_epoch, start_offset..end_offset.max(start_offset), &self.log.epochs(), self.log.is_damaged());
+        LogReport { awaits_sync: report.offsets.end < self.log.log_end_offset(), ..report }
     }
 
     /// Records before `offset`, of those that readers may see, are deleted; where the log begins then. Only the leader does that.

@@ -43,11 +43,11 @@ pub(super) enum Request {
     /// Its logs of partitions without a leader.
     Report { epoch: i64, logs: Vec<(LogId, LogReport)>, waits: Waits },
     Alter { epoch: i64, place: Place, proposal: Proposal },
-    CreateTopic { topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &'static str },
+    CreateTopic { topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &'static str, commit: Option<&'static str> },
     /// The preferred replica is to lead again.
     Elect { place: Place },
-    /// `min.insync.replicas` of a partition's topic is to be this.
-    Minimum { place: Place, min: &'static str },
+    /// A config of a partition's topic is to be this.
+    Configure { place: Place, name: &'static str, value: &'static str },
     /// The partition is to be there; none calls off what is under way.
     Move { place: Place, replicas: Option<Vec<BrokerId>> },
 }
@@ -109,14 +109,14 @@ impl Seat {
                 Some((controller.elect_by_log_ends(&self.survey, &ids, waits, now_ms).records, None))
             }
             (Request::Alter { epoch, place, proposal }, Some(id)) => Some(alter(controller, id, epoch, place, proposal)),
-            (Request::CreateTopic { topic, assignments, sync }, _) => Some(create_topic(controller, topic, assignments, sync)),
+            (Request::CreateTopic { topic, assignments, sync, commit }, _) => Some(create_topic(controller, topic, assignments, sync, commit)),
             (Request::Elect { place }, _) => {
                 let partitions = [(topic_name(place).into(), log_id(place).partition)];
                 Some((controller.elect_leaders(ElectionType::Preferred, &partitions).records, None))
             }
-            (Request::Minimum { place, min }, _) => {
+            (Request::Configure { place, name, value }, _) => {
                 let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic_name(place) };
-                let changes = vec![ConfigChange { name: "min.insync.replicas".into(), operation: ConfigOperation::Set, value: Some(min.into()) }];
+                let changes = vec![ConfigChange { name: name.into(), operation: ConfigOperation::Set, value: Some(value.into()) }];
                 let command = IncrementalAlterConfigs { resources: vec![ResourceChanges { resource, changes }], validate_only: false };
                 Some((controller.incremental_alter_configs(&command, next_offset).records, None))
             }
@@ -179,7 +179,8 @@ fn alter(controller: &Controller, id: BrokerId, epoch: i64, place: Place, propos
     (decision.records, Some(Reply::Altered { place, upon, outcome }))
 }
 
-fn create_topic(controller: &Controller, topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &str) -> Decided {
+fn create_topic(controller: &Controller, topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &str, commit: Option<&str>) -> Decided {
+    let configs = [("min.insync.replicas", "2"), ("chronik.sync", sync)].into_iter().chain(commit.map(|commit| ("chronik.commit", commit)));
     let assignments = assignments.into_iter().zip(0..);
     let place = super::places::place(topic, 0);
     let topic_wanted = CreatableTopic {
@@ -188,7 +189,7 @@ fn create_topic(controller: &Controller, topic: PartitionIndex, assignments: Vec
         partitions: -1,
         replication_factor: -1,
         assignments: assignments.map(|(replicas, partition)| PartitionAssignment { partition, replicas }).collect(),
-        configs: [("min.insync.replicas", "2"), ("chronik.sync", sync)].map(|(name, value)| (name.into(), Some(value.into()))).into(),
+        configs: configs.map(|(name, value)| (name.into(), Some(value.into()))).collect(),
     };
     let decision = controller.create_topics(&CreateTopics { topics: vec![topic_wanted], validate_only: false });
     // One that is there already was created by an earlier request of the same client, which heard no answer.

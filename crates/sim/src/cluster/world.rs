@@ -1,6 +1,7 @@
 //! One seed: a cluster, its clients, and its bad days, on a virtual clock.
 
 mod clients;
+mod commits;
 mod disks;
 mod events;
 mod groups;
@@ -191,6 +192,7 @@ struct World {
     rules: Rules,
     /// Topics may ask for one copy: then no disk is lost, it could be the one.
     one_may_do: bool,
+    mixes_commits: bool,
     /// Only in runs with membership changes.
     members: Option<Members>,
     history: History,
@@ -208,6 +210,7 @@ impl World {
         let durable = random.chance(60);
         let one_may_do = durable && random.chance(30);
         let confirmation = if durable { Confirmation::Durable } else { Confirmation::Written };
+        let lag_max_records = (plan.mixes_commits && random.chance(25)).then_some(3);
         let ids: Vec<BrokerId> = (1..=count).collect();
         let mut nodes = BTreeMap::new();
         for id in &ids {
@@ -231,8 +234,9 @@ impl World {
             next_record: 1,
             committer: Committer::default(),
             group_records: BTreeMap::new(),
-            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS, lag_max_records: None },
+            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS, lag_max_records },
             one_may_do,
+            mixes_commits: plan.mixes_commits,
             members: plan.changes_members.then(|| Members::draw(&mut random)),
             history: History::default(),
             statistics: Statistics::default(),
@@ -252,6 +256,7 @@ impl World {
         self.statistics.shown = self.history.shown.len() as u64;
         self.statistics.elections = self.history.led.len() as u64;
         self.statistics.moves = self.agreed.moves() as u64;
+        self.statistics.voter_elections = self.agreed.voter_elections() as u64;
         self.statistics.terms = self.history.raft_leaders.len() as u64;
         if let Some(what) = &broken {
             let line = format!("broken: {what}");

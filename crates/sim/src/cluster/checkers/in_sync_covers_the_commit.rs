@@ -4,7 +4,9 @@ use super::View;
 
 pub(super) fn check(view: &View) -> Result<(), String> {
     for (place, agreed) in &view.partitions {
-        for node in agreed.in_sync.iter().chain(agreed.eligible_leaders.iter()) {
+        // Of voters, only the leader is certain to have them.
+        let in_sync = agreed.in_sync.iter().filter(|node| agreed.voters().is_none() || **node == agreed.leader);
+        for node in in_sync.chain(agreed.eligible_leaders.iter()) {
             // A crashed replica leads only after the logs were compared.
             if view.history.short_disk == Some(*node) && agreed.crashed.contains(node) {
                 continue;

@@ -17,6 +17,7 @@ mod one_vote_per_term;
 mod replicas_are_on_members;
 mod shown_is_kept;
 mod stored_is_kept;
+mod voters_cover_the_commit;
 mod watermark_stays;
 
 use std::collections::BTreeMap;
@@ -63,13 +64,14 @@ pub(super) struct View<'a> {
 
 type Checker = fn(&View) -> Result<(), String>;
 
-const CHECKERS: [(&str, Checker); 10] = [
+const CHECKERS: [(&str, Checker); 11] = [
     ("acknowledged records are kept", acked_is_kept::check),
     ("records that were read are kept", shown_is_kept::check),
     ("a created topic exists", created_is_kept::check),
     ("records are deleted only on request", deleted_at_a_word::check),
     ("logs are equal below the high watermark", logs_match::check),
     ("electable replicas have all committed records", in_sync_covers_the_commit::check),
+    ("enough voters have all committed records", voters_cover_the_commit::check),
     ("only replicas store a partition", moved_is_gone::check),
     ("idempotent records are stored once", idempotent_once::check),
     ("replicas are on registered nodes", replicas_are_on_members::check),

@@ -22,7 +22,9 @@ impl World {
         let mut running = self.nodes.values().filter_map(|node| node.running.as_ref());
         let all_know = running.all(|running| running.applied >= self.agreed.index());
         let decides = self.raft_leader().is_some() && self.everybody_is_a_member();
-        writes && all_read && self.groups_have_healed() && all_know && decides && self.all_topics_are_there() && self.everybody_is_in_sync()
+        // With voters, a move ends a proposal after its last replica is in sync.
+        let have_moved = self.agreed.image().partitions().all(|(_, held)| held.moving.is_none() || held.voters().is_none());
+        writes && all_read && have_moved && self.groups_have_healed() && all_know && decides && self.all_topics_are_there() && self.everybody_is_in_sync()
     }
 
     fn all_topics_are_there(&self) -> bool {

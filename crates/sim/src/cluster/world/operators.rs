@@ -24,13 +24,14 @@ impl World {
         let by = *self.random.pick(&ids);
         let count = if topic == 0 { PARTITIONS } else { 1 };
         let ids = self.staying();
-        let copies = ids.len().min(3);
+        let copies = ids.len().min(self.draw_copies(3));
         self.history.requested_copies.extend((0..count).map(|index| (Some(place(topic, index)), copies)));
         // Three replicas, of which others come first for each partition.
         let replicas = |first: usize| (0..copies).map(|next| ids[(first + next) % ids.len()]).collect();
         let assignments = (0..count).map(|index| replicas((topic + index) as usize)).collect();
         let sync = if self.rules.confirmation == Confirmation::Durable { "commit" } else { "interval" };
-        self.ask(Asker::Client, by, Request::CreateTopic { topic, assignments, sync });
+        let commit = self.draw_commit();
+        self.ask(Asker::Client, by, Request::CreateTopic { topic, assignments, sync, commit });
     }
 
     /// Whoever wanted it knows: from here on it has to be there.
@@ -85,7 +86,7 @@ impl World {
         self.note(|| format!("--- of {place} {min} are to be in sync"));
         let ids = self.ids();
         let by = *self.random.pick(&ids);
-        self.ask(Asker::Client, by, Request::Minimum { place, min });
+        self.ask(Asker::Client, by, Request::Configure { place, name: "min.insync.replicas", value: min });
     }
 
     /// A partition is to be on two or three other brokers, or what is under way is called off.
@@ -93,7 +94,8 @@ impl World {
         let places: Vec<_> = self.positions.keys().copied().chain([offsets_place()]).collect();
         let place = *self.random.pick(&places);
         let mut ids = self.staying();
-        let count = if self.random.chance(50) { 2 } else { 3 }.min(ids.len());
+        let count = if self.random.chance(50) { 2 } else { 3 };
+        let count = self.draw_copies(count).min(ids.len());
         self.history.requested_copies.insert((Some(place), count));
         let replicas = (0..count).map(|_| ids.remove(self.random.below(ids.len() as u64) as usize)).collect();
         let replicas = Some(replicas).filter(|_| !self.random.chance(20));

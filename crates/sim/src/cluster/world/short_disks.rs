@@ -12,6 +12,7 @@ use chronik_state::ids::BrokerId;
 use chronik_state::metadata::survey::Waits;
 use chronik_state::partition::leader::Confirmation;
 
+use super::commits::has_second_copy;
 use super::healing::contents;
 use super::{Event, Running, World};
 use crate::cluster::seat::{DATA, Seat, directory_id, raft_id};
@@ -132,8 +133,7 @@ impl World {
             return false;
         }
         let mut held = self.agreed.image().partitions().filter(|(_, partition)| partition.replicas.contains(&id));
-        self.all_disks_are_whole()
-            && held.all(|(_, held)| held.in_sync.iter().chain(&*held.eligible_leaders).any(|other| *other != id))
+        self.all_disks_are_whole() && held.all(|(_, held)| has_second_copy(held, id))
     }
 
     /// Returns whether the node would start and register with `disk`, without harm to the Raft group.

@@ -37,7 +37,7 @@ impl World {
         if self.random.chance(14) {
             return self.crash_all_or_shorten(id);
         }
-        if self.lose_files(id) {
+        if self.lose_files(id) || self.trouble_voters() {
             return;
         }
         match self.random.below(25) {
@@ -133,7 +133,7 @@ impl World {
         }
     }
 
-    fn block_link(&mut self, from: BrokerId, to: BrokerId, for_ms: i64) {
+    pub(super) fn block_link(&mut self, from: BrokerId, to: BrokerId, for_ms: i64) {
         let until_ms = self.now_ms + for_ms;
         self.link(from, to).blocked_until_ms[usize::from(from > to)] = until_ms;
     }
