@@ -151,6 +151,7 @@ pub(crate) struct Cluster<'a> {
     not_preferred_partitions: usize,
     moving_partitions: usize,
     nodes: Vec<Node<'a>>,
+    sites: Vec<Site<'a>>,
     affected_partitions: Vec<Affected<'a>>,
 }
 
@@ -196,6 +197,17 @@ struct Node<'a> {
 }
 
 #[derive(Serialize)]
+struct Site<'a> {
+    name: &'a str,
+    nodes: &'a [i32],
+    voters: usize,
+    leaders: usize,
+    round_trips_us: &'a std::collections::BTreeMap<String, u64>,
+    needed_for_metadata: bool,
+    needed_by_partitions: usize,
+}
+
+#[derive(Serialize)]
 struct Affected<'a> {
     topic: &'a str,
     partition: i32,
@@ -229,6 +241,7 @@ impl<'a> Cluster<'a> {
             not_preferred_partitions: counts.not_preferred,
             moving_partitions: counts.moving,
             nodes: report.nodes.iter().map(|node| Node::of(node, health.metadata_leader)).collect(),
+            sites: health.sites.iter().map(Site::of).collect(),
             affected_partitions: health.affected.iter().take(AFFECTED_MAX).map(Affected::of).collect(),
         }
     }
@@ -265,6 +278,20 @@ impl<'a> Node<'a> {
             version: version.as_deref(),
             disk_total_bytes: disk.map(|(total, _)| total),
             disk_free_bytes: disk.map(|(_, free)| free),
+        }
+    }
+}
+
+impl<'a> Site<'a> {
+    fn of(site: &'a health::SiteHealth) -> Self {
+        Site {
+            name: &site.name,
+            nodes: &site.nodes,
+            voters: site.voters,
+            leaders: site.leaders,
+            round_trips_us: &site.round_trips_us,
+            needed_for_metadata: site.is_needed_for_metadata,
+            needed_by_partitions: site.needed_by_partitions,
         }
     }
 }

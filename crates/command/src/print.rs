@@ -149,6 +149,7 @@ fn value_json(value: Option<&Value>, origin: Option<&Origin>) -> Json {
         None => Json::Null,
         Some(Value::Boolean(flag)) => json!(flag),
         Some(Value::Integer(number)) => json!(number),
+        Some(Value::Names(names)) => json!(names),
         Some(Value::Addresses(addresses)) => addresses.iter().map(|address| json!(address.to_string())).collect(),
         Some(other) => json!(other.to_string()),
     };

@@ -7,10 +7,11 @@ use chronik_runtime::config::{ClusterConfig, Dns, HostPort, Peer, SnapshotCompre
 use crate::addresses::{self, Resolve, port_conflict};
 use crate::peers::{self, SERVICES};
 use crate::problem::{Code, Problem};
+use crate::schema::datacenters::WINDOW;
 use crate::schema::{self, KEYS, Key};
 use crate::settings::{self, Origin, Settings, place_of};
 use crate::value::{Address, Value};
-use crate::{discovery, one_leader, own_addresses, shared};
+use crate::{datacenters, discovery, one_leader, own_addresses, shared};
 
 /// As many copies are kept unless somebody says otherwise, on as many nodes as there are.
 const REPLICATION_FACTOR: i64 = 3;
@@ -22,8 +23,10 @@ pub(crate) fn config(
     problems: &mut Vec<Problem>,
     resolve: Resolve,
 ) -> Option<ClusterConfig> {
+    let reported = problems.len();
+    let site = datacenters::site(settings, problems);
     if !settings.is_cluster() {
-        problems.extend(only_in_cluster(settings));
+        problems.extend(only_in_cluster(settings, problems.len() > reported));
         problems.extend(node_id_alone(settings));
         problems.extend(replicas(settings, 1 + one_leader::followers(settings).len()));
         return None;
@@ -51,6 +54,8 @@ pub(crate) fn config(
         discovery,
         dns,
         rack: settings.entry(&schema::RACK).value.as_ref().map(Value::to_string),
+        site,
+        window_bytes: settings.entry(&WINDOW).value.as_ref().map(|_| settings.bytes(&WINDOW)),
         election_timeout_ms: unsigned(settings, &schema::ELECTION_TIMEOUT),
         heartbeat_interval_ms: unsigned(settings, &schema::HEARTBEAT_INTERVAL),
         session_timeout_ms: unsigned(settings, &schema::SESSION_TIMEOUT),
@@ -205,9 +210,11 @@ fn host_port(address: &Address) -> Option<HostPort> {
 }
 
 /// What means nothing to a node without peers.
-fn only_in_cluster(settings: &Settings) -> Vec<Problem> {
+/// `has_refused_sites`: `[cluster.datacenters]` has an error of its own already.
+fn only_in_cluster(settings: &Settings, has_refused_sites: bool) -> Vec<Problem> {
     let is_of_use = |key: &Key| one_leader::is_configured(settings) && key.path() == schema::REPLICA_LAG.path();
     let set = KEYS.iter().filter(|key| key.only_in_cluster && settings.entry(key).origin != Origin::Default && !is_of_use(key));
+    let set = set.filter(|key| !has_refused_sites || key.table != schema::datacenters::TABLE);
     let problem = |key: &&Key| {
         let entry = settings.entry(key);
         // A URL can hold a password.

@@ -261,6 +261,10 @@ fn convert(kind: Kind, value: &DeValue<'_>) -> Result<Value, ValueError> {
             let words = items.iter().map(|item| item.get_ref().as_str().ok_or_else(|| wrong_type(kind, item.get_ref())));
             kind.parse(&words.collect::<Result<Vec<_>, _>>()?.join(if kind == Kind::Principals { ";" } else { "," }), false)
         }
+        (Kind::Names, DeValue::Array(items)) => {
+            let name = |item: &Spanned<DeValue<'_>>| item.get_ref().as_str().map(str::to_owned).ok_or_else(|| wrong_type(Kind::Text, item.get_ref()));
+            items.iter().map(name).collect::<Result<_, _>>().map(Value::Names)
+        }
         (Kind::Number { .. }, DeValue::Float(number)) => kind.parse(number.as_str(), false),
         (Kind::Number { .. }, DeValue::Integer(number)) => kind.parse(&number.to_string(), false),
         (Kind::Addresses, DeValue::Array(items)) if items.is_empty() => Err(ValueError {
@@ -297,6 +301,7 @@ fn wrong_type(kind: Kind, value: &DeValue<'_>) -> ValueError {
         (Kind::Delay, _) => "write \"never\", or a time with its unit in quotes, for example \"30m\"".to_owned(),
         (Kind::Address, _) => "write host:port in quotes, for example \"0.0.0.0:9092\"".to_owned(),
         (Kind::Principals, _) => "write them as a list, for example [\"User:ops\"]".to_owned(),
+        (Kind::Names, _) => "write them as a list, for example [\"b\", \"c\"]".to_owned(),
         (Kind::Addresses, _) => "write them as a list, for example [\"node2.example.com:9291\"]".to_owned(),
         (Kind::Path | Kind::Text | Kind::Choice(_) | Kind::Choices(_), _) => "write it in quotes".to_owned(),
     };
@@ -323,6 +328,9 @@ struct Advice {
 /// What the writer of an unknown key may have meant, from the surest guess to none.
 fn advise(table: &str, written: &str, value: &DeValue<'_>) -> Advice {
     let plain = |fix: String| Advice { label: String::new(), fix };
+    if (table, written) == (schema::datacenters::TABLE, "links") {
+        return plain(crate::datacenters::WITHOUT_LINKS.to_owned());
+    }
     if let Some(fix) = foreign::moved(written) {
         return plain(fix.to_owned());
     }

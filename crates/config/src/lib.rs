@@ -12,7 +12,7 @@
 //! - `settings`
 //! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`
 //! - `discovery`, `http`, `one_leader`, `peers`, `security`
-//! - `listeners`, `raft_peers`
+//! - `datacenters`, `listeners`, `raft_peers`
 //! - `layer`, `shared`
 //! - `old_names`, `own_id`
 //! - `own_addresses`
@@ -24,6 +24,7 @@
 mod acl;
 mod addresses;
 mod cluster;
+mod datacenters;
 mod discovery;
 mod environment;
 mod file;

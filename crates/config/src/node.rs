@@ -124,7 +124,10 @@ fn kafka(settings: &Settings) -> BTreeMap<String, String> {
     let (factor, in_sync) = cluster::replication(settings);
     let renamed = [("default.replication.factor", factor), ("min.insync.replicas", in_sync)];
     let renamed = renamed.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?.to_string())));
-    set.chain(renamed).collect()
+    // A setting of the operator comes later, and replaces it.
+    let commit =
+        crate::datacenters::is_synchronous(settings).then(|| ("chronik.commit".to_owned(), "quorum".to_owned()));
+    commit.into_iter().chain(set).chain(renamed).collect()
 }
 
 /// A number whose bounds the schema has checked.

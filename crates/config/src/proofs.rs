@@ -16,6 +16,7 @@ const STORE: (&str, &str) = ("tests/e2e/cases/object_store.py", "the_online_chec
 const CREDENTIALS: (&str, &str) = (STORE.0, "credentials_come_from_a_role_a_profile_variables_or_a_file");
 const SNAPSHOTS: &str = "crates/controller/src/metadata/snapshot.rs";
 const DISCOVERY: &str = "tests/e2e/cases/discovery.py";
+const SITES: (&str, &str) = ("tests/e2e/cases/sites.py", "leaders_and_consumers_stay_in_their_sites");
 const MACHINES: &str = "tests/e2e/cases/cluster_machines.py";
 const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
 const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
@@ -56,6 +57,10 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("raft.rpc_timeout_ms", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
     ("raft.max_inflight_messages", RAFT),
     ("raft.max_append_entries_size", RAFT),
+    ("cluster.datacenters.local", SITES),
+    ("cluster.datacenters.remotes", (SITES.0, "nodes_with_other_sites_are_refused")),
+    ("cluster.datacenters.replication_mode", SITES),
+    ("replication.window", (SITES.0, "a_follower_in_another_site_gets_a_larger_window")),
     ("replication.session_timeout_ms", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
     ("replication.replica_lag_max_entries", ("tests/e2e/cases/cluster_quorum.py", "a_follower_that_lacks_too_many_committed_records_leaves")),
     ("replication.replica_lag_max_ms", ("crates/node/src/tests/replication/leading.rs", "a_follower_that_lags_leaves_the_set_and_comes_back")),

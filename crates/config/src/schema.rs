@@ -3,6 +3,7 @@
 
 pub(crate) mod acl;
 pub mod audit;
+pub(crate) mod datacenters;
 pub(crate) mod discovery;
 pub(crate) mod nodes;
 pub mod security;
@@ -471,6 +472,7 @@ pub static KEYS: &[&Key] = &[
     &LEADERSHIP_TRANSFER,
     &LEADERSHIP_TRANSFER_TIMEOUT,
     &FETCH_FROM_FOLLOWERS,
+    &datacenters::WINDOW,
     &DISCOVERY_INTERVAL,
     &RESTORE_COPIES_AFTER,
     &MOVE_THROTTLE,
@@ -489,6 +491,9 @@ pub static KEYS: &[&Key] = &[
     &discovery::PREFIX,
     &discovery::USER,
     &discovery::PASSWORD_FILE,
+    &datacenters::LOCAL,
+    &datacenters::REMOTES,
+    &datacenters::REPLICATION_MODE,
     &SYNC,
     &SYNC_INTERVAL,
     &WAL_DIR,

@@ -51,6 +51,8 @@ pub enum Kind {
     Address,
     /// Several of them: a list in the file, with commas between them elsewhere.
     Addresses,
+    /// Words: a list in the file, with commas between them elsewhere.
+    Names,
 }
 
 /// A parsed value that is within its bounds.
@@ -63,6 +65,7 @@ pub enum Value {
     Duration { ms: u64 },
     Address(Address),
     Addresses(Vec<Address>),
+    Names(Vec<String>),
 }
 
 /// A host, a port, or both. A missing part comes from the source with the next lower precedence.
@@ -157,6 +160,7 @@ impl Kind {
             Kind::Address => Address::parse(text, port_optional).map(Value::Address),
             Kind::Principals => principals(text),
             Kind::Addresses => Kind::addresses(listed(text)),
+            Kind::Names => Ok(Value::Names(listed(text).map(str::to_owned).collect())),
         }
     }
 
@@ -207,6 +211,7 @@ impl Kind {
             Kind::Address => "host:port".to_owned(),
             Kind::Principals => "list of User:NAME".to_owned(),
             Kind::Addresses => "list of host:port".to_owned(),
+            Kind::Names => "list of names".to_owned(),
         }
     }
 
@@ -239,6 +244,7 @@ impl Value {
                 let quoted = addresses.iter().map(|address| toml::Value::String(address.to_string()));
                 toml::Value::Array(quoted.collect()).to_string()
             }
+            Value::Names(names) => toml::Value::from(names.clone()).to_string(),
             _ => toml::Value::String(self.to_string()).to_string(),
         }
     }
@@ -453,6 +459,7 @@ impl fmt::Display for Value {
             Value::Bytes(bytes) => f.write_str(&bytes_text(*bytes)),
             Value::Duration { ms } => f.write_str(&duration_text(*ms)),
             Value::Address(address) => write!(f, "{address}"),
+            Value::Names(names) => f.write_str(&names.join(",")),
             Value::Addresses(addresses) => {
                 f.write_str(&addresses.iter().map(Address::to_string).collect::<Vec<_>>().join(","))
             }

@@ -11,6 +11,7 @@ mod acl;
 mod members;
 mod quorum;
 mod quota;
+mod site;
 mod users;
 mod tier;
 
@@ -173,6 +174,8 @@ struct Broker {
     unsynced: Option<Unsynced>,
     #[prost(uint32, tag = "13")]
     transition: u32,
+    #[prost(message, optional, tag = "14")]
+    site: Option<site::Site>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -421,6 +424,7 @@ fn broker(record: &state::BrokerRecord) -> Broker {
         directory_id: record.directory_id.to_vec(),
         endpoints: record.endpoints.iter().map(endpoint).collect(),
         rack: record.rack.clone(),
+        site: record.site.as_ref().map(Into::into),
         fenced: record.fenced,
         shutting_down: record.shutting_down,
         confirms_unsynced: record.confirms_unsynced,
@@ -550,6 +554,7 @@ impl TryFrom<Broker> for state::BrokerRecord {
             directory_id: id(&message.directory_id)?,
             endpoints: endpoints.collect::<Result<_, CodecError>>()?,
             rack: message.rack,
+            site: message.site.map(Into::into),
             fenced: message.fenced,
             shutting_down: message.shutting_down,
             confirms_unsynced: message.confirms_unsynced,
@@ -596,6 +601,7 @@ mod tests {
                     security_protocol: 0,
                 }],
                 rack: Some(String::new()),
+                site: Some(chronik_state::metadata::sites::Site { local: "a".into(), remotes: ["b".into(), "c".into()].into() }),
                 fenced: true,
                 shutting_down: true,
                 confirms_unsynced: true,

@@ -114,7 +114,9 @@ fn votes(cluster: &Cluster, directory_id: [u8; 16]) -> bool {
 }
 
 fn raft_role(reporter: &ClusterReporter, broker: &BrokerRecord) -> Option<RaftRole> {
-    Some(match report::raft_role(broker, &reporter.cluster.as_ref()?.quorum(), reporter.config.cluster.as_ref()?.voters_max) {
+    let configured = reporter.config.cluster.as_ref()?.voters_max;
+    let voters_max = reporter.metadata.image().voters_across_sites(configured, &[]).unwrap_or(configured);
+    Some(match report::raft_role(broker, &reporter.cluster.as_ref()?.quorum(), voters_max) {
         members::RaftRole::Absent => RaftRole::Absent,
         members::RaftRole::Voter => RaftRole::Voter,
         members::RaftRole::Learner => RaftRole::Learner,
@@ -137,6 +139,9 @@ pub(crate) fn health(reporter: &ClusterReporter, image: &Image) -> Health {
     let mut examination = Examination::new(metadata_leader(reporter), nodes(reporter, image)).leaderless_for(leaderless_ms(reporter));
     if reporter.config.follows() {
         examination = examination.with_configured_leader();
+    }
+    for (id, site) in image.brokers().filter_map(|broker| Some((broker.id, broker.site.clone()?))) {
+        examination.site(id, site);
     }
     for topic in image.topics() {
         for (index, partition) in topic.partitions.iter() {
@@ -178,6 +183,8 @@ fn add_observations(examination: &mut Examination, reporter: &ClusterReporter, i
     for peer in observations.unreachable(image) {
         examination.wal_unreachable(own, peer.id, &peer.address, &peer.reason);
     }
+    let round_trips: Vec<_> = observations.round_trips().iter().map(|trip| (trip.id, trip.duration_us)).collect();
+    examination.round_trips(own, &round_trips, reporter.config.cluster.as_ref().map_or(0, |config| config.election_timeout_ms));
     let delays: Vec<_> = observations.delays().iter().map(|delay| (delay.id, delay.delay_ms)).collect();
     examination.follower_delays(own, &delays);
     for foreign in observations.foreign() {

@@ -125,6 +125,10 @@ pub struct MemberReport {
     pub foreign: Vec<ForeignNode>,
     #[prost(message, optional, tag = "23")]
     pub hidden: Option<HiddenTopics>,
+    #[prost(message, repeated, tag = "24")]
+    pub round_trips: Vec<RoundTrip>,
+    #[prost(uint64, tag = "25")]
+    pub election_timeout_ms: u64,
 }
 
 /// An unfenced node whose `wal` address cannot be reached.
@@ -146,6 +150,15 @@ pub struct FollowerDelay {
     pub id: i32,
     #[prost(uint64, tag = "2")]
     pub delay_ms: u64,
+}
+
+/// The shortest recent round trip to a node of another site.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct RoundTrip {
+    #[prost(sint32, tag = "1")]
+    pub id: i32,
+    #[prost(uint64, tag = "2")]
+    pub duration_us: u64,
 }
 
 /// A node of another cluster that takes the answering node for a member of its own.
@@ -222,6 +235,11 @@ pub struct MemberNode {
     pub replicas: u64,
     #[prost(uint64, tag = "8")]
     pub leaders: u64,
+    /// `local` and `remotes` of its `[cluster.datacenters]`.
+    #[prost(string, optional, tag = "9")]
+    pub site: Option<String>,
+    #[prost(string, repeated, tag = "10")]
+    pub remote_sites: Vec<String>,
 }
 
 /// The change of a node's membership that is under way.

@@ -6,6 +6,7 @@ use chronik_client::members::{self, MemberNode, MemberReport};
 use chronik_state::health::{
     Examination, Health, HiddenTopics, NodeFacts, NodeState, PartitionFacts, RaftRole, Shortage, Stage,
 };
+use chronik_state::metadata::sites::Site;
 
 use super::gather::{Found, Own};
 use super::speaker::Silence;
@@ -17,6 +18,11 @@ pub(super) fn examine(found: &Found) -> Health {
     if let Some(follower) = found.quorum.as_ref().and_then(|quorum| quorum.follower.as_ref()) {
         examination =
             examination.leaderless_for(Some(follower.leader_silent_ms).filter(|ms| *ms > 0)).with_configured_leader();
+    }
+    for member in MemberReport::from_fields(&found.cluster.unknown_tagged_fields).unwrap_or_default().nodes {
+        if let Some(local) = member.site {
+            examination.site(member.id, Site { local, remotes: member.remote_sites.into_iter().collect() });
+        }
     }
     for topic in &found.metadata.topics {
         let Some(name) = topic.name.as_ref().map(|name| name.as_str()).filter(|_| topic.error_code == 0) else {
@@ -65,6 +71,8 @@ fn add_observations(examination: &mut Examination, id: i32, report: &MemberRepor
     for peer in &report.unreachable {
         examination.wal_unreachable(id, peer.id, &peer.address, &peer.reason);
     }
+    let round_trips: Vec<_> = report.round_trips.iter().map(|trip| (trip.id, trip.duration_us)).collect();
+    examination.round_trips(id, &round_trips, report.election_timeout_ms);
     let delays: Vec<_> = report.delays.iter().map(|delay| (delay.id, delay.delay_ms)).collect();
     examination.follower_delays(id, &delays);
     for foreign in &report.foreign {

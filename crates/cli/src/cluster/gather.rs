@@ -161,7 +161,10 @@ pub(super) async fn gather(targets: &[Target], settings: &Settings) -> Result<Fo
         };
         // Only a metadata leader lists the moves.
         let (moves, metadata) = if quorum.is_some() { moving::ask(&mut speaker, metadata).await } else { (Moves::new(), metadata) };
-        let minima = minima(&mut speaker, &metadata, quorum.is_some(), cluster.brokers.len()).await;
+        let members = MemberReport::from_fields(&cluster.unknown_tagged_fields).unwrap_or_default().nodes;
+        // The effect of a site's loss depends on the minimum of every topic.
+        let may_skip = quorum.is_some() && members.iter().all(|node| node.site.is_none());
+        let minima = minima(&mut speaker, &metadata, may_skip, cluster.brokers.len()).await;
         let own = ask_each(&cluster, &metadata, &ways, unheard).await;
         let is_current = |id| ways.listed.contains_key(&id) && cluster.brokers.iter().any(|broker| broker.broker_id == id);
         silent.retain(|(target, _)| target.id.is_none_or(is_current));
@@ -359,9 +362,9 @@ pub(super) async fn ask_metadata(speaker: &mut Speaker) -> Option<MetadataRespon
 
 /// Returns the minima of the topics that lack in-sync replicas, or have fewer replicas than there are `nodes`. Without a metadata
 /// leader the in-sync sets may be old, so all topics are asked for.
-async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, is_led: bool, nodes: usize) -> BTreeMap<String, Minimum> {
+async fn minima(speaker: &mut Speaker, metadata: &MetadataResponse, may_skip: bool, nodes: usize) -> BTreeMap<String, Minimum> {
     let lacking = metadata.topics.iter().filter(|topic| {
-        !is_led
+        !may_skip
             || topic.partitions.iter().any(|partition| {
                 partition.isr_nodes.len() < partition.replica_nodes.len().max(nodes) || !partition.offline_replicas.is_empty()
             })

@@ -12,6 +12,7 @@ mod open_ports;
 pub(crate) mod reassign;
 pub(crate) mod recover;
 mod report;
+mod sites;
 mod speaker;
 mod tier_failure;
 mod time_limit;

@@ -8,7 +8,7 @@ use super::advice::Advice;
 use super::examine::lags;
 use super::gather::{Found, Own, address};
 use super::open_ports::{self, OpenPorts};
-use super::versions;
+use super::{sites, versions};
 use crate::arguments::StatusOutput;
 use crate::print::{Column, aligned, bytes, harmless};
 
@@ -41,6 +41,7 @@ pub(super) fn json(found: &Found, health: &Health, advice: &Advice) -> Json {
             "term": found.quorum.as_ref().map(|quorum| quorum.term),
         },
         "nodes": health.nodes.iter().map(|node| node_json(found, health, node)).collect::<Vec<_>>(),
+        "sites": health.sites.iter().map(sites::json).collect::<Vec<_>>(),
         "topics": counts.topics,
         "partitions": counts.partitions,
         "offline_partitions": counts.offline,
@@ -100,6 +101,7 @@ pub(super) fn table(found: &Found, health: &Health, advice: &Advice, output: Sta
     let mut text = headline(found, health);
     text.push('\n');
     text.push_str(&nodes(found, health, wide));
+    text.push_str(&sites::section(health));
     if let Some(level) = versions::finalized(found).filter(|_| wide) {
         text.push_str(&format!("{CHRONIK_VERSION} is finalized at {level}\n"));
     }

@@ -17,7 +17,7 @@ use tracing::{info, warn};
 
 use super::callers::Callers;
 use super::seeds::SeedReader;
-use super::{BootstrapError, Bootstrapped, PAUSE, ask_at, begin, endpoints, join};
+use super::{BootstrapError, Bootstrapped, PAUSE, ask_at, begin, endpoints, join, refuse_sites};
 use crate::messages::{Application, IntroduceRequest, IntroduceResponse, Introduction, VERSION, not_understood};
 use crate::metadata::directory_id;
 use crate::waiting::Waiting;
@@ -65,7 +65,13 @@ impl Search<'_> {
                 self.callers.ignore_address(&responses[stranger].0);
             }
             let step = match step {
-                Step::Found(founders) => return self.found(&founders, &responses),
+                Step::Found(founders) => {
+                    let founders = numbered(&founders, &responses);
+                    match refuse_sites(founders.iter(), false) {
+                        Some(refusal) => Step::Refuse(refusal),
+                        None => return self.found(&founders),
+                    }
+                }
                 Step::Join { cluster_id, node_id } => return self.join(&cluster_id, node_id, &responses),
                 Step::Apply { address } => self.apply(&responses[&address].0).await,
                 Step::Claim(claimants) => match reader.claim(&claimants).await {
@@ -111,14 +117,10 @@ impl Search<'_> {
         IntroduceRequest { version: VERSION, from: Some(self.own.clone()), application, ..IntroduceRequest::default() }
     }
 
-    fn found(&self, founders: &[Founder], responses: &Responses) -> Result<Bootstrapped, BootstrapError> {
-        let numbered = |founder: &Founder| {
-            let (_, response) = &responses[&founder.address];
-            let from = response.from.clone().map(|from| Introduction { node_id: founder.node_id, ..from });
-            IntroduceResponse { from, ..response.clone() }
-        };
-        let identity = Identity { node_id: founders[0].node_id, ..self.identity.clone() };
-        begin(self.disk, self.config, &identity, &founders.iter().map(numbered).collect::<Vec<_>>())
+    /// This node is the first of the `founders`.
+    fn found(&self, founders: &[IntroduceResponse]) -> Result<Bootstrapped, BootstrapError> {
+        let node_id = founders[0].from.as_ref().expect("a founder has introduced itself").node_id;
+        begin(self.disk, self.config, &Identity { node_id, ..self.identity.clone() }, founders)
     }
 
     fn join(&self, cluster_id: &str, node_id: i32, responses: &Responses) -> Result<Bootstrapped, BootstrapError> {
@@ -126,6 +128,16 @@ impl Search<'_> {
         let members: Vec<_> = members.cloned().collect();
         join(self.disk, self.config, &Identity { node_id, ..self.identity.clone() }, &members, &members[0])
     }
+}
+
+/// Returns the answers of the founders, with the IDs that they get.
+fn numbered(founders: &[Founder], responses: &Responses) -> Vec<IntroduceResponse> {
+    let numbered = |founder: &Founder| {
+        let (_, response) = &responses[&founder.address];
+        let from = response.from.clone().map(|from| Introduction { node_id: founder.node_id, ..from });
+        IntroduceResponse { from, ..response.clone() }
+    };
+    founders.iter().map(numbered).collect()
 }
 
 fn answer(response: &IntroduceResponse, is_listed: bool) -> Option<Answer> {

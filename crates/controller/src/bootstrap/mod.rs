@@ -28,8 +28,8 @@ use chronik_metadata_raft::snapshot::{has_founded, write_founding};
 use chronik_runtime::config::{self, ClusterConfig, Config, HostPort};
 use chronik_runtime::ids::format_id;
 use chronik_security::nodes::Transport;
-use chronik_state::metadata::members;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Record};
+use chronik_state::metadata::{members, sites};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
@@ -118,6 +118,11 @@ pub(crate) fn introduction(config: &Config, directory_id: [u8; 16]) -> Introduct
         levels: Some(Levels::of_node(config)),
         program: config.program.clone(),
         discovery: config.cluster.as_ref().and_then(|cluster| Some(cluster.discovery.as_ref()?.seeds.to_string())),
+        sites: config
+            .cluster
+            .as_ref()
+            .and_then(|cluster| cluster.site.as_ref())
+            .map(|site| SiteSettings::of(Some(site))),
     }
 }
 
@@ -295,7 +300,8 @@ async fn gather(
         let founded = !cluster_ids.is_empty();
         let known = cluster_ids.len() == 1 && answers.values().any(|answer| answer.knows_you);
         let may_found = answers.len() == cluster.peers.len() && callers.is_none_or(Callers::permit_new_cluster);
-        if known || (founded && has_data) || (!founded && may_found) {
+        let other_sites = (may_found && !founded).then(|| refuse_sites(answers.values(), true)).flatten();
+        if known || (founded && has_data) || (!founded && may_found && other_sites.is_none()) {
             return answers.into_values().collect();
         }
         let missing: Vec<_> = cluster.peers.iter().map(|peer| peer.id).filter(|id| !answers.contains_key(id)).collect();
@@ -303,9 +309,12 @@ async fn gather(
         let newest =
             answers.values().filter(|answer| !answer.cluster_id.is_empty()).max_by_key(|answer| answer.applied_index);
         let caller = callers.and_then(|callers| callers.addresses().pop_first()).filter(|_| !founded);
-        let is_refused =
-            cluster_ids.len() > 1 || caller.is_some() || newest.is_some_and(|answer| answer.refusal.is_some());
+        let is_refused = cluster_ids.len() > 1
+            || caller.is_some()
+            || other_sites.is_some()
+            || newest.is_some_and(|answer| answer.refusal.is_some());
         let text = match newest {
+            _ if let Some(text) = other_sites => text,
             _ if cluster_ids.len() > 1 => format!(
                 "the other nodes belong to different clusters, {cluster_ids:?}, so this node joins none: stop the nodes of \
                  the wrong cluster, or correct [[peers]]"
@@ -353,6 +362,13 @@ async fn ask_callers(
             answer => answers.extend(answer.map(|answer| (id, answer))),
         }
     }
+}
+
+/// Returns the cause and the fix if the sites of these founders allow no cluster.
+fn refuse_sites<'a>(founders: impl Iterator<Item = &'a IntroduceResponse>, are_all_nodes: bool) -> Option<String> {
+    let founders: Vec<_> =
+        founders.filter_map(|answer| answer.from.as_ref()).map(|node| (node.node_id, node.site())).collect();
+    sites::check_founders(&founders, are_all_nodes).err().map(|refusal| refusal.to_string())
 }
 
 /// The nodes of somebody who belongs to no cluster yet, and means others than this node does.
@@ -408,12 +424,8 @@ fn begin(
         cluster_id.replace_range(..1, "A");
     }
     let brokers = nodes.iter().map(|(node, directory_id)| {
-        Record::Broker(BrokerRecord::unregistered(
-            node.node_id,
-            *directory_id,
-            endpoints(node).unwrap_or_default(),
-            None,
-        ))
+        let broker = BrokerRecord::unregistered(node.node_id, *directory_id, endpoints(node).unwrap_or_default(), None);
+        Record::Broker(BrokerRecord { site: node.site().filter(|_| level >= sites::LEVEL), ..broker })
     });
     let named = Record::Cluster(ClusterRecord { cluster_id: cluster_id.clone() });
     let finalized = (level > 0).then(|| Record::of_version(level));

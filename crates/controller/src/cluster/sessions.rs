@@ -177,6 +177,7 @@ mod tests {
             directory_id,
             endpoints: Vec::new(),
             rack: None,
+            site: None,
             fenced,
             shutting_down: false,
             confirms_unsynced: false,

@@ -129,7 +129,7 @@ async fn register(control: &Control) {
             Leader::Other(mut client) => asked(control, Rpc::Register, client.register(request.clone())).await,
             Leader::Nobody => None,
         };
-        match response.map(|response| response.refusal()) {
+        match response.as_ref().map(|response| response.refusal()) {
             Some(Refusal::None) => {
                 // Before the first heartbeat, by which it is let in: from then on its disk has to know of this run.
                 return match mark::REGISTERS.take(control.storage.disk(), &control.node_config.data_dir) {
@@ -155,6 +155,9 @@ async fn register(control: &Control) {
             }
             Some(Refusal::StaleDirectory) => {
                 return control.shutdown.fail(&stale_directory(control.node_config.node_id));
+            }
+            Some(Refusal::OtherSites) => {
+                return control.shutdown.fail(&response.map(|response| response.reason).unwrap_or_default());
             }
             Some(Refusal::NoMember) => return removal::stop(control),
             _ => {}
@@ -195,6 +198,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         hearing: Some(hearing(control)),
         damaged: damaged_replicas(&control.storage),
         directory_id: control.cluster.directory_id.to_vec(),
+        sites: Some(SiteSettings::of(control.config.site.as_ref())),
         logs: control
             .reporter
             .next_page(&control.metadata.image(), control.node_config.node_id, |log| control.replicas.report_log(log)),

@@ -28,7 +28,8 @@ const REPLACE_EVERY: Duration = Duration::from_secs(1);
 
 /// Gives a process its broker epoch (KIP-631).
 pub(super) async fn register(control: &Control, request: RegisterRequest) -> RegisterResponse {
-    let refuse = |refusal: Refusal| RegisterResponse { refusal: refusal.into(), broker_epoch: -1 };
+    let refuse =
+        |refusal: Refusal| RegisterResponse { refusal: refusal.into(), broker_epoch: -1, reason: String::new() };
     let Some(registration) = registration(&request) else { return refuse(Refusal::OtherCluster) };
     if request.cluster_id != control.cluster.cluster_id {
         return refuse(Refusal::OtherCluster);
@@ -39,6 +40,7 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
         ClusterStart { cluster_id: control.cluster.cluster_id.clone(), features: SupportedFeature::levels_at_birth() };
     let levels = Levels::of_sender(request.from.as_ref().and_then(|from| from.levels));
     let last_run = LastRun { stopped_epoch: request.stopped_epoch, metadata_end_offset: request.metadata_end_offset };
+    let (site, mut reason) = (request.from.as_ref().and_then(Introduction::site), String::new());
     let decided = control.metadata.submit_at(&control.reactor, |controller, offset| {
         if !controller.image().is_member(id, registration.directory_id) {
             let refusal = if levels.contains(members::LEVEL) { Refusal::NoMember } else { Refusal::Duplicate };
@@ -50,6 +52,10 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
         // Another one may have been finalized since the node was let through. It asks again, and hears so.
         if controller.image().check_levels(levels, "").is_err() {
             return Decision { records: Vec::new(), reply: Err(Refusal::NotCommitted) };
+        }
+        if let Err(refusal) = controller.image().check_site(id, site.as_ref()) {
+            reason = refusal.to_string();
+            return Decision { records: Vec::new(), reply: Err(Refusal::OtherSites) };
         }
         let admitted = controller.admit_broker(&start, &registration, last_run, offset);
         let reply = admitted.reply.map_err(|error| {
@@ -73,9 +79,9 @@ pub(super) async fn register(control: &Control, request: RegisterRequest) -> Reg
                 levels,
                 request.from.map(|from| from.program).unwrap_or_default(),
             );
-            RegisterResponse { refusal: Refusal::None.into(), broker_epoch }
+            RegisterResponse { refusal: Refusal::None.into(), broker_epoch, reason: String::new() }
         }
-        Ok(Err(refusal)) => refuse(refusal),
+        Ok(Err(refusal)) => RegisterResponse { reason, ..refuse(refusal) },
         Err(error) => refuse(refusal(&error)),
     }
 }
@@ -138,6 +144,9 @@ pub(super) async fn heartbeat(control: &Control, request: HeartbeatRequest) -> H
     control.cluster.sessions.lock().hears(id, hearing);
     control.cluster.heard.notify_waiters();
     let metadata = &control.metadata;
+    if let Err(error) = super::sites::store(control, &image, &request).await {
+        return refuse(refusal(&error));
+    }
     let damaged = replicas_to_withdraw(&image, &request);
     if !damaged.is_empty() {
         warn!(

@@ -17,6 +17,7 @@ pub(crate) mod log_reports;
 pub mod members;
 mod metadata_leader;
 mod peer_request;
+mod sites;
 #[cfg(test)]
 pub mod testing;
 mod tier;
@@ -168,6 +169,7 @@ async fn run(control: Rc<Control>, inbox: Inbox) {
     let watching = spawn_local(metadata_leader::watch_sessions(Rc::clone(&control)));
     let proposing = spawn_local(lifecycle::propose_in_sync(Rc::clone(&control)));
     let balancing = spawn_local(leaders::balance(Rc::clone(&control)));
+    let keeping_sites = spawn_local(sites::keep_leaders(Rc::clone(&control)));
     let reconciling = spawn_local(reconcile::run(Rc::clone(&control)));
     let watching_removal = spawn_local(removal::watch(Rc::clone(&control)));
     let finalizing = spawn_local(finalize::run(Rc::clone(&control)));
@@ -184,7 +186,18 @@ async fn run(control: Rc<Control>, inbox: Inbox) {
     // A round of the Raft group that has begun ends first, and no other begins: the tasks that are dropped below may be in one.
     let metadata = &control.metadata;
     let _quiet = metadata.lock_raft().await;
-    for task in [living, watching, proposing, balancing, reconciling, watching_removal, finalizing, looking, standing] {
+    for task in [
+        living,
+        watching,
+        proposing,
+        balancing,
+        keeping_sites,
+        reconciling,
+        watching_removal,
+        finalizing,
+        looking,
+        standing,
+    ] {
         task.abort();
     }
     serving.abort();

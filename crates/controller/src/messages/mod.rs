@@ -9,6 +9,7 @@
 mod log_report;
 mod origin;
 mod share_state;
+mod site;
 mod tier;
 mod voters;
 
@@ -19,6 +20,7 @@ use prost::Message;
 pub(crate) use self::log_report::ReportedLog;
 pub use self::origin::Origin;
 pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
+pub use self::site::SiteSettings;
 pub use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
 pub(crate) use voters::ProposedVoters;
 
@@ -71,6 +73,9 @@ pub struct Introduction {
     /// The settings that define its founders, if it has no [[peers]]. Until it has joined, its `node_id` may then be -1.
     #[prost(string, optional, tag = "20")]
     pub discovery: Option<String>,
+    /// Absent without `[cluster.datacenters]`.
+    #[prost(message, optional, tag = "21")]
+    pub sites: Option<SiteSettings>,
 }
 
 /// The range of levels of `chronik.version` that a program supports.
@@ -260,6 +265,8 @@ pub(crate) enum Refusal {
     StaleDirectory = 6,
     /// Its directory was removed or replaced. From level 3 on.
     NoMember = 7,
+    /// Its sites contradict those of a member. From level 7 on.
+    OtherSites = 8,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -268,6 +275,9 @@ pub(crate) struct RegisterResponse {
     pub refusal: i32,
     #[prost(int64, tag = "2")]
     pub broker_epoch: i64,
+    /// With [`Refusal::OtherSites`]: the cause and the fix.
+    #[prost(string, tag = "3")]
+    pub reason: String,
 }
 
 /// A broker lives, and says how far it is.
@@ -319,6 +329,9 @@ pub(crate) struct HeartbeatRequest {
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,
+    /// Absent if the sender does not say.
+    #[prost(message, optional, tag = "50")]
+    pub sites: Option<SiteSettings>,
 }
 
 /// See `chronik_state::metadata::hearing`.

@@ -18,9 +18,6 @@ use super::load_frame::{FrameLoad, FrameLoads, LoadKind};
 use super::role::Role;
 use super::{NOBODY_SENT, Partition};
 
-/// Bytes that one session may have on the way: sent, and not confirmed.
-const CREDIT_BYTES: usize = 4 << 20;
-
 /// A session as the connection sees it that carries it.
 pub(crate) struct Fed {
     session: SessionId,
@@ -29,17 +26,20 @@ pub(crate) struct Fed {
     /// Where each frame ends that is on its way, and its bytes.
     on_the_way: VecDeque<(Offset, usize)>,
     bytes_on_the_way: usize,
+    /// Bytes that the session may have on the way: sent, and not confirmed.
+    window_bytes: usize,
     load: Option<FrameLoad>,
 }
 
 impl Fed {
-    pub(crate) fn by(session: SessionId) -> Self {
+    pub(crate) fn by(session: SessionId, window_bytes: usize) -> Self {
         Fed {
             session,
             told_high_watermark: -1,
             told_log_start_offset: -1,
             on_the_way: VecDeque::new(),
             bytes_on_the_way: 0,
+            window_bytes,
             load: None,
         }
     }
@@ -63,7 +63,7 @@ impl Fed {
     }
 
     fn has_room(&self) -> bool {
-        self.bytes_on_the_way < CREDIT_BYTES
+        self.bytes_on_the_way < self.window_bytes
     }
 
     fn sent(&mut self, frame: &Frame, bytes: usize) {

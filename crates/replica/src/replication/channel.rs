@@ -12,12 +12,11 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf, BytesMut};
 use chronik_log::ReadError;
-use chronik_security::nodes::NodeStream;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId, Verdict};
 use rustc_hash::{FxHashMap, FxHashSet};
 use thiserror::Error;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::{timeout, timeout_at};
@@ -25,7 +24,9 @@ use tokio::time::{timeout, timeout_at};
 use super::delay::ConfirmationDelay;
 use super::echo::Echoes;
 use super::frame::{self, Damaged, Message, Speaker};
+use super::round_trip::Pings;
 use super::thread::Hub;
+use super::window::Window;
 use crate::partition::Partition;
 use crate::partition::follow::{FollowError, Says};
 use crate::partition::lead::{Fed, Shipment};
@@ -37,8 +38,6 @@ const OUT_BYTES: usize = 256 << 10;
 const BUFFER_BYTES_MAX: usize = 1 << 20;
 /// What is read at once.
 const READ_BYTES: usize = 64 << 10;
-/// Records on their way to one peer: sent, and not confirmed.
-const ON_THE_WAY_BYTES_MAX: usize = 64 << 20;
 /// Partitions that one peer may ask about.
 const LANES_MAX: usize = 200_000;
 /// Ticks after which a follower may ask again for records that are damaged.
@@ -90,6 +89,8 @@ pub(super) struct Channel {
     pub(super) peer: BrokerId,
     pub(super) peer_epoch: i64,
     direction: Direction,
+    pub(super) window: Window,
+    pub(super) pings: RefCell<Pings>,
     ready: RefCell<Line>,
     /// What a leader knows of each partition that its peer has asked about.
     lanes: RefCell<FxHashMap<LogId, Lane>>,
@@ -154,11 +155,13 @@ impl Lane {
 }
 
 impl Channel {
-    pub(super) fn new(peer: BrokerId, peer_epoch: i64, direction: Direction) -> Rc<Self> {
+    pub(super) fn new(peer: BrokerId, peer_epoch: i64, direction: Direction, window: Window) -> Rc<Self> {
         Rc::new(Channel {
             peer,
             peer_epoch,
             direction,
+            window,
+            pings: RefCell::default(),
             ready: RefCell::default(),
             lanes: RefCell::default(),
             bytes_on_the_way: Cell::new(0),
@@ -206,7 +209,7 @@ impl Channel {
     }
 
     /// Serves the connection to its end.
-    pub(super) async fn serve(&self, hub: &Rc<Hub>, stream: NodeStream) -> Ended {
+    pub(super) async fn serve(&self, hub: &Rc<Hub>, stream: impl AsyncRead + AsyncWrite) -> Ended {
         let (reading, writing) = tokio::io::split(stream);
         tokio::select! {
             biased;
@@ -225,7 +228,7 @@ impl Channel {
         }
     }
 
-    async fn read(&self, hub: &Rc<Hub>, mut stream: ReadHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
+    async fn read(&self, hub: &Rc<Hub>, mut stream: impl AsyncRead + Unpin) -> Result<std::convert::Infallible, Ended> {
         let mut buffer = BytesMut::new();
         let mut turn_began = Instant::now();
         // A frame holds one batch at least, and a batch came as one request.
@@ -269,6 +272,14 @@ impl Channel {
         let speaker = Speaker { broker_id: self.peer, broker_epoch: self.peer_epoch };
         match (frame::decode(frame, speaker)?, self.direction) {
             (Message::Heartbeat | Message::Later(_), _) => Ok(()),
+            (Message::Ping, Direction::Leads) => {
+                self.pings.borrow_mut().on_answer();
+                Ok(())
+            }
+            (Message::Ping, Direction::Follows) => {
+                self.ping();
+                Ok(())
+            }
             (Message::Replicate(id, asked), Direction::Leads) => self.on_replicate(hub, id, &asked),
             (Message::Ack(id, ack), Direction::Leads) => {
                 self.on_ack(hub, id, ack);
@@ -305,7 +316,7 @@ impl Channel {
                 hub.partition(id).into_iter().for_each(|partition| partition.on_session_over(self.peer, session));
                 Ok(())
             }
-            (Message::Hello(_) | Message::Requests(_), _) => Err(Ended::OutOfPlace("a second hello")),
+            (Message::Hello(_) | Message::Stripe(..) | Message::Requests(_), _) => Err(Ended::OutOfPlace("a second hello")),
             (Message::Guide(_), _) => Err(Ended::OutOfPlace("metadata on a connection for records")),
             (_, Direction::Leads) => Err(Ended::OutOfPlace("a message from a leader, sent to the leader")),
             (_, Direction::Follows) => Err(Ended::OutOfPlace("a message from a follower, sent to the follower")),
@@ -323,7 +334,7 @@ impl Channel {
             if lane.purged_load.is_none() && hub.metadata.image().allows_compaction() {
                 lane.purged_load = hub.partition(id).and_then(|partition| partition.load_purged_offset(session));
             }
-            let earlier = lane.fed.replace(Fed::by(session));
+            let earlier = lane.fed.replace(Fed::by(session, self.window.partition_bytes));
             lane.over = None;
             self.make_room(earlier.map_or(0, |fed| fed.bytes_on_the_way()));
         }
@@ -387,7 +398,7 @@ impl Channel {
         Ok(())
     }
 
-    async fn write(&self, hub: &Hub, mut stream: WriteHalf<NodeStream>) -> Result<std::convert::Infallible, Ended> {
+    async fn write(&self, hub: &Hub, mut stream: impl AsyncWrite + Unpin) -> Result<std::convert::Infallible, Ended> {
         let mut out = BytesMut::new();
         let mut heartbeat_at = tokio::time::Instant::now() + hub.times.heartbeat;
         loop {
@@ -413,6 +424,9 @@ impl Channel {
 
     /// What stands in line, as far as one write takes it.
     fn fill(&self, hub: &Hub, out: &mut BytesMut) {
+        if self.pings.borrow_mut().take_due(self.leads()) {
+            frame::encode(&Message::Ping, out);
+        }
         while out.len() < OUT_BYTES {
             let Some(id) = self.ready.borrow_mut().pop() else { return };
             let said = match self.direction {
@@ -518,6 +532,9 @@ impl Channel {
 
     /// Has those ask again whose records could not be read.
     pub(super) fn on_tick(&self) {
+        if self.window.is_remote {
+            self.ping();
+        }
         let now = Instant::now();
         let due: Vec<_> = self.broken_off.borrow_mut().extract_if(.., |broken_off| broken_off.again <= now).collect();
         for BrokenOff { id, session, .. } in due {
@@ -531,6 +548,11 @@ impl Channel {
         }
     }
 
+    fn ping(&self) {
+        self.pings.borrow_mut().request();
+        self.wake.notify_one();
+    }
+
     fn end(&self, lane: &mut Lane) -> Option<SessionId> {
         let fed = lane.fed.take()?;
         self.make_room(fed.bytes_on_the_way());
@@ -538,6 +560,6 @@ impl Channel {
     }
 
     fn has_room(&self) -> bool {
-        self.bytes_on_the_way.get() < ON_THE_WAY_BYTES_MAX
+        self.bytes_on_the_way.get() < self.window.connection_bytes()
     }
 }

@@ -12,6 +12,7 @@ use chronik_runtime::task::spawn_local;
 use chronik_security::nodes::{Incoming, NodeStream};
 use chronik_state::ids::BrokerId;
 use chronik_wire::members::UnreachableNode;
+use futures_util::future::try_join_all;
 use prost::Message as _;
 use thiserror::Error;
 use tokio::sync::Notify;
@@ -20,11 +21,13 @@ use tokio::time::timeout;
 use tracing::{debug, info, warn};
 
 use super::channel::{Channel, Direction};
-use super::frame::{Damaged, Hello, Message};
+use super::frame::{Damaged, Hello, Message, StripePlace};
 use super::guide::{self, Parted};
 use super::receiver;
 use super::requests::{self, Opening};
+use super::stripes::Striped;
 use super::thread::Hub;
+use super::window::Window;
 
 /// How long a connection may take to be made, and then to say who it is.
 pub(super) const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
@@ -111,14 +114,17 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
         let places = dns::addresses(asked(&hub), id, dns::WAL, std::slice::from_ref(&address)).await;
         let (listed, address) = (&address, &places[at % places.len()]);
         let broker_epoch = hub.peers().others.get(&id).map_or(-1, |peer| peer.broker_epoch);
-        match timeout(HANDSHAKE_MAX, dial(&hub, id, address)).await.unwrap_or(Err(Refused::Slow)) {
-            Ok((stream, peer_epoch)) => {
+        let window = hub.window(id);
+        match timeout(HANDSHAKE_MAX, dial_all(&hub, id, address, window)).await.unwrap_or(Err(Refused::Slow)) {
+            // A site has changed meanwhile.
+            Ok(_) if window.is_remote != hub.window(id).is_remote => {}
+            Ok((streams, peer_epoch)) => {
                 info!(node = id, "connected to node {id} to replicate this node's partitions");
                 pause = Pause::new();
                 observations.on_connected(id);
-                let channel = Channel::new(id, peer_epoch, Direction::Leads);
+                let channel = Channel::new(id, peer_epoch, Direction::Leads, window);
                 hub.dialled(&channel);
-                serve(&hub, &channel, stream).await;
+                serve(&hub, &channel, streams).await;
             }
             Err(refused) => {
                 at += 1;
@@ -138,9 +144,18 @@ async fn dial_for_ever(hub: Rc<Hub>, id: BrokerId, address: HostPort, hurry: Rc<
     }
 }
 
-async fn dial(hub: &Hub, id: BrokerId, address: &HostPort) -> Result<(NodeStream, i64), Refused> {
+/// Opens the connections of one stream, and returns them with the epoch of the other node.
+async fn dial_all(hub: &Hub, id: BrokerId, address: &HostPort, window: Window) -> Result<(Vec<NodeStream>, i64), Refused> {
+    let (stream, count) = (u128::from_le_bytes(random_id()) as u64, window.stripes() as u8);
+    let places = (0..count).map(|index| (count > 1).then_some(StripePlace { stream, index, count }));
+    let dialled = try_join_all(places.map(|place| dial(hub, id, address, place))).await?;
+    let peer_epoch = dialled[0].1;
+    Ok((dialled.into_iter().map(|(stream, _)| stream).collect(), peer_epoch))
+}
+
+async fn dial(hub: &Hub, id: BrokerId, address: &HostPort, place: Option<StripePlace>) -> Result<(NodeStream, i64), Refused> {
     let mut stream = hub.transport.connect(&address.host, address.port).await?;
-    say_hello(hub, id, &mut stream).await?;
+    say_hello(hub, id, place, &mut stream).await?;
     let hello = hear_hello(&mut stream).await?;
     check(hub, &hello)?;
     if hello.from != id {
@@ -184,11 +199,12 @@ async fn welcome(hub: Rc<Hub>, mut stream: NodeStream, unknown: Rc<Cell<usize>>)
     match known {
         Ok(First::Guide(frame)) => receiver::follow(&hub, stream, peer, &frame).await,
         Ok(First::Requests(opening)) => requests::accept(&hub, stream, &opening).await,
-        Ok(First::Hello(hello)) => {
-            let channel = Channel::new(hello.from, hello.broker_epoch, Direction::Follows);
+        Ok(First::Hello(hello, place)) => {
+            let Some(streams) = complete(&hub, hello.from, place, stream) else { return };
+            let channel = Channel::new(hello.from, hello.broker_epoch, Direction::Follows, hub.window(hello.from));
             debug!(%peer, node = hello.from, "node {} replicates its partitions to this node", hello.from);
             hub.accepted(&channel);
-            serve(&hub, &channel, stream).await;
+            serve(&hub, &channel, streams).await;
         }
         // Everybody comes up at once, and each hears of the others a moment later.
         Err(refused) if refused.passes() => debug!(%peer, "connection rejected: {refused}"),
@@ -198,7 +214,29 @@ async fn welcome(hub: Rc<Hub>, mut stream: NodeStream, unknown: Rc<Cell<usize>>)
     }
 }
 
-async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, stream: NodeStream) {
+/// The connections of a node's latest stream, until all of them have arrived.
+#[derive(Default)]
+pub(super) struct Arrivals {
+    stream: u64,
+    connections: Vec<Option<NodeStream>>,
+}
+
+/// Returns all connections of a stream, once this one is the last.
+fn complete(hub: &Hub, from: BrokerId, place: Option<StripePlace>, connection: NodeStream) -> Option<Vec<NodeStream>> {
+    let Some(StripePlace { stream, index, count }) = place else { return Some(vec![connection]) };
+    let mut all = hub.arrivals.borrow_mut();
+    let arrivals = all.entry(from).or_default();
+    if (arrivals.stream, arrivals.connections.len()) != (stream, count.into()) {
+        *arrivals = Arrivals { stream, connections: (0..count).map(|_| None).collect() };
+    }
+    arrivals.connections[usize::from(index)] = Some(connection);
+    if arrivals.connections.iter().any(Option::is_none) {
+        return None;
+    }
+    all.remove(&from)?.connections.into_iter().collect()
+}
+
+async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, streams: Vec<NodeStream>) {
     /// However it ends: the task may be dropped.
     struct Serving<'a>(&'a Rc<Hub>, &'a Rc<Channel>);
     impl Drop for Serving<'_> {
@@ -211,7 +249,10 @@ async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, stream: NodeStream) {
         }
     }
     let _serving = Serving(hub, channel);
-    let ended = channel.serve(hub, stream).await;
+    let ended = match <[NodeStream; 1]>::try_from(streams) {
+        Ok([stream]) => channel.serve(hub, stream).await,
+        Err(streams) => channel.serve(hub, Striped::new(streams)).await,
+    };
     let peer = channel.peer;
     match ended.is_expected() {
         true => debug!(node = peer, "the connection to node {peer} ended: {ended}"),
@@ -222,7 +263,7 @@ async fn serve(hub: &Rc<Hub>, channel: &Rc<Channel>, stream: NodeStream) {
 /// What a connection begins with.
 enum First {
     /// Of a leader that has records, and has been answered.
-    Hello(Hello),
+    Hello(Hello, Option<StripePlace>),
     /// Of one that leads everything, and looks for its follower.
     Guide(Vec<u8>),
     /// A connection for Kafka requests.
@@ -232,16 +273,17 @@ enum First {
 async fn answer_first(hub: &Hub, stream: &mut NodeStream) -> Result<First, Refused> {
     // Of a stranger nothing long is read.
     let frame = guide::hear(stream, 0, HANDSHAKE_MAX).await?;
-    let hello = match guide::decode(&frame)? {
-        Message::Hello(hello) => hello,
+    let (hello, place) = match guide::decode(&frame)? {
+        Message::Hello(hello) => (hello, None),
+        Message::Stripe(place, hello) => (hello, Some(place)),
         Message::Guide(_) => return Ok(First::Guide(frame)),
         Message::Requests(body) => return check_opening(hub, body).map(First::Requests),
         _ => return Err(Refused::NoHello),
     };
     note_other_cluster(hub, &hello, stream.peer());
     check(hub, &hello)?;
-    say_hello(hub, hello.from, stream).await?;
-    Ok(First::Hello(hello))
+    say_hello(hub, hello.from, None, stream).await?;
+    Ok(First::Hello(hello, place))
 }
 
 /// A cluster that expects its own member of this number here shares addresses with this one, and so perhaps clients.
@@ -259,13 +301,17 @@ fn note_other_cluster(hub: &Hub, hello: &Hello, peer: std::net::SocketAddr) {
     }
 }
 
-async fn say_hello(hub: &Hub, to: BrokerId, stream: &mut NodeStream) -> Result<(), Refused> {
+async fn say_hello(hub: &Hub, to: BrokerId, place: Option<StripePlace>, stream: &mut NodeStream) -> Result<(), Refused> {
     let hello = {
         let peers = hub.peers();
         let broker_epoch = peers.own_epoch.ok_or(Refused::Unregistered)?;
         Hello { cluster_id: peers.cluster_id.clone(), from: hub.config.node_id, to, broker_epoch }
     };
-    Ok(guide::say_bytes(stream, &Message::Hello(hello)).await?)
+    let message = match place {
+        Some(place) => Message::Stripe(place, hello),
+        None => Message::Hello(hello),
+    };
+    Ok(guide::say_bytes(stream, &message).await?)
 }
 
 async fn hear_hello(stream: &mut NodeStream) -> Result<Hello, Refused> {

@@ -43,6 +43,15 @@ pub(crate) struct Hello {
     pub broker_epoch: i64,
 }
 
+/// The place of one connection in a stream that has several (`stripes.rs`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct StripePlace {
+    /// The same random number on all connections of the stream.
+    pub(crate) stream: u64,
+    pub(crate) index: u8,
+    pub(crate) count: u8,
+}
+
 /// What a frame says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Message<'a> {
@@ -66,6 +75,10 @@ pub(crate) enum Message<'a> {
     Probe(LogId, SessionId, Probe),
     /// The follower confirms the probe of this number.
     Echo(LogId, SessionId, u64),
+    /// In the place of the leader's hello, between two sites. From level 7 on.
+    Stripe(StripePlace, Hello),
+    /// The leader measures the round trip, and the follower sends it back. From level 7 on.
+    Ping,
     /// Of a later version, and of a kind that may be skipped.
     Later(u8),
 }
@@ -111,6 +124,8 @@ mod kind {
     pub(super) const PURGED: u8 = 128;
     pub(super) const PROBE: u8 = 140;
     pub(super) const ECHO: u8 = 141;
+    pub(super) const STRIPE: u8 = 150;
+    pub(super) const PING: u8 = 151;
     /// From here on whoever does not know a kind skips the frame.
     pub(super) const OPTIONAL: u8 = 128;
 }
@@ -138,8 +153,13 @@ pub(crate) fn encode(message: &Message<'_>, out: &mut BytesMut) {
     out.put_u8(kind);
     out.put_slice(&[0; HEADER_BYTES - 4]);
     match message {
-        Message::Heartbeat => {}
+        Message::Heartbeat | Message::Ping => {}
         Message::Hello(hello) => put_hello(hello, out),
+        Message::Stripe(place, hello) => {
+            out.put_u64(place.stream);
+            out.put_slice(&[place.index, place.count]);
+            put_hello(hello, out);
+        }
         Message::Replicate(log, asked) => put_replicate(*log, asked, out),
         Message::Purged(log, session, offset) => {
             put_log(*log, out);
@@ -243,6 +263,8 @@ fn kind_of(message: &Message<'_>) -> u8 {
         Message::Purged(..) => kind::PURGED,
         Message::Probe(..) => kind::PROBE,
         Message::Echo(..) => kind::ECHO,
+        Message::Stripe(..) => kind::STRIPE,
+        Message::Ping => kind::PING,
         Message::Answer(..) => kind::ANSWER,
         Message::Records(..) => kind::RECORDS,
         Message::Ack(..) => kind::ACK,
@@ -349,9 +371,17 @@ fn take_message<'a>(kind: u8, body: &mut &'a [u8], speaker: Speaker) -> Result<M
             Message::Probe(log, session, Probe { number: body.try_get_u64()?, log_start_offset: offset(body)? })
         }
         kind::ECHO => Message::Echo(take_log(body)?, take_session(body)?, body.try_get_u64()?),
+        kind::STRIPE => Message::Stripe(take_stripe_place(body)?, take_hello(body)?),
+        kind::PING => Message::Ping,
         _ if kind >= kind::OPTIONAL => Message::Later(kind),
         _ => return Err(Wrong),
     })
+}
+
+fn take_stripe_place(body: &mut &[u8]) -> Result<StripePlace, Wrong> {
+    let (stream, index, count) = (body.try_get_u64()?, body.try_get_u8()?, body.try_get_u8()?);
+    let is_valid = index < count && usize::from(count) <= super::window::STRIPES_MAX;
+    is_valid.then_some(StripePlace { stream, index, count }).ok_or(Wrong)
 }
 
 fn take_hello(body: &mut &[u8]) -> Result<Hello, Wrong> {
@@ -477,6 +507,10 @@ mod tests {
         let mut messages = vec![
             Message::Heartbeat,
             Message::Hello(Hello { cluster_id: "a cluster".to_owned(), from: 1, to: 2, broker_epoch: 17 }),
+            Message::Stripe(
+                StripePlace { stream: 9, index: 1, count: 2 },
+                Hello { cluster_id: "a cluster".to_owned(), from: 1, to: 2, broker_epoch: 17 },
+            ),
             Message::Replicate(LOG, asked),
             Message::Replicate(LOG, Replicate { last_epoch: Some(0), ..asked }),
             Message::Records(LOG, frame(&[]), &[]),

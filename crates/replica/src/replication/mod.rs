@@ -23,10 +23,13 @@ mod hand_off;
 mod observations;
 mod receiver;
 pub mod requests;
+mod round_trip;
+mod stripes;
 #[cfg(test)]
 mod tests;
 mod thread;
 mod throttle;
+mod window;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -139,6 +142,8 @@ struct Peer {
     address: Option<HostPort>,
     /// A node that leads everything brings records only to followers that have let it in since its start: one may hold records of other epochs.
     is_let_in: bool,
+    /// Both nodes have sites, and these differ.
+    is_remote: bool,
 }
 
 impl Replication {
@@ -324,6 +329,7 @@ impl Peers {
             broker_epoch: broker.epoch,
             address: wal_address(broker),
             is_let_in: image.succession().is_empty() || !broker.fenced,
+            is_remote: image.site_of(own_id).zip(broker.site_name()).is_some_and(|(own, other)| own != other),
         };
         let others = others.map(|broker| (broker.id, peer(broker)));
         Peers {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use chronik_state::ids::BrokerId;
 use chronik_state::metadata::Image;
-use chronik_wire::members::{FollowerDelay, ForeignNode, UnreachableNode};
+use chronik_wire::members::{FollowerDelay, ForeignNode, RoundTrip, UnreachableNode};
 use parking_lot::Mutex;
 
 /// Nodes that start together refuse each other for a moment.
@@ -20,6 +20,7 @@ const FOREIGN_CLUSTERS_MAX: usize = 8;
 pub struct Observations {
     failures: Mutex<BTreeMap<BrokerId, DialFailure>>,
     delays: Mutex<Vec<FollowerDelay>>,
+    round_trips: Mutex<Vec<RoundTrip>>,
     /// By cluster id, with the time of the last attempt.
     foreign: Mutex<BTreeMap<String, (ForeignNode, Instant)>>,
 }
@@ -46,6 +47,11 @@ impl Observations {
         self.delays.lock().clone()
     }
 
+    /// Returns the round trips to the connected nodes of other sites.
+    pub fn round_trips(&self) -> Vec<RoundTrip> {
+        self.round_trips.lock().clone()
+    }
+
     /// Returns one node of each other cluster that takes this node for its member.
     pub fn foreign(&self) -> Vec<ForeignNode> {
         let foreign = self.foreign.lock();
@@ -65,6 +71,10 @@ impl Observations {
 
     pub(super) fn set_delays(&self, delays: Vec<FollowerDelay>) {
         *self.delays.lock() = delays;
+    }
+
+    pub(super) fn set_round_trips(&self, round_trips: Vec<RoundTrip>) {
+        *self.round_trips.lock() = round_trips;
     }
 
     /// Returns true if that cluster has not connected lately.

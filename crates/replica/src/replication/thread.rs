@@ -17,7 +17,7 @@ use chronik_runtime::task::spawn_local;
 use chronik_security::nodes::Transport;
 use chronik_state::ids::{BrokerId, LogId};
 use chronik_state::metadata::hearing::Hearing;
-use chronik_wire::members::FollowerDelay;
+use chronik_wire::members::{FollowerDelay, RoundTrip};
 use rustc_hash::FxHashMap;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior};
@@ -26,6 +26,7 @@ use tracing::{info, warn};
 use super::channel::{Channel, DAMAGED_AGAIN_TICKS};
 use super::requests::{CreateRequestHandler, RequestHandler};
 use super::throttle::{HeldBack, Throttle};
+use super::window::Window;
 use super::{Peers, Replication, ReplicationHandles, connect, followers};
 use crate::cleaner::LogCleaner;
 use crate::partition::Partition;
@@ -76,6 +77,7 @@ pub(super) struct Hub {
     held_back: RefCell<HeldBack>,
     go_on_at: Cell<Option<Instant>>,
     dialling: RefCell<FxHashMap<BrokerId, connect::Dialling>>,
+    pub(super) arrivals: RefCell<FxHashMap<BrokerId, connect::Arrivals>>,
     /// Connections of leaders of everything that this node has agreed to follow.
     pub(super) greetings: Cell<u64>,
     /// When something came last from each of the others, as far as that was looked at; and when it was.
@@ -137,6 +139,7 @@ pub(super) async fn run(handles: ReplicationHandles, reactor_index: usize, reque
         held_back: RefCell::default(),
         go_on_at: Cell::new(None),
         dialling: RefCell::default(),
+        arrivals: RefCell::default(),
         greetings: Cell::default(),
         heard_at: RefCell::default(),
         looked_at: Cell::new(Instant::now()),
@@ -215,6 +218,10 @@ impl Hub {
             Some(FollowerDelay { id: channel.peer, delay_ms: channel.delay.borrow_mut().on_tick()?.as_millis() as u64 })
         };
         self.replication.observations.set_delays(self.dialled.borrow().values().filter_map(delay).collect());
+        let round_trip = |channel: &Rc<Channel>| {
+            Some(RoundTrip { id: channel.peer, duration_us: channel.pings.borrow().round_trip()?.as_micros() as u64 })
+        };
+        self.replication.observations.set_round_trips(self.dialled.borrow().values().filter_map(round_trip).collect());
     }
 
     /// Logs when a follower loses its configured leader, and when it has it back.
@@ -323,6 +330,10 @@ impl Hub {
         self.peers.borrow()
     }
 
+    pub(super) fn window(&self, id: BrokerId) -> Window {
+        Window::of(&self.config, self.peers().others.get(&id).is_some_and(|peer| peer.is_remote))
+    }
+
     fn take_peers(self: &Rc<Self>, peers: Peers) {
         let registered = peers.own_epoch.is_some();
         let gone = |channel: &Rc<Channel>| {
@@ -334,6 +345,11 @@ impl Hub {
             .iter()
             .filter(|channel| gone(channel))
             .for_each(|channel| channel.close("the other node has restarted or was removed"));
+        let has_moved = |channel: &&Rc<Channel>| {
+            channel.leads() && peers.others.get(&channel.peer).is_some_and(|peer| peer.is_remote != channel.window.is_remote)
+        };
+        channels.iter().filter(has_moved).for_each(|channel| channel.close("the site of one of the nodes has changed"));
+        self.arrivals.borrow_mut().retain(|id, _| peers.others.contains_key(id));
         let mut dialling = self.dialling.borrow_mut();
         dialling.retain(|id, dialling| {
             peers.others.get(id).and_then(|peer| peer.address.as_ref()) == Some(dialling.address())

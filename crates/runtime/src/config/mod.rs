@@ -10,6 +10,7 @@ use std::path::{PathBuf, absolute};
 
 use chronik_state::access::acl::AclSettings;
 use chronik_state::metadata::LevelRange;
+use chronik_state::metadata::sites::Site;
 
 use crate::config::security::SecurityConfig;
 
@@ -156,6 +157,10 @@ pub struct ClusterConfig {
     pub dns: Option<Dns>,
     /// The rack of this node (KIP-36).
     pub rack: Option<String>,
+    /// The site of this node, and the other sites of a cluster that spans several.
+    pub site: Option<Site>,
+    /// The unconfirmed bytes of one partition that a leader sends to a follower; none to choose by the follower's site.
+    pub window_bytes: Option<u64>,
     /// A follower of the metadata that hears nothing from its leader for one to two times this starts an election.
     pub election_timeout_ms: u64,
     /// The longest time between two heartbeats of the metadata leader.
@@ -263,6 +268,8 @@ impl ClusterConfig {
             raft_listen,
             dns: None,
             rack: None,
+            site: None,
+            window_bytes: None,
             election_timeout_ms: 1000,
             heartbeat_interval_ms: 100,
             session_timeout_ms: 3000,

@@ -8,6 +8,7 @@ mod hidden;
 mod members;
 mod network;
 mod problems;
+mod sites;
 #[cfg(test)]
 mod tests;
 mod tier;
@@ -26,6 +27,7 @@ pub use hidden::HiddenTopics;
 pub use members::{RaftRole, Stage};
 pub(crate) use problems::bytes_text;
 pub use problems::{CODES, Problem, Severity};
+pub use sites::SiteHealth;
 pub use tier::TierStatus;
 
 /// The answer in a word. Ordered: the worst is the greatest.
@@ -150,6 +152,8 @@ pub struct Health {
     pub metadata_leader: Option<BrokerId>,
     /// Every node by ascending number.
     pub nodes: Vec<NodeHealth>,
+    /// Every site that has nodes, by name.
+    pub sites: Vec<SiteHealth>,
     /// How many of what.
     pub counts: Counts,
     /// Partitions that are not as they should be, in the order in which they came.
@@ -245,6 +249,7 @@ pub struct Examination {
     network: network::Network,
     few_copies: copies::FewCopies,
     hidden: HiddenTopics,
+    sites: sites::Sites,
 }
 
 /// What is on its way.
@@ -381,6 +386,7 @@ impl Examination {
             network: network::Network::default(),
             few_copies: copies::FewCopies::default(),
             hidden: HiddenTopics::default(),
+            sites: sites::Sites::default(),
         };
         copies::FewCopies::count_members(&mut examination);
         examination
@@ -418,6 +424,7 @@ impl Examination {
         self.counts.partitions += 1;
         self.count_shares(partition);
         self.few_copies.examine(partition);
+        self.examine_sites(partition);
         if !partition.adding.is_empty() {
             self.counts.moving += 1;
             self.moving.to.extend(partition.adding);
@@ -465,6 +472,7 @@ impl Examination {
                 Some(Severity::Unavailable) => Verdict::Unavailable,
             },
             metadata_leader: self.metadata_leader,
+            sites: self.site_health(),
             nodes: self.nodes.into_values().collect(),
             counts: self.counts,
             affected: self.affected,

@@ -54,7 +54,11 @@ impl Examination {
 
     /// A leader reports the milliseconds that each of its followers takes to confirm records.
     pub fn follower_delays(&mut self, leader: BrokerId, delays_ms: &[(BrokerId, u64)]) {
-        for &(follower, delay_ms) in delays_ms {
+        // The distance to another site is not the fault of its nodes.
+        let beyond_distance =
+            |&(id, ms): &(BrokerId, u64)| (id, ms.saturating_sub(self.sites.round_trip_ms(leader, id)));
+        let delays_ms: Vec<(BrokerId, u64)> = delays_ms.iter().map(beyond_distance).collect();
+        for &(follower, delay_ms) in &delays_ms {
             let fastest_ms = delays_ms.iter().filter(|(other, _)| *other != follower).map(|(_, ms)| *ms).min();
             let limit_ms = fastest_ms.map_or(SLOW_ALONE_FROM_MS, |ms| SLOW_FROM_MS.max(ms.saturating_mul(SLOW_FACTOR)));
             if delay_ms >= limit_ms && self.serves(follower) {

@@ -64,6 +64,11 @@ pub const CODES: &[&str] = &[
     "WAL_UNREACHABLE",
     "SLOW_FOLLOWER",
     "TOO_FEW_COPIES",
+    "SITE_NEEDED_FOR_METADATA",
+    "SITE_NEEDED_BY_PARTITIONS",
+    "SITE_WITHOUT_NODES",
+    "SITE_LISTS_DIFFER",
+    "LONG_ROUND_TRIP",
     "HIDDEN_TOPICS",
     "NOT_PREFERRED_LEADERS",
     "MOVING_PARTITIONS",
@@ -103,6 +108,7 @@ pub(super) fn all(examination: &Examination) -> Vec<Problem> {
     problems.extend(under_replicated(examination));
     problems.extend(examination.nodes.values().filter_map(|node| members::stage_note(examination, node)));
     problems.extend(examination.few_copies.note());
+    problems.extend(super::sites::problems(examination));
     problems.extend(hidden::problem(examination));
     problems.extend(not_preferred(examination));
     problems.extend(moving(examination));

@@ -134,6 +134,9 @@ impl Controller {
             let configs = configs?;
             self.validate_configs(resource, &configs)?;
             self.check_commit_config(resource, self.current_configs(resource).get(COMMIT_CONFIG), &configs)?;
+            if resource.kind == ConfigResourceKind::Topic {
+                records.extend(self.change_leader_site(&resource.name, &configs)?);
+            }
             records.extend(self.close_tiered_topic(resource, &configs));
             records.extend(differences(resource, self.current_configs(resource), &configs));
             Ok(())

@@ -181,6 +181,8 @@ impl Controller {
         };
         let mut broker = registration.at_epoch(epoch);
         broker.transition = before.and_then(|before| before.transition);
+        // The first heartbeat corrects it, before the node is unfenced.
+        broker.site = before.and_then(|before| before.site.clone());
         // Another disk has held nothing yet.
         if let Some(before) = before.filter(|before| before.directory_id == broker.directory_id) {
             broker.let_in_epoch = broker.let_in_epoch.max(before.let_in_epoch);
@@ -386,6 +388,7 @@ impl BrokerRegistration {
             directory_id: self.directory_id,
             endpoints: self.endpoints.clone(),
             rack: self.rack.as_ref().map(ToString::to_string),
+            site: None,
             fenced: self.fenced,
             shutting_down: false,
             confirms_unsynced: self.confirms_unsynced,

@@ -194,6 +194,10 @@ impl Controller {
         if level < 5 && self.image.topics().any(|topic| crate::tier::is_enabled(&topic.configs)) {
             return Some("Topics use remote storage, which needs level 5. Switch it off or delete them first.".into());
         }
+        let has_site = self.image.brokers().any(|broker| broker.site.is_some());
+        if has_site || self.image.topics().any(|topic| topic.leader_site().is_some()) {
+            return Some("Sites need level 7. Delete chronik.leader.datacenter from the topics, and restart the nodes without [cluster.datacenters] first.".into());
+        }
         let topics = [topic_name::TRANSACTION_STATE, topic_name::SHARE_GROUP_STATE];
         if level < 4 && self.image.is_level_4() && topics.iter().any(|name| self.image.topic(name).is_some()) {
             return Some("Clients have used transactions or share groups, whose records need level 4.".into());

@@ -24,6 +24,7 @@ mod reassign;
 pub mod record;
 mod replicas;
 mod shared_map;
+pub mod sites;
 pub mod succession;
 pub mod survey;
 pub mod topic_name;

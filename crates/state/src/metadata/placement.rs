@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::ids::BrokerId;
 use crate::metadata::image::Image;
+use crate::metadata::sites::place_by_site;
 
 /// Replicas for `count` partitions, the preferred leader of each first; `start` is how many partitions were placed
 /// before. Brokers that may lead come first, fenced ones only fill up. Errors are in Kafka's words.
@@ -16,6 +17,7 @@ pub(crate) fn place(
     start: usize,
     count: usize,
     replication_factor: usize,
+    leader_site: Option<&str>,
 ) -> Result<Vec<Vec<BrokerId>>, String> {
     let active = by_turns(image);
     let fenced: Vec<BrokerId> = image
@@ -32,6 +34,9 @@ pub(crate) fn place(
             "The target replication factor of {replication_factor} cannot be reached because only {registered} \
              broker(s) are registered."
         ));
+    }
+    if image.brokers().any(|broker| broker.site.is_some()) {
+        return place_by_site(image, start..start + count, replication_factor, leader_site);
     }
     let ring = |turn: usize| {
         let rotated = active.iter().cycle().skip(turn % active.len()).take(active.len());

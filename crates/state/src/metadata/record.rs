@@ -10,6 +10,7 @@ use crate::access::acl::Acl;
 use crate::access::users::UserRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, PartitionIndex, ProducerId, TopicId};
 use crate::metadata::quorum::Quorum;
+use crate::metadata::sites::Site;
 use crate::rule::{Rule, upheld};
 use crate::tier::TierRecord;
 
@@ -99,6 +100,8 @@ pub struct BrokerRecord {
     pub endpoints: Vec<Endpoint>,
     /// Where it stands (KIP-36).
     pub rack: Option<String>,
+    /// Its `[cluster.datacenters]`. From level 7.
+    pub site: Option<Site>,
     /// A fenced broker leads nothing and is in no in-sync set.
     pub fenced: bool,
     /// Nor is one that is on its way out (KIP-841).
@@ -191,6 +194,7 @@ impl BrokerRecord {
             directory_id,
             endpoints,
             rack,
+            site: None,
             fenced: true,
             shutting_down: false,
             confirms_unsynced: false,

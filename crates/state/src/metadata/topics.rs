@@ -15,6 +15,7 @@ use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{
     ConfigRecord, ConfigResource, ConfigResourceKind, NO_LEADER, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
+use crate::metadata::sites::LEADER_SITE_CONFIG;
 use crate::metadata::topic_name::{self, METADATA_TOPIC, may_collide, unified};
 use crate::metadata::{ConfigMap, Controller, Decision, MetadataError, min_in_sync_replicas};
 
@@ -164,7 +165,7 @@ impl Controller {
         let replication_factor = topic.replication_factor();
         let replicas = match &wanted.assignments {
             Some(assignments) => self.assigned(assignments, count, first, replication_factor)?,
-            None => place(&self.image, self.image.partition_count() + placed, count, replication_factor)
+            None => place(&self.image, self.image.partition_count() + placed, count, replication_factor, topic.leader_site())
                 .map_err(MetadataError::InvalidReplicationFactor)?,
         };
         let replicas = self.held_by_all(replicas);
@@ -314,7 +315,8 @@ impl CreationPart<'_, '_> {
         self.controller.check_tiering(&topic.name, &configs)?;
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.name.clone() };
         self.controller.check_commit_config(&resource, None, &configs)?;
-        let replicas = self.replicas(topic)?;
+        self.controller.change_leader_site(&topic.name, &configs)?;
+        let replicas = self.replicas(topic, configs.get(LEADER_SITE_CONFIG).map(String::as_str))?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;
         let created = CreatedTopic {
@@ -347,15 +349,15 @@ impl CreationPart<'_, '_> {
         }
     }
 
-    fn replicas(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
+    fn replicas(&self, topic: &CreatableTopic, leader_site: Option<&str>) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
         let replicas = match topic.assignments.is_empty() {
-            true => self.placed_replicas(topic),
+            true => self.placed_replicas(topic, leader_site),
             false => self.assigned_replicas(topic),
         };
         replicas.map(|replicas| self.controller.held_by_all(replicas))
     }
 
-    fn placed_replicas(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
+    fn placed_replicas(&self, topic: &CreatableTopic, leader_site: Option<&str>) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
         let settings = &self.controller.settings;
         let replication_factor = match topic.replication_factor {
             // The configuration of a cluster that has shrunk may still ask for more copies than it has nodes.
@@ -380,7 +382,7 @@ impl CreationPart<'_, '_> {
         check_request_size(self.request.placed + partitions as usize, "")?;
         let image = &self.controller.image;
         let start = image.partition_count() + self.request.placed - self.in_image;
-        place(image, start, partitions as usize, replication_factor as usize).map_err(|why| {
+        place(image, start, partitions as usize, replication_factor as usize, leader_site).map_err(|why| {
             let text = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
             MetadataError::InvalidReplicationFactor(text)
         })

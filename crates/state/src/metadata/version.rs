@@ -9,7 +9,7 @@
 //!   level 4            compaction, transactions, and consumer, share and streams groups
 //!   level 5            users, ACLs, quotas, named listeners, and object storage
 //!   level 6            elections by log ends, and more broker settings that change while a node runs
-//!   level 7            quorum commit
+//!   level 7            quorum commit, and sites
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -19,7 +19,7 @@ use crate::ids::BrokerId;
 use crate::metadata::features::implied_level;
 use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::{COMMIT_CONFIG, Controller, Image, MetadataError, commit_config, members};
+use crate::metadata::{COMMIT_CONFIG, Controller, Image, MetadataError, commit_config, members, sites};
 
 /// The feature's name.
 pub const CHRONIK_VERSION: &str = "chronik.version";
@@ -97,6 +97,8 @@ impl Record {
         match self {
             Record::Acl(_) | Record::RemoveAcl(_) => 5,
             Record::Tier(_) => 5,
+            Record::Broker(broker) if broker.site.is_some() => sites::LEVEL,
+            Record::Config(config) if config.name == sites::LEADER_SITE_CONFIG => sites::LEVEL,
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,
@@ -193,6 +195,7 @@ mod tests {
             directory_id: [2; 16],
             endpoints: Vec::new(),
             rack: None,
+            site: None,
             fenced: id == 3,
             shutting_down: false,
             confirms_unsynced: false,

@@ -30,6 +30,7 @@ pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
     }
     let host = if own.kafka.host.contains(':') { format!("[{}]", own.kafka.host) } else { own.kafka.host.clone() };
     text.extend(report.shared_settings.replace(OWN_HOST, &host).lines().map(|line| shared_line(line, peers.len())));
+    text += &site_lines(report, id);
     text += &format!("\n[node.addresses]\n{}", address_lines(&own, listen_address));
     if report.shared_settings.lines().any(|line| DISCOVERY_KEYS.iter().any(|key| line.starts_with(key))) {
         return text + &format!("\n[node.advertise]\n{}", address_lines(&own, address_text));
@@ -38,6 +39,24 @@ pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
         text += &format!("\n[[peers]]\nid = {id}\n{}", address_lines(addresses, address_text));
     }
     text
+}
+
+/// Returns `[cluster.datacenters]`: that of a node that is replaced, or one in which the operator has to fill in the site.
+fn site_lines(report: &MemberReport, id: i32) -> String {
+    let own = find(report, id).filter(|node| node.site.is_some());
+    let Some(node) = own.or_else(|| report.nodes.iter().find(|node| node.site.is_some())) else { return String::new() };
+    let (local, remotes) =
+        (node.site.as_deref().unwrap_or_default(), node.remote_sites.iter().map(|site| quoted(site)));
+    let (local, remotes) = (quoted(local), remotes.collect::<Vec<_>>().join(", "));
+    let sites = match own {
+        Some(_) => format!("cluster.datacenters.local = {local}\ncluster.datacenters.remotes = [{remotes}]\n"),
+        None => format!(
+            "# Set the site of this node, and the other sites. Node {} has:\n# cluster.datacenters.local = {local}\n\
+             # cluster.datacenters.remotes = [{remotes}]\n",
+            node.id
+        ),
+    };
+    sites + "cluster.datacenters.replication_mode = \"sync\"\n"
 }
 
 pub(super) fn addresses(command: &MemberCommand, report: &MemberReport) -> Addresses {

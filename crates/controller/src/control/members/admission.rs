@@ -18,6 +18,7 @@ pub(in crate::control) async fn introduce(control: &Control, request: IntroduceR
     }
     let discovers = request.from.as_ref().is_some_and(|from| from.discovery.is_some());
     let refusal = match (applicant.as_ref().filter(|_| !request.has_data), &request.application) {
+        (Some(applicant), _) if let Some(refusal) = refuse_site(control, applicant, &request) => Some(refusal),
         (Some(applicant), Some(application)) => {
             super::enrolment::enrol(control, applicant, application, &request).await
         }
@@ -40,6 +41,13 @@ pub(in crate::control) async fn introduce(control: &Control, request: IntroduceR
         refusal,
         applied_index,
     }
+}
+
+/// Keeps a directory with other sites out of the metadata. A member learns that when it registers.
+fn refuse_site(control: &Control, applicant: &Applicant, request: &IntroduceRequest) -> Option<String> {
+    let (image, site) = (control.cluster.known(), request.from.as_ref()?.site());
+    let is_member = image.node_of_directory(applicant.directory_id).is_some();
+    image.check_site(applicant.id, site.as_ref()).err().filter(|_| !is_member).map(|refusal| refusal.to_string())
 }
 
 fn applicant(from: &Introduction) -> Option<Applicant> {

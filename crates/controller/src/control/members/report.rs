@@ -28,6 +28,7 @@ pub fn raft_role(broker: &BrokerRecord, quorum: &Membership, voters_max: usize) 
 
 /// Describes the members of the cluster for a membership report.
 pub fn nodes(image: &Image, quorum: &Membership, voters_max: usize) -> Vec<MemberNode> {
+    let voters_max = image.voters_across_sites(voters_max, &[]).unwrap_or(voters_max);
     let mut counts: FxHashMap<BrokerId, (u64, u64)> = FxHashMap::default();
     for (_, partition) in image.partitions() {
         partition.replicas.iter().for_each(|id| counts.entry(*id).or_default().0 += 1);
@@ -51,6 +52,8 @@ pub fn nodes(image: &Image, quorum: &Membership, voters_max: usize) -> Vec<Membe
             id: broker.id,
             addresses: Addresses { kafka, wal, raft },
             rack: broker.rack.clone(),
+            site: broker.site_name().map(str::to_owned),
+            remote_sites: broker.site.iter().flat_map(|site| site.remotes.iter().cloned()).collect(),
             stage: stage.into(),
             raft_role: raft_role(broker, quorum, voters_max).into(),
             is_up: !broker.fenced,

@@ -61,12 +61,14 @@ async fn own_report(request: &Request<'_, ClusterApis>, image: &Image) -> Member
     let mut own = MemberReport {
         unreachable: observations.unreachable(image),
         delays: observations.delays(),
+        round_trips: observations.round_trips(),
         foreign: observations.foreign(),
         hidden: hidden_topics::count(image, |topic| access.sees_topic(topic)),
         ..MemberReport::default()
     };
     if let Some((cluster, config)) = apis.cluster.as_ref().zip(apis.config.cluster.as_ref()) {
         let (image, quorum, voters_max) = (Image::clone(image), cluster.quorum(), config.voters_max);
+        own.election_timeout_ms = config.election_timeout_ms;
         own.nodes = on_another_thread(move || report::nodes(&image, &quorum, voters_max)).await;
     }
     own

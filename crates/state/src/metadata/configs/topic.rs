@@ -103,6 +103,8 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
     key("chronik.commit", String, "in-sync", OneOf(COMMIT_KINDS))
         .from(&[same("chronik.commit")])
         .doc("Which replicas a write with acks=all waits for. With in-sync, all in-sync replicas. With quorum, a majority of the replicas and at least min.insync.replicas, so that one slow follower of three does not delay producers."),
+    key(crate::metadata::sites::LEADER_SITE_CONFIG, String, "", Any).internal()
+        .doc("The site in which the leaders of the topic run, as named in [cluster.datacenters]. While that site is down, another one leads."),
     key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()
         .doc("Set by chronik-server backup restore until the topic is complete. Clients cannot produce or fetch while it is set."),
     key("chronik.sync", String, "commit", OneOf(SYNC_POLICIES))

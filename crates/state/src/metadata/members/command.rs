@@ -100,6 +100,16 @@ impl Controller {
             _ => return Ok(plan),
         };
         let (replicas, bytes) = (plan.stranded_replicas, bytes_text(plan.stranded_bytes));
+        if image.has_sites() {
+            return Err(Refusal::new(
+                what,
+                format!(
+                    "{replicas} replicas with {bytes} have no running node with enough free disk space, except in a site \
+                     that would then have a majority of a partition's replicas"
+                ),
+                "first start, replace or add a node in the site that lacks one, or free disk space there",
+            ));
+        }
         Err(Refusal::new(
             what,
             format!("{replicas} replicas with {bytes} have no running node with enough free disk space to go to"),
@@ -275,6 +285,7 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
         // No process has this epoch, so requests and connections of the old one are refused.
         epoch: broker.epoch + 1,
         transition: Some(transition),
+        site: broker.site.clone(),
         ..BrokerRecord::unregistered(id, NO_DIRECTORY, broker.endpoints.clone(), broker.rack.clone())
     };
     // These nodes start the partitions anew that have no other copy at all.

@@ -1,11 +1,15 @@
 //! Keeps the leaderships even without moving a replica. No election here lets a node lead more than twice the average.
+//! Topics that name a site for their leaders do not count, and are not held to that limit.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::ids::BrokerId;
+use crate::ids::{BrokerId, LogId};
 use crate::metadata::elect::Edit;
 use crate::metadata::{Controller, Decision, Image, Partition};
+
+/// Changes one partition, given the site that its topic names for the leaders.
+type Election<'a> = dyn Fn(&Leaderships, Option<&str>, &Partition, &mut Edit<'_>) + 'a;
 
 /// The number of partitions that each node leads, for the nodes that may get more.
 struct Leaderships {
@@ -18,10 +22,14 @@ impl Leaderships {
     fn of(image: &Image, unheard: &[BrokerId]) -> Self {
         let nodes = image.active_brokers().filter(|broker| !broker.is_leaving() && !unheard.contains(&broker.id));
         let mut by_node: BTreeMap<BrokerId, usize> = nodes.map(|broker| (broker.id, 0)).collect();
-        for (_, partition) in image.partitions() {
-            by_node.entry(partition.leader).and_modify(|count| *count += 1);
+        let mut partitions = 0usize;
+        for topic in image.topics().filter(|topic| topic.leader_site().is_none()) {
+            partitions += topic.partitions.len();
+            for (_, partition) in topic.partitions.iter() {
+                by_node.entry(partition.leader).and_modify(|count| *count += 1);
+            }
         }
-        Leaderships { limit: (2 * image.partition_count()).div_ceil(by_node.len().max(1)), by_node }
+        Leaderships { limit: (2 * partitions).div_ceil(by_node.len().max(1)), by_node }
     }
 
     fn has_room(&self, id: BrokerId) -> bool {
@@ -39,15 +47,19 @@ impl Leaderships {
     }
 
     /// Lets `elect` change each partition. The reply is the number of changes.
-    fn elect(mut self, image: &Image, elect: &dyn Fn(&Self, &Partition, &mut Edit<'_>)) -> Decision<usize> {
+    fn elect(mut self, image: &Image, elect: &Election<'_>) -> Decision<usize> {
         let mut records = Vec::new();
-        for (log, partition) in image.partitions() {
-            let mut edit = Edit::of(partition);
-            elect(&self, partition, &mut edit);
-            if edit.leader() != partition.leader {
-                self.by_node.entry(partition.leader).and_modify(|count| *count -= 1);
-                self.by_node.entry(edit.leader()).and_modify(|count| *count += 1);
-                records.extend(edit.into_record(log));
+        for topic in image.topics() {
+            let site = topic.leader_site();
+            let weight = usize::from(site.is_none());
+            for (index, partition) in topic.partitions.iter() {
+                let mut edit = Edit::of(partition);
+                elect(&self, site, partition, &mut edit);
+                if edit.leader() != partition.leader {
+                    self.by_node.entry(partition.leader).and_modify(|count| *count -= weight);
+                    self.by_node.entry(edit.leader()).and_modify(|count| *count += weight);
+                    records.extend(edit.into_record(LogId { topic: topic.id, partition: *index }));
+                }
             }
         }
         Decision { reply: records.len(), records }
@@ -66,8 +78,10 @@ impl Controller {
     /// Elects the preferred replicas that are in sync (Kafka's `auto.leader.rebalance.enable`), except nodes that leave
     /// or are not heard (`hearing.rs`). The reply is the number of new leaders.
     pub fn rebalance_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
-        Leaderships::of(&self.image, unheard)
-            .elect(&self.image, &|led, _, edit| edit.elect_preferred(|id| led.has_room(id)))
+        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, site, _, edit| match site {
+            None => edit.elect_preferred(|id| led.has_room(id)),
+            Some(_) => edit.elect_preferred(|id| led.by_node.contains_key(&id) && self.image.site_of(id) == site),
+        })
     }
 
     /// Moves leaderships off the [`Image::overloaded_leaders`]. The reply is the number of new leaders.
@@ -76,8 +90,8 @@ impl Controller {
         if preferred.reply > 0 {
             return preferred;
         }
-        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, partition, edit| {
-            if led.is_overloaded(partition.leader) {
+        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, site, partition, edit| {
+            if site.is_none() && led.is_overloaded(partition.leader) {
                 edit.hand_over(|id| led.successor(partition) == Some(id) && led.has_room(id));
             }
         })
@@ -85,7 +99,7 @@ impl Controller {
 
     /// Moves leaderships off the nodes that leave.
     pub(super) fn drain_leaders(&self, unheard: &[BrokerId]) -> Decision<usize> {
-        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, partition, edit| {
+        Leaderships::of(&self.image, unheard).elect(&self.image, &|led, _, partition, edit| {
             if self.image.broker(partition.leader).is_some_and(|leader| leader.is_leaving()) {
                 edit.hand_over(|id| led.successor(partition) == Some(id));
             }

@@ -73,9 +73,20 @@ pub fn next_quorum_change(
         let in_rack = |other: &u64| stays(other) && !is_gone(other) && nodes[other].rack == nodes[id].rack;
         nodes[id].rack.as_ref().map_or(0, |_| voters().filter(in_rack).count())
     };
-    if voters().filter(|id| stays(id) && !is_gone(id)).count() < voters_max {
+    let voters_in_site = |id: &u64| {
+        let in_site =
+            |other: &u64| stays(other) && !is_gone(other) && nodes[other].site_name() == nodes[id].site_name();
+        nodes[id].site.as_ref().map_or(0, |_| voters().filter(in_site).count())
+    };
+    // Every site has less than half of the votes. A vote leaves a crowded site by a promotion and then a demotion.
+    let across_sites = image.voters_across_sites(voters_max, gone);
+    let (voters_max, site_max) = across_sites.map_or((voters_max, usize::MAX), |voters| (voters, (voters - 1) / 2));
+    let is_crowded = |id: &u64| stays(id) && voters_in_site(id) > site_max;
+    let has_crowded_site = voters().any(|id| is_crowded(&id));
+    if voters().filter(|id| stays(id) && !is_gone(id)).count() < voters_max + usize::from(has_crowded_site) {
         let candidates = learners().filter(|id| stays(id) && (is_ready(id) || !upheld(Rule::PromotedWhenCaughtUp)));
-        if let Some(id) = candidates.min_by_key(|id| (voters_in_rack(id), nodes[id].id)) {
+        let candidates = candidates.filter(|id| voters_in_site(id) < site_max);
+        if let Some(id) = candidates.min_by_key(|id| (voters_in_site(id), voters_in_rack(id), nodes[id].id)) {
             return Some(QuorumChange::Promote(id));
         }
     }
@@ -85,7 +96,10 @@ pub fn next_quorum_change(
     }
     let has_surplus = voters().filter(stays).count() > voters_max;
     let surplus = voters().filter(|id| has_surplus && stays(id) && can_be_spared(id));
-    surplus.max_by_key(|id| (is_gone(id), !is_ready(id), voters_in_rack(id), nodes[id].id)).map(QuorumChange::Demote)
+    let surplus = surplus.filter(|id| is_gone(id) || is_crowded(id) || !has_crowded_site);
+    surplus
+        .max_by_key(|id| (is_gone(id), !is_ready(id), voters_in_site(id), voters_in_rack(id), nodes[id].id))
+        .map(QuorumChange::Demote)
 }
 
 impl Image {

@@ -197,6 +197,7 @@ fn check(survivors: &[Survivor]) -> Result<&Survivor, Refusal> {
 
 fn recover_broker(before: &BrokerRecord, survives: bool, epoch: i64) -> BrokerRecord {
     let blank = BrokerRecord::unregistered(before.id, NO_DIRECTORY, before.endpoints.clone(), before.rack.clone());
+    let blank = BrokerRecord { site: before.site.clone(), ..blank };
     if survives {
         let BrokerRecord { directory_id, min_in_sync_replicas, .. } = *before;
         return BrokerRecord { epoch, let_in_epoch: epoch, directory_id, min_in_sync_replicas, ..blank };

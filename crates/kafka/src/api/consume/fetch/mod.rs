@@ -132,7 +132,18 @@ fn name_leaders(request: &Request<'_, ConsumeApis>, response: &mut FetchResponse
 /// For a reader who says where it stands, which is not where this node does: who of a partition's replicas is nearer.
 struct Elsewhere {
     rack: StrBytes,
+    /// The site that `rack` names or belongs to.
+    site: Option<String>,
+    own_id: BrokerId,
     image: Arc<Image>,
+}
+
+/// The nearness of a replica to a consumer.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Nearness {
+    Far,
+    InSite,
+    InRack,
 }
 
 impl Elsewhere {
@@ -141,19 +152,26 @@ impl Elsewhere {
             return None;
         }
         let image = apis.metadata.image();
-        let own = image.broker(apis.config.node_id)?.rack.clone();
-        (own.as_deref() != Some(&**rack)).then(|| Elsewhere { rack: rack.clone(), image })
+        let own_id = image.broker(apis.config.node_id)?.id;
+        let elsewhere = Elsewhere { rack: rack.clone(), site: image.site_of_client(rack).map(str::to_owned), own_id, image };
+        (elsewhere.nearness(own_id) < Nearness::InRack).then_some(elsewhere)
     }
 
-    /// The follower in the reader's rack that has most, if this node leads and one of them has what is wanted. As Kafka's
-    /// `RackAwareReplicaSelector`, but only of those who are in sync.
+    fn nearness(&self, id: BrokerId) -> Nearness {
+        match self.image.broker(id) {
+            Some(broker) if broker.rack.as_deref() == Some(&*self.rack) => Nearness::InRack,
+            Some(broker) if self.site.is_some() && broker.site_name() == self.site.as_deref() => Nearness::InSite,
+            _ => Nearness::Far,
+        }
+    }
+
+    /// The follower in the reader's rack, or else in its site, that has most, if this node leads and one of them has what is wanted. As
+    /// Kafka's `RackAwareReplicaSelector`, but only of those who are in sync.
     fn nearer(&self, partition: &Partition, offset: Offset) -> Option<BrokerId> {
-        let stands_there = |id: BrokerId| {
-            let broker = self.image.broker(id);
-            broker.is_some_and(|broker| broker.may_lead() && broker.rack.as_deref() == Some(&*self.rack))
-        };
-        let holders = partition.in_sync_followers_at(offset).into_iter().filter(|(id, _)| stands_there(*id));
-        let nearer = holders.max_by_key(|(_, end_offset)| *end_offset).map(|(id, _)| id);
+        let own = self.nearness(self.own_id);
+        let is_nearer = |id: BrokerId| self.image.is_active(id) && self.nearness(id) > own;
+        let holders = partition.in_sync_followers_at(offset).into_iter().filter(|(id, _)| is_nearer(*id));
+        let nearer = holders.max_by_key(|(id, end_offset)| (self.nearness(*id), *end_offset)).map(|(id, _)| id);
         nearer.filter(|id| partition.may_redirect(*id, offset))
     }
 }

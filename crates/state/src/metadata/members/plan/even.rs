@@ -1,6 +1,6 @@
 //! A rebalance. Each goal keeps the ones before it, and a replica moves only for a goal that is not met:
 //!
-//! 1. The replicas of a partition are in different racks.
+//! 1. The replicas of a partition are in different sites and racks, one in the site that its topic names for the leader.
 //! 2. The numbers of replicas per node differ by at most one, for each topic and for all together.
 //! 3. The bytes per node differ by at most a fifth of their mean.
 //! 4. The numbers of preferred leaders are even. This copies nothing.
@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::ops::Range;
 
-use super::layout::Layout;
+use super::layout::{Layout, Node};
 
 /// Replicas among which the one with the best size is chosen.
 const CANDIDATES_MAX: usize = 32;
@@ -53,11 +53,11 @@ fn spread_over_racks(layout: &mut Layout<'_>) {
         for at in (0..layout.partitions[partition].replicas.len()).rev() {
             let node = layout.partitions[partition].replicas[at];
             let from = Some(node);
-            let shared = layout.in_rack(partition, node, from);
-            if shared > layout.in_rack_min(partition, from)
+            let shared = layout.crowding(partition, node, from);
+            if shared > layout.crowding_min(partition, from)
                 && layout.is_movable(partition)
                 && let Some(to) = layout.destination(partition, from)
-                && layout.in_rack(partition, to, from) < shared
+                && layout.crowding(partition, to, from) < shared
             {
                 layout.shift(partition, from, Some(to));
             }
@@ -68,7 +68,7 @@ fn spread_over_racks(layout: &mut Layout<'_>) {
 fn may_shift(layout: &Layout<'_>, partition: usize, from: usize, to: usize) -> bool {
     layout.accepts(to, partition)
         && layout.is_movable(partition)
-        && layout.in_rack(partition, to, Some(from)) <= layout.in_rack(partition, from, Some(from))
+        && layout.crowding(partition, to, Some(from)) <= layout.crowding(partition, from, Some(from))
 }
 
 /// Returns whether a topic stays even when one of its replicas moves.
@@ -131,14 +131,18 @@ fn choose(
     })
 }
 
-/// Lets each full node exchange replicas with the emptiest one, and with the emptiest of its rack. False if none did.
+/// Lets each full node exchange replicas with the emptiest one, and with the emptiest of its site and rack. False if none did.
 fn even_disks(layout: &mut Layout<'_>, gap_bytes_max: u64) -> bool {
     let mut fullest: Vec<usize> = layout.receivers().collect();
     fullest.sort_by_key(|node| Reverse(layout.nodes[*node].bytes));
     let mut has_changed = false;
     for full in fullest {
-        for rack in [None, Some(layout.nodes[full].rack)] {
-            let partners = layout.receivers().filter(|node| rack.is_none_or(|rack| layout.nodes[*node].rack == rack));
+        let (site, rack) = (layout.nodes[full].site, layout.nodes[full].rack);
+        let in_site = site.map(|_| (site, None));
+        for (site, rack) in [(None, None)].into_iter().chain(in_site).chain([(site, Some(rack))]) {
+            let is_near =
+                |node: &Node<'_>| (site.is_none() || node.site == site) && rack.is_none_or(|rack| node.rack == rack);
+            let partners = layout.receivers().filter(|node| is_near(&layout.nodes[*node]));
             if let Some(empty) = partners.min_by_key(|node| layout.nodes[*node].bytes) {
                 has_changed |= exchange(layout, full, empty, gap_bytes_max);
             }

@@ -7,12 +7,16 @@ use core::ops::Range;
 use super::{PlannedMove, Sizes};
 use crate::ids::{BrokerId, LogId};
 use crate::metadata::record::{BrokerRecord, NO_LEADER, Transition};
+use crate::metadata::sites::replicas_per_site_max;
 use crate::metadata::{Image, Partition};
 
 /// The replicas of topics with more partitions are counted once, and not at each question.
 const SMALL_TOPIC_PARTITIONS_MAX: usize = 256;
 /// Nodes in a suitable rack among which a destination is chosen.
 const DESTINATIONS_MAX: usize = 16;
+/// The costs of [`Layout::crowding`]. A replica in the same rack costs 1.
+const SAME_SITE_COST: usize = 1 << 16;
+const NO_LEADER_SITE_COST: usize = SAME_SITE_COST / 2;
 
 pub(super) struct Layout<'a> {
     /// By ascending number.
@@ -24,12 +28,17 @@ pub(super) struct Layout<'a> {
     by_load: BTreeSet<(usize, u64, usize)>,
     /// The number of racks among these nodes.
     racks: usize,
+    /// The number of sites among them.
+    sites: usize,
+    /// No site may get a majority of a partition's replicas.
+    limits_sites: bool,
 }
 
 pub(super) struct Node<'a> {
     pub(super) record: &'a BrokerRecord,
     /// A node without a rack is alone in one.
     pub(super) rack: usize,
+    pub(super) site: Option<usize>,
     /// It runs and stays.
     pub(super) receives: bool,
     pub(super) held: BTreeSet<usize>,
@@ -45,6 +54,8 @@ pub(super) struct Placed<'a> {
     pub(super) agreed: &'a Partition,
     pub(super) topic: usize,
     pub(super) replicas: Vec<usize>,
+    /// The site that its topic names for the leaders.
+    leader_site: Option<usize>,
     pub(super) bytes: u64,
     /// An operator moves it, or it has no leader to copy from.
     is_pinned: bool,
@@ -52,10 +63,11 @@ pub(super) struct Placed<'a> {
 
 impl<'a> Layout<'a> {
     pub(super) fn of(image: &'a Image, sizes: &Sizes) -> Self {
-        let mut racks = BTreeMap::new();
+        let (mut racks, mut sites) = (BTreeMap::new(), BTreeMap::new());
         let nodes = image.brokers().enumerate().map(|(at, record)| Node {
             record,
-            rack: record.rack.as_deref().map_or(at, |rack| *racks.entry(rack).or_insert(at)),
+            rack: record.rack.as_deref().map_or(at, |rack| *racks.entry((record.site_name(), rack)).or_insert(at)),
+            site: record.site_name().map(|site| *sites.entry(site).or_insert(at)),
             receives: record.may_lead() && record.takes_replicas() && record.transition != Some(Transition::Away),
             held: BTreeSet::new(),
             of_large_topics: BTreeMap::new(),
@@ -63,8 +75,15 @@ impl<'a> Layout<'a> {
             free_bytes: sizes.free_bytes.get(&record.id).copied().unwrap_or(u64::MAX),
         });
         let partitions = Vec::with_capacity(image.partition_count());
-        let mut layout =
-            Layout { nodes: nodes.collect(), partitions, topics: Vec::new(), by_load: BTreeSet::new(), racks: 0 };
+        let mut layout = Layout {
+            nodes: nodes.collect(),
+            partitions,
+            topics: Vec::new(),
+            by_load: BTreeSet::new(),
+            racks: 0,
+            sites: 0,
+            limits_sites: image.has_sites(),
+        };
         for (at, (log, agreed)) in image.partitions().enumerate() {
             match layout.topics.last_mut() {
                 Some(topic) if log.partition > 0 => topic.end += 1,
@@ -81,7 +100,17 @@ impl<'a> Layout<'a> {
                 }
             }
             let is_pinned = agreed.leader == NO_LEADER || (agreed.moving.is_some() && image.move_origin(log).is_none());
-            layout.partitions.push(Placed { log, agreed, topic: layout.topics.len() - 1, replicas, bytes, is_pinned });
+            let topic = (!sites.is_empty()).then(|| image.topic_by_id(log.topic)).flatten();
+            let leader_site = topic.and_then(|topic| sites.get(topic.leader_site()?)).copied();
+            layout.partitions.push(Placed {
+                log,
+                agreed,
+                topic: layout.topics.len() - 1,
+                replicas,
+                leader_site,
+                bytes,
+                is_pinned,
+            });
         }
         for (topic, partitions) in
             layout.topics.iter().enumerate().filter(|(_, of)| of.len() > SMALL_TOPIC_PARTITIONS_MAX)
@@ -94,6 +123,7 @@ impl<'a> Layout<'a> {
         layout.by_load =
             (0..layout.nodes.len()).filter(|at| layout.nodes[*at].receives).map(|at| layout.load(at)).collect();
         layout.racks = layout.receivers().map(|at| layout.nodes[at].rack).collect::<BTreeSet<_>>().len();
+        layout.sites = layout.receivers().filter_map(|at| layout.nodes[at].site).collect::<BTreeSet<_>>().len();
         layout
     }
 
@@ -128,16 +158,43 @@ impl<'a> Layout<'a> {
         self.partitions[partition].agreed.replicas.contains(&self.nodes[node].record.id)
     }
 
-    /// Counts the replicas in the rack of `node`, except the one on `without`.
-    pub(super) fn in_rack(&self, partition: usize, node: usize, without: Option<usize>) -> usize {
-        let others = self.partitions[partition].replicas.iter().filter(|other| Some(**other) != without);
-        others.filter(|other| self.nodes[**other].rack == self.nodes[node].rack).count()
+    /// Returns the cost of a replica on `node`, beside all others except the one on `without`: first for those in its site,
+    /// then for leaving the site of the leader empty, then for those in its rack.
+    pub(super) fn crowding(&self, partition: usize, node: usize, without: Option<usize>) -> usize {
+        let in_rack = self.others(partition, without).filter(|other| self.nodes[*other].rack == self.nodes[node].rack);
+        let lacks_leader = self.others(partition, without).chain([node]).all(|other| !self.may_lead(partition, other));
+        self.in_site(partition, node, without) * SAME_SITE_COST
+            + usize::from(lacks_leader) * NO_LEADER_SITE_COST
+            + in_rack.count()
     }
 
-    /// Returns the fewest replicas that a further one, or the successor of `from`, can hope to share a rack with.
-    pub(super) fn in_rack_min(&self, partition: usize, from: Option<usize>) -> usize {
-        let others = self.partitions[partition].replicas.iter().filter(|node| Some(**node) != from);
-        others.filter(|node| self.nodes[**node].receives).count() / self.racks.max(1)
+    /// Returns the lowest crowding that a further replica, or the successor of `from`, can hope for.
+    pub(super) fn crowding_min(&self, partition: usize, from: Option<usize>) -> usize {
+        let others = self.others(partition, from).filter(|node| self.nodes[*node].receives).count();
+        others.checked_div(self.sites).unwrap_or(0) * SAME_SITE_COST + others / self.racks.max(1)
+    }
+
+    /// Returns whether the node is in the site that the topic names for its leaders, or the topic names none.
+    pub(super) fn may_lead(&self, partition: usize, node: usize) -> bool {
+        self.partitions[partition].leader_site.is_none_or(|site| self.nodes[node].site == Some(site))
+    }
+
+    /// Returns whether the site of `to` keeps less than a majority with a further replica, or with the one on `from`. A
+    /// partition that is already beyond that limit may move as long as it gets no worse.
+    fn has_room_in_site(&self, partition: usize, to: usize, from: Option<usize>) -> bool {
+        let (copies, in_site) = (self.others(partition, from).count() + 1, self.in_site(partition, to, from));
+        !self.limits_sites
+            || in_site < replicas_per_site_max(copies)
+            || from.is_some_and(|node| in_site <= self.in_site(partition, node, from))
+    }
+
+    fn in_site(&self, partition: usize, node: usize, without: Option<usize>) -> usize {
+        let Some(site) = self.nodes[node].site else { return 0 };
+        self.others(partition, without).filter(|other| self.nodes[*other].site == Some(site)).count()
+    }
+
+    fn others(&self, partition: usize, without: Option<usize>) -> impl Iterator<Item = usize> {
+        self.partitions[partition].replicas.iter().copied().filter(move |node| Some(*node) != without)
     }
 
     /// Returns the number of replicas that the node has of a topic.
@@ -146,14 +203,16 @@ impl<'a> Layout<'a> {
         of_large_topics.get(&topic).copied().unwrap_or_else(|| held.range(self.topics[topic].clone()).count())
     }
 
-    /// Returns the best node for a further replica, or for the one on `from`: by rack, by a copy that it still has, by its
+    /// Returns the best node for a further replica, or for the one on `from`: by site and rack, by a copy that it still has, by its
     /// share of the topic, and by load.
     pub(super) fn destination(&self, partition: usize, from: Option<usize>) -> Option<usize> {
         let placed = &self.partitions[partition];
         let stored = placed.agreed.removing().iter().filter_map(|id| self.node(*id));
-        let (good_enough, mut suitable) = (self.in_rack_min(partition, from), 0);
-        let nodes = stored.chain(self.receivers()).filter(|node| self.accepts(*node, partition));
-        let nodes = nodes.map(|node| (self.in_rack(partition, node, from), node)).take_while(|(shared, _)| {
+        let (good_enough, mut suitable) = (self.crowding_min(partition, from), 0);
+        let nodes = stored
+            .chain(self.receivers())
+            .filter(|node| self.accepts(*node, partition) && self.has_room_in_site(partition, *node, from));
+        let nodes = nodes.map(|node| (self.crowding(partition, node, from), node)).take_while(|(shared, _)| {
             suitable += usize::from(*shared <= good_enough);
             suitable <= DESTINATIONS_MAX
         });

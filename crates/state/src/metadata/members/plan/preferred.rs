@@ -11,10 +11,21 @@ const PASSES_MAX: usize = 16;
 const SEARCH_STEPS_MAX: usize = 4_000_000;
 
 pub(super) fn even_leaders(layout: &mut Layout<'_>) {
+    put_leader_sites_first(layout);
     let mut steps_left = SEARCH_STEPS_MAX;
     for _ in 0..PASSES_MAX {
         if !pass_directly(layout) && !pass_along_chains(layout, &mut steps_left) {
             break;
+        }
+    }
+}
+
+fn put_leader_sites_first(layout: &mut Layout<'_>) {
+    for partition in 0..layout.partitions.len() {
+        if layout.is_movable(partition) {
+            let mut replicas = core::mem::take(&mut layout.partitions[partition].replicas);
+            replicas.sort_by_key(|node| !layout.may_lead(partition, *node));
+            layout.partitions[partition].replicas = replicas;
         }
     }
 }
@@ -31,7 +42,8 @@ fn pass_directly(layout: &mut Layout<'_>) -> bool {
             .for_each(|node| in_topic[*node] += 1);
         for partition in topic.clone() {
             let replicas = &layout.partitions[partition].replicas;
-            let Some(at) = (1..replicas.len()).min_by_key(|at| (in_topic[replicas[*at]], in_all[replicas[*at]])) else {
+            let candidates = (1..replicas.len()).filter(|at| layout.may_lead(partition, replicas[*at]));
+            let Some(at) = candidates.min_by_key(|at| (in_topic[replicas[*at]], in_all[replicas[*at]])) else {
                 continue;
             };
             let (from, to) = (replicas[0], replicas[at]);
@@ -92,7 +104,11 @@ fn find_chain(
             let in_topic = |node: usize| led[node].range(layout.topics[placed.topic].clone()).count();
             for (at, to) in placed.replicas.iter().copied().enumerate().skip(1) {
                 let is_new = to != start && !reached_by.contains_key(&to) && layout.is_movable(partition);
-                if !is_new || !tried.insert((placed.topic, to)) || in_topic(from) <= in_topic(to) {
+                if !is_new
+                    || !layout.may_lead(partition, to)
+                    || !tried.insert((placed.topic, to))
+                    || in_topic(from) <= in_topic(to)
+                {
                     continue;
                 }
                 reached_by.insert(to, (partition, at));

@@ -63,7 +63,9 @@ fn bring_back(layout: &mut Layout<'_>, image: &Image, node: usize) {
             continue;
         }
         let replicas = &layout.partitions[partition].replicas;
-        let substitute = replicas.iter().copied().find(|other| !had.contains(other) && replicas.len() >= origin.len());
+        let substitutes =
+            replicas.iter().copied().filter(|other| !had.contains(other) && replicas.len() >= origin.len());
+        let substitute = substitutes.min_by_key(|other| layout.nodes[*other].site != layout.nodes[node].site);
         layout.shift(partition, substitute, Some(node));
         let position = |node: &usize| had.iter().position(|other| other == node).unwrap_or(usize::MAX);
         layout.partitions[partition].replicas.sort_by_key(position);

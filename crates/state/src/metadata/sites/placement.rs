@@ -1,0 +1,81 @@
+//! Places the replicas of new partitions by site, then by rack.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec;
+use alloc::vec::Vec;
+
+use crate::ids::BrokerId;
+use crate::metadata::Image;
+use crate::metadata::record::BrokerRecord;
+
+/// Returns the most replicas that one site may have of a partition with so many: fewer than a majority.
+pub(crate) fn replicas_per_site_max(copies: usize) -> usize {
+    (copies / 2).max(1)
+}
+
+/// Returns the replicas of the partitions with these `turns`, the preferred leader first. At least one node must run,
+/// and `copies` must be registered. A site that is down gets its share, so that it is complete when it returns.
+///
+/// # Errors
+/// One site would get a majority of the replicas.
+pub(crate) fn place_by_site(
+    image: &Image,
+    turns: core::ops::Range<usize>,
+    copies: usize,
+    leader_site: Option<&str>,
+) -> Result<Vec<Vec<BrokerId>>, String> {
+    let ring = ring(image);
+    let is_in_leader_site = |at: usize| leader_site.is_some() && ring[at].site_name() == leader_site;
+    let mut leaders: Vec<usize> = (0..ring.len()).filter(|at| ring[*at].may_lead()).collect();
+    if leaders.iter().any(|at| is_in_leader_site(*at)) {
+        leaders.retain(|at| is_in_leader_site(*at));
+    }
+    let site_max = if image.has_sites() { replicas_per_site_max(copies) } else { copies };
+    let mut held = vec![0usize; ring.len()];
+    let place = |turn: usize| {
+        let mut chosen = vec![leaders[turn % leaders.len()]];
+        while chosen.len() < copies {
+            let cost = |at: usize| {
+                let (node, others) = (ring[at], || chosen.iter().map(|other| ring[*other]));
+                let in_site =
+                    others().filter(|other| node.site.is_some() && other.site_name() == node.site_name()).count();
+                let in_rack = others().filter(|other| node.rack.is_some() && location(other) == location(node)).count();
+                (in_site, !is_in_leader_site(at), !node.may_lead(), in_rack, held[at])
+            };
+            let free = (turn..turn + ring.len()).map(|at| at % ring.len()).filter(|at| !chosen.contains(at));
+            let next = free.min_by_key(|at| cost(*at)).expect("the caller has counted the nodes");
+            if cost(next).0 >= site_max {
+                let site = ring[next].site_name().unwrap_or_default();
+                return Err(format!(
+                    "Site {site} would get a majority of the {copies} replicas, so a commit could be lost with that site. \
+                     Fix: add nodes to the other sites, or ask for fewer replicas."
+                ));
+            }
+            chosen.push(next);
+        }
+        chosen.iter().for_each(|at| held[*at] += 1);
+        // A partition that starts while the site of its leader is down is led elsewhere, and returns.
+        chosen.sort_by_key(|at| !is_in_leader_site(*at));
+        Ok(chosen.into_iter().map(|at| ring[at].id).collect())
+    };
+    turns.map(place).collect()
+}
+
+fn location(node: &BrokerRecord) -> (Option<&str>, Option<&str>) {
+    (node.site_name(), node.rack.as_deref())
+}
+
+/// Returns the nodes that take replicas, one of each site after the other.
+fn ring(image: &Image) -> Vec<&BrokerRecord> {
+    let mut seen: BTreeMap<Option<&str>, usize> = BTreeMap::new();
+    let mut nodes = Vec::new();
+    for node in image.brokers().filter(|node| node.takes_replicas()) {
+        let turn = seen.entry(node.site_name()).or_default();
+        *turn += 1;
+        nodes.push((*turn, node.as_ref()));
+    }
+    nodes.sort_by_key(|(turn, node)| (*turn, node.site_name()));
+    nodes.into_iter().map(|(_, node)| node).collect()
+}
