@@ -7,6 +7,8 @@ mod discovery;
 mod members;
 #[path = "cluster/one_address.rs"]
 mod one_address;
+#[path = "cluster/sites.rs"]
+mod sites;
 
 use common::{Run, Workplace};
 use serde_json::{Value, json};

@@ -4,6 +4,7 @@ use chronik_state::ids::{BrokerId, LogId, TopicId};
 use chronik_state::metadata::elect::Edit;
 use chronik_state::metadata::members::{Applicant, Command, Plan, Reconciler, Refusal, Sizes, Timeouts, plan};
 use chronik_state::metadata::record::Record;
+use chronik_state::metadata::sites::Site;
 use chronik_state::metadata::survey::{LogReport, Survey, Waits};
 use chronik_state::metadata::{
     BrokerRegistration, Controller, CreatableTopic, CreateTopics, Decision, Image, LevelRange, Restart,
@@ -19,6 +20,8 @@ pub(crate) struct Cluster {
     /// Replicas that have caught up since this was last set to 0.
     pub(crate) copied: usize,
     reconciler: Reconciler,
+    /// A letter for the site of each node, from node 1 on.
+    pub(crate) sites: &'static str,
     racks: i32,
     entries: i64,
 }
@@ -29,7 +32,7 @@ impl Cluster {
         let reconciler =
             Reconciler::new(Timeouts { replace_voter_ms: 1000, restore_copies_ms: Some(RESTORE_COPIES_MS) });
         let (controller, sizes) = Default::default();
-        let mut cluster = Cluster { controller, sizes, now_ms: 0, copied: 0, reconciler, racks, entries: 1 };
+        let mut cluster = Cluster { controller, sizes, now_ms: 0, copied: 0, reconciler, sites: "", racks, entries: 1 };
         cluster.controller.apply(&Record::of_version(LevelRange::OURS.max));
         (1..=nodes).for_each(|id| cluster.add(id));
         cluster.settle();
@@ -76,6 +79,8 @@ impl Cluster {
         };
         let offset = self.entries;
         let epoch = self.decide(|controller| controller.register_broker(&registration, offset));
+        let site = self.sites.chars().nth(id as usize - 1).map(|local| site(local, self.sites));
+        self.decide(|controller| controller.set_site(id, epoch, site.as_ref()));
         self.decide(|controller| controller.unfence_broker(id, epoch)).unwrap();
     }
 
@@ -171,6 +176,10 @@ impl Cluster {
         let led = |id| self.image().partitions().filter(|(_, partition)| partition.leader == id).count() as u64;
         self.image().brokers().map(|broker| led(broker.id)).collect()
     }
+}
+
+pub(crate) fn site(local: char, sites: &str) -> Site {
+    Site { local: local.into(), remotes: sites.chars().filter(|other| *other != local).map(String::from).collect() }
 }
 
 pub(crate) fn remove(id: BrokerId) -> Command {

@@ -3,4 +3,5 @@
 mod cluster;
 mod leaders;
 mod plans;
+mod sites;
 mod transitions;
