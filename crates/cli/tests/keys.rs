@@ -180,6 +180,7 @@ fn what_kafka_calls_by_name_is_told_to_clients_as_it_was_set() {
         ("quota.window.size.seconds", "100"),
         ("controller.quota.window.num", "100"),
         ("controller.quota.window.size.seconds", "100"),
+        ("chronik.commit", "quorum"),
     ];
     // The keys of compaction, transactions and the new groups are set to their defaults: the source shows that they arrive.
     let families = ["group.consumer.", "group.share.", "group.streams.", "log.clean", "offsets.topic.segment", "share.", "transaction"];

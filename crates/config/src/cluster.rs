@@ -64,7 +64,7 @@ pub(crate) fn config(
         max_append_entries_bytes: unsigned(settings, &schema::MAX_APPEND_ENTRIES_SIZE),
         rpc_timeout_ms: unsigned(settings, &schema::RPC_TIMEOUT),
         replica_lag_max_ms: unsigned(settings, &schema::REPLICA_LAG),
-        replica_lag_max_entries: Some(settings.integer(&schema::REPLICA_LAG_ENTRIES)).filter(|limit| *limit > 0),
+        replica_lag_max_entries: std::num::NonZeroU32::new(settings.integer(&schema::REPLICA_LAG_ENTRIES) as u32),
         enable_leadership_transfer: settings.entry(&schema::LEADERSHIP_TRANSFER).value == Some(Value::Boolean(true)),
         leadership_transfer_timeout_ms: unsigned(settings, &schema::LEADERSHIP_TRANSFER_TIMEOUT),
         fetch_from_followers: settings.entry(&schema::FETCH_FROM_FOLLOWERS).value == Some(Value::Boolean(true)),

@@ -267,7 +267,7 @@ pub(crate) const REPLICA_LAG: Key = Key {
     ..cluster_key("replication", "replica_lag_max_ms")
 };
 pub(crate) const REPLICA_LAG_ENTRIES: Key = Key {
-    kind: Kind::Integer { min: 0, max: i64::MAX, unit: NO_UNIT },
+    kind: Kind::Integer { min: 0, max: 1_000_000_000, unit: NO_UNIT },
     default: Some("0"),
     about: "Number of committed records that a follower may lack. If it lacks more at two checks in a row, it leaves \
             the in-sync set; 0 means no limit. An in-sync follower lacks committed records only with \

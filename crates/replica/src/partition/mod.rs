@@ -293,7 +293,7 @@ impl Partition {
             SyncPolicy::Interval => Confirmation::Written,
         };
         let queue = self.link.get().map(|link| &link.queue);
-        let lag_max_ms = queue.map_or(LAG_MAX_MS, |queue| queue.lag_max_ms);
+        let lag_max_ms = queue.map_or(LAG_MAX_MS, |queue| queue.lag_max_ms).try_into().unwrap_or(i32::MAX);
         Rules { confirmation, lag_max_ms, lag_max_records: queue.and_then(|queue| queue.lag_max_records) }
     }
 }

@@ -1,5 +1,6 @@
 //! The work that partitions with several replicas hand to the replication thread and to the metadata leader.
 
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 use chronik_runtime::metrics::Histogram;
@@ -19,7 +20,7 @@ pub struct ReplicationQueue {
     /// `replica_lag_max_ms`
     pub(crate) lag_max_ms: i64,
     /// `replica_lag_max_entries`
-    pub(crate) lag_max_records: Option<i64>,
+    pub(crate) lag_max_records: Option<NonZeroU32>,
     /// The time from an election until an in-sync follower replicates from the new leader.
     pub(crate) discovery: Histogram,
     /// Wakes the replication thread.
@@ -30,7 +31,7 @@ pub struct ReplicationQueue {
 
 impl ReplicationQueue {
     /// Creates the queue, and the receiver of its proposals.
-    pub fn new(lag_max_ms: i64, lag_max_records: Option<i64>) -> (Arc<Self>, Proposals) {
+    pub fn new(lag_max_ms: i64, lag_max_records: Option<NonZeroU32>) -> (Arc<Self>, Proposals) {
         let (proposals, receiver) = mpsc::unbounded_channel();
         let (discovery, wake) = (Histogram::default(), Notify::new());
         (

@@ -177,7 +177,7 @@ pub struct ClusterConfig {
     /// A follower that has not caught up for this long leaves the in-sync set.
     pub replica_lag_max_ms: u64,
     /// A follower that lacks more committed records leaves it too.
-    pub replica_lag_max_entries: Option<i64>,
+    pub replica_lag_max_entries: Option<std::num::NonZeroU32>,
     /// A node that stops transfers the metadata's leadership first.
     pub enable_leadership_transfer: bool,
     /// The longest wait for that transfer.

@@ -17,6 +17,7 @@ mod short_disks;
 mod trouble;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -210,7 +211,7 @@ impl World {
         let durable = random.chance(60);
         let one_may_do = durable && random.chance(30);
         let confirmation = if durable { Confirmation::Durable } else { Confirmation::Written };
-        let lag_max_records = (plan.mixes_commits && random.chance(25)).then_some(3);
+        let lag_max_records = NonZeroU32::new(3).filter(|_| plan.mixes_commits && random.chance(25));
         let ids: Vec<BrokerId> = (1..=count).collect();
         let mut nodes = BTreeMap::new();
         for id in &ids {
@@ -234,7 +235,7 @@ impl World {
             next_record: 1,
             committer: Committer::default(),
             group_records: BTreeMap::new(),
-            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS, lag_max_records },
+            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records },
             one_may_do,
             mixes_commits: plan.mixes_commits,
             members: plan.changes_members.then(|| Members::draw(&mut random)),

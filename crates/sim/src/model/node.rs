@@ -81,7 +81,7 @@ impl Node {
             log_end_offset: self.end(),
             durable_end_offset: self.durable as Offset,
             high_watermark: self.high_watermark,
-            rules: Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS, lag_max_records: None },
+            rules: Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records: None },
             now_ms,
         });
         self.high_watermark = leader.high_watermark();

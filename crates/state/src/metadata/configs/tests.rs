@@ -111,11 +111,17 @@ fn throttled_leaders_are_listed_or_all() {
 
 #[test]
 fn every_effective_config_reaches_the_settings() {
+    // A replica takes the kind of commit from its partition's record, which the metadata leader derives from the config.
+    let resolve = |topic: &ConfigMap| {
+        let node = ConfigMap::new();
+        let layers = BrokerLayers::of_node(&node);
+        (TopicSettings::resolve(topic, layers), commits_by_quorum(topic, layers))
+    };
     // The exception only permits a change of `remote.storage.enable`, and is no setting of a replica.
     for key in TOPIC_CONFIGS.iter().filter(|key| key.effective && key.name != "remote.log.delete.on.disable") {
         let needs_tiering = key.name.starts_with("local.") || key.name.starts_with("remote.log.");
         let mut topic = configs(if needs_tiering { &[("remote.storage.enable", "true")] } else { &[] });
-        let base = TopicSettings::resolve(&topic, BrokerLayers::of_node(&ConfigMap::new()));
+        let base = resolve(&topic);
         let other = match key.rule {
             Rule::OneOf(words) | Rule::ListOf(words) => {
                 words.iter().copied().find(|word| Some(*word) != key.default).unwrap()
@@ -130,8 +136,7 @@ fn every_effective_config_reaches_the_settings() {
         };
         topic.extend(configs(&[(key.name, other)]));
         assert_eq!(validate_topic_configs(&topic), Ok(()));
-        let settings = TopicSettings::resolve(&topic, BrokerLayers::of_node(&ConfigMap::new()));
-        assert_ne!(settings, base, "{} is called effective but changes nothing", key.name);
+        assert_ne!(resolve(&topic), base, "{} is called effective but changes nothing", key.name);
     }
 }
 

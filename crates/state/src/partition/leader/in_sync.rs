@@ -140,8 +140,8 @@ impl Leader {
             return effects;
         }
         self.partition_epoch = agreed.partition_epoch;
-        self.copies = agreed.copies as u32;
-        self.min_in_sync_replicas = agreed.min_in_sync_replicas as u32;
+        self.copies = super::replica_count(agreed.copies);
+        self.min_in_sync_replicas = super::replica_count(agreed.min_in_sync_replicas);
         self.pending = None;
         self.take_replicas(&agreed, &mut effects);
         self.take_quorum(agreed.quorum);
@@ -210,7 +210,7 @@ impl Leader {
     /// One that left for being slow has to keep up for longer than it may be slow: who is at the edge stays out rather
     /// than come and go.
     fn probation_is_over(&mut self, id: BrokerId, now_ms: TimestampMs) -> bool {
-        let lag_max_ms = self.rules.lag_max_ms;
+        let lag_max_ms = i64::from(self.rules.lag_max_ms);
         let Some(replica) = self.follower(id) else { return false };
         let keeps_up = self.has_everything(replica, now_ms);
         let Some(replica) = self.follower_mut(id) else { return false };

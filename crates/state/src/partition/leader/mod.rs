@@ -23,6 +23,7 @@ mod session;
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
+use core::num::NonZeroU32;
 
 pub use in_sync::{AgreedPartition, Outcome, Proposal};
 pub use probe::{Probe, Proof};
@@ -49,9 +50,9 @@ pub struct Rules {
     /// What counts as confirmed on this topic.
     pub confirmation: Confirmation,
     /// `replica_lag_max_ms`: a follower that has not had everything for so long leaves the in-sync set.
-    pub lag_max_ms: i64,
+    pub lag_max_ms: i32,
     /// `replica_lag_max_entries`: a follower that lacks more committed records at two ticks in a row leaves it too.
-    pub lag_max_records: Option<i64>,
+    pub lag_max_records: Option<NonZeroU32>,
 }
 
 /// What the metadata says of the broker that holds a replica.
@@ -160,8 +161,8 @@ pub struct Leader {
     probes: Option<Box<probe::Probes>>,
     quorum: Option<Box<quorum::QuorumState>>,
     sessions_opened: u32,
-    copies: u32,
-    min_in_sync_replicas: u32,
+    copies: u16,
+    min_in_sync_replicas: u16,
     epoch_start_offset: Offset,
     log_start_offset: Offset,
     log_end_offset: Offset,
@@ -194,8 +195,8 @@ impl Leader {
             probes: None,
             quorum: None,
             sessions_opened: 0,
-            copies: election.copies as u32,
-            min_in_sync_replicas: election.min_in_sync_replicas as u32,
+            copies: replica_count(election.copies),
+            min_in_sync_replicas: replica_count(election.min_in_sync_replicas),
             epoch_start_offset: log_end_offset,
             log_start_offset: election.log_start_offset,
             log_end_offset,
@@ -419,3 +420,9 @@ impl Replica {
     }
 }
 
+
+/// Narrows a number of replicas: each idle partition holds a [`Leader`]. A replication factor has 15 bits, so a larger
+/// minimum has the same effect as this one.
+fn replica_count(count: usize) -> u16 {
+    u16::try_from(count).unwrap_or(u16::MAX)
+}

@@ -154,7 +154,7 @@ impl Leader {
 
     pub(super) fn is_echo_overdue(&self, follower: BrokerId, now_ms: TimestampMs) -> bool {
         let since_ms = self.probes.as_ref().and_then(|probes| probes.followers.get(&follower)?.owes_since_ms);
-        since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) > self.rules.lag_max_ms)
+        since_ms.is_some_and(|since_ms| now_ms.saturating_sub(since_ms) > self.rules.lag_max_ms.into())
             && upheld(Rule::OverdueEchoIsLag)
     }
 }
@@ -196,7 +196,7 @@ mod tests {
             log_end_offset: END,
             durable_end_offset: END,
             high_watermark: END,
-            rules: Rules { confirmation: Confirmation::Durable, lag_max_ms: LAG_MAX_MS, lag_max_records: None },
+            rules: Rules { confirmation: Confirmation::Durable, lag_max_ms: LAG_MAX_MS as i32, lag_max_records: None },
             now_ms: 0,
         };
         Leader::elect(election).0

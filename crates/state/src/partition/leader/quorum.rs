@@ -209,7 +209,7 @@ impl Leader {
 
     fn lacks_too_many_records(&self, replica: &Replica) -> bool {
         let lacking = self.position(replica).map_or(0, |position| self.high_watermark - position);
-        self.rules.lag_max_records.is_some_and(|limit| lacking > limit)
+        self.rules.lag_max_records.is_some_and(|limit| lacking > limit.get().into())
     }
 
     fn in_sync_with(&self, replica: &Replica) -> BTreeSet<BrokerId> {

@@ -212,7 +212,7 @@ impl Leader {
         }
         let counted = replica.confirmed.map(|confirmed| confirmed.counted(self.rules.confirmation));
         counted.is_some_and(|counted| counted >= self.log_end_offset)
-            || replica.caught_up_ms.is_some_and(|caught_up_ms| now_ms.saturating_sub(caught_up_ms) <= self.rules.lag_max_ms)
+            || replica.caught_up_ms.is_some_and(|caught_up_ms| now_ms.saturating_sub(caught_up_ms) <= self.rules.lag_max_ms.into())
     }
 
     pub(super) fn end_session(&mut self, id: BrokerId, effects: &mut Effects) {

@@ -255,7 +255,7 @@ fn voters_stay_when_fewer_than_a_majority_are_in_sync() {
 #[test]
 fn a_follower_that_lacks_too_many_committed_records_twice_leaves() {
     let mut led = Led::with_voters();
-    let _ = led.leader.on_rules(Rules { lag_max_records: Some(5), ..RULES }, 0);
+    let _ = led.leader.on_rules(Rules { lag_max_records: core::num::NonZeroU32::new(5), ..RULES }, 0);
     assert_eq!(led.append(100).tick(1).tick(2).proposed(), None, "uncommitted records do not count");
     assert_eq!(led.confirm(2, 100).tick(3).confirm(3, 95).tick(4).proposed(), None);
     assert_eq!(led.append(101).confirm(2, 101).tick(5).proposed(), None);
