@@ -295,7 +295,7 @@ impl<'a> Edit<'a> {
     fn lead_from_within(&mut self) {
         if self.after.leader != NO_LEADER && !self.after.replicas.contains(&self.after.leader) {
             let first = self.after.replicas.iter().copied().find(|id| self.after.in_sync.contains(id));
-            self.after.leader = first.unwrap_or(NO_LEADER);
+            self.after.leader = first.filter(|_| !self.elects_by_reports()).unwrap_or(NO_LEADER);
         }
     }
 

@@ -30,7 +30,7 @@ impl World {
             let report = self.reports[id as usize].as_ref().filter(|(epoch, log)| (*epoch, log.leader_epoch) == epochs);
             ReplicaReport { id, may_lead: standing.eligible, log: report.map(|(_, log)| log) }
         };
-        match partition.voters()?.count(partition, &Vec::from_iter((0..NODES).map(replica))) {
+        match partition.voters()?.count(partition, &Vec::from_iter((0..NODES).map(replica)), false) {
             Count::Elects(leader) | Count::ElectsAfterWait { leader, .. } => Some(leader),
             Count::AwaitsReport | Count::TooFew => None,
         }

@@ -16,7 +16,7 @@ impl Edit<'_> {
         self.after.quorum.is_wanted = is_wanted;
     }
 
-    /// Elects the voter that the reports have shown to have all committed records. The voters stay until it replaces them.
+    /// Elects the replica that the reports have shown to have all committed records. The voters stay until it replaces them.
     pub fn elect_voter(&mut self, leader: BrokerId) {
         self.after.leader = leader;
         if !self.after.in_sync.contains(&leader) {

@@ -178,7 +178,7 @@ fn a_lost_log_does_not_count() {
     needs(Rule::ReportsNeededStay, lost, NO_LEADER, 3);
     let mut cluster = Cluster::of(3);
     cluster.fence(1).start(2, Restart::Damage).report(3, 10).start(1, Restart::Crash);
-    assert_eq!(cluster.report(1, 20).leader(), 1);
+    assert_eq!(cluster.report(1, 20).report(2, 0).leader(), 1);
 }
 
 #[test]
@@ -199,6 +199,43 @@ fn voters_that_confirm_before_a_sync_all_report_after_crashes() {
     cluster.set("chronik.sync", "interval").fence(1).start(2, Restart::Crash).start(3, Restart::Crash);
     assert_eq!(cluster.report(2, 10).report(3, 20).wait(3_600_000).leader(), NO_LEADER);
     assert_eq!(cluster.start(1, Restart::Crash).report(1, 15).leader(), 3);
+}
+
+/// Node 1 has lost its power with 20 committed records, of which 5 were synced. The others have left the voters.
+#[test]
+fn a_last_leader_that_confirmed_before_a_sync_is_not_enough() {
+    let mut cluster = Cluster::of(3);
+    cluster.set("chronik.sync", "interval").start(2, Restart::Damage).start(3, Restart::Damage);
+    cluster.start(1, Restart::Crash).report(1, 5).report(2, 20).report(3, 0);
+    assert_eq!(cluster.wait(3_600_000).leader(), NO_LEADER);
+    let after = cluster.set("unclean.leader.election.enable", "true").wait(0).partition();
+    assert_eq!((after.leader, after.unclean_epoch), (2, after.leader_epoch));
+}
+
+#[test]
+fn crashed_voters_give_way_to_a_longer_log_of_another_replica() {
+    for sync in ["commit", "interval"] {
+        let crashed = || {
+            let mut cluster = Cluster::of(3);
+            cluster.set("chronik.sync", sync).start(3, Restart::Damage).start(1, Restart::Crash);
+            cluster.start(2, Restart::Crash).report(1, 5).report(2, 10);
+            cluster
+        };
+        assert_eq!(crashed().wait(3_600_000).leader(), NO_LEADER, "node 3 runs, and has not reported");
+        needs(Rule::ContinuationsWin, || crashed().report(3, 20).leader(), 3, 2);
+        assert_eq!(crashed().report_with(3, 20, |log| log.epochs[0].epoch = 1).leader(), 2, "another history");
+        let without_node_3 = |ms| crashed().fence(3).wait(Waits::SERVER.short_ms + ms).leader();
+        assert_eq!([-1, 0].map(without_node_3), [NO_LEADER, 2]);
+    }
+}
+
+#[test]
+fn a_cancelled_move_takes_no_leader_from_the_in_sync_set() {
+    let before = Cluster::of(3).partition().clone();
+    let (replicas, moving) = (Arc::<[BrokerId]>::from([1, 2, 3, 4]), crate::metadata::Move::of(&[4], &[]));
+    let led_by_added = Partition { leader: 4, in_sync: replicas.clone(), replicas, moving, ..before };
+    let mut edit = crate::metadata::elect::Edit::of(&led_by_added);
+    assert!(edit.call_off_move() && edit.is_leaderless());
 }
 
 #[test]

@@ -17,7 +17,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 pub use report::LogReport;
-use report::longest;
+use report::{continuation, longest};
 pub use voters::{Count, ReplicaReport};
 
 use crate::ids::{BrokerId, LogId, TimestampMs};
@@ -113,13 +113,13 @@ impl Survey {
             let log = self.current(image, log, partition, id).map(|received| &received.report);
             ReplicaReport { id, may_lead: image.is_active(id), log }
         };
-        Some(voters.count(partition, &Vec::from_iter(partition.replicas.iter().map(replica))))
+        Some(voters.count(partition, &Vec::from_iter(partition.replicas.iter().map(replica)), is_tiered(image, log)))
     }
 
     fn of<'a>(&'a self, image: &'a Image, log: LogId, partition: &'a Partition) -> Reports<'a> {
         let valid =
             |id: &BrokerId| Some((*id, self.current(image, log, partition, *id).filter(|_| image.is_active(*id))?));
-        let is_tiered = image.topic_by_id(log.topic).is_some_and(|topic| crate::tier::is_enabled(&topic.configs));
+        let is_tiered = is_tiered(image, log);
         Reports { image, partition, is_tiered, received: partition.replicas.iter().filter_map(valid).collect() }
     }
 }
@@ -268,17 +268,8 @@ impl Reports<'_> {
 
     /// Returns the longest log of a candidate, or a log that continues it. Without a candidate, the longest of all.
     fn best(&self) -> Option<(BrokerId, &LogReport)> {
-        let Some(candidate) = longest(self.candidates()).filter(|_| upheld(Rule::OnlyContinuationsWin)) else {
-            return longest(self.logs());
-        };
-        // A damaged log may have lost the very records by which it is longer, and would lead again after it has resigned.
-        let wins = |log: &LogReport| {
-            log.continues(candidate.1, self.is_tiered) && !log.is_damaged && upheld(Rule::ContinuationsWin)
-        };
-        let continuations = self.logs().filter(|(_, log)| wins(log));
-        // The metadata holds the start of a tiered partition.
-        let deleted_more = self.logs().filter(|(_, log)| !self.is_tiered && log.has_deleted_more(candidate.1));
-        longest(continuations).or_else(|| longest(deleted_more)).or(Some(candidate))
+        let candidate = longest(self.candidates()).filter(|_| upheld(Rule::OnlyContinuationsWin));
+        candidate.map(|candidate| continuation(candidate, self.logs(), self.is_tiered)).or_else(|| longest(self.logs()))
     }
 
     fn logs(&self) -> impl Iterator<Item = (BrokerId, &LogReport)> + Clone {
@@ -292,6 +283,10 @@ impl Reports<'_> {
     fn missing(&self) -> impl Iterator<Item = BrokerId> {
         self.partition.replicas.iter().copied().filter(|id| self.received.iter().all(|(other, _)| other != id))
     }
+}
+
+fn is_tiered(image: &Image, log: LogId) -> bool {
+    image.topic_by_id(log.topic).is_some_and(|topic| crate::tier::is_enabled(&topic.configs))
 }
 
 /// Returns whether a process of the broker has registered and has not been unfenced yet.

@@ -81,6 +81,21 @@ pub(super) fn longest<'a>(
     })
 }
 
+/// Returns the longest of the `logs` that continue the `candidate`'s, else one that has deleted more, else the candidate.
+pub(super) fn continuation<'a>(
+    candidate: (BrokerId, &'a LogReport),
+    logs: impl Iterator<Item = (BrokerId, &'a LogReport)> + Clone,
+    is_tiered: bool,
+) -> (BrokerId, &'a LogReport) {
+    // A damaged log may have lost the very records by which it is longer, and would lead again after it has resigned.
+    let wins =
+        |log: &LogReport| log.continues(candidate.1, is_tiered) && !log.is_damaged && upheld(Rule::ContinuationsWin);
+    let continuations = logs.clone().filter(|(_, log)| wins(log));
+    // The metadata holds the start of a tiered partition.
+    let deleted_more = logs.filter(|(_, log)| !is_tiered && log.has_deleted_more(candidate.1));
+    longest(continuations).or_else(|| longest(deleted_more)).unwrap_or(candidate)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,11 +5,12 @@
 //! whose log reaches that bound has them all: the logs of voters differ only after the committed records.
 //!
 //! A disk can return from a crash without its last writes. So an election that needs a crashed voter takes the longest
-//! log, and waits a while for a report more than it needs.
+//! log, and waits a while for a report more than it needs. It also hears the replicas that are no voters: one of them
+//! may have the only whole log.
 
 use alloc::vec::Vec;
 
-use super::report::{LogReport, longest};
+use super::report::{LogReport, continuation, longest};
 use crate::ids::{BrokerId, Offset};
 use crate::metadata::Partition;
 use crate::metadata::quorum::Voters;
@@ -28,11 +29,11 @@ pub struct ReplicaReport<'a> {
 /// The result of counting the reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Count {
-    /// This voter has all committed records.
+    /// This replica has all committed records.
     Elects(BrokerId),
     /// The same, unless a crashed disk has lost its end.
     ElectsAfterWait { leader: BrokerId, is_alone: bool },
-    /// The report of a running voter is on its way.
+    /// The report of a running replica is on its way.
     AwaitsReport,
     /// The running voters may all lack committed records.
     TooFew,
@@ -42,7 +43,7 @@ type Log<'a> = (BrokerId, &'a LogReport);
 
 impl Voters {
     /// Counts the reports of a partition's `replicas`, which are given in the order of its assignment.
-    pub fn count(&self, partition: &Partition, replicas: &[ReplicaReport<'_>]) -> Count {
+    pub fn count(&self, partition: &Partition, replicas: &[ReplicaReport<'_>], is_tiered: bool) -> Count {
         let last_leader = partition.last_known_leader;
         let voters = || replicas.iter().filter(|replica| self.includes(replica.id));
         let awaits_report = voters().any(|voter| voter.may_lead && voter.synced_log().is_none());
@@ -59,21 +60,29 @@ impl Voters {
                 return Count::Elects(leader);
             }
         }
-        if awaits_report {
+        if awaits_report { Count::AwaitsReport } else { self.count_after_crashes(last_leader, replicas, is_tiered) }
+    }
+
+    /// Counts when all running voters have reported, and those that have not crashed are not enough.
+    fn count_after_crashes(&self, last_leader: BrokerId, replicas: &[ReplicaReport<'_>], is_tiered: bool) -> Count {
+        let running = || replicas.iter().filter(|replica| replica.may_lead);
+        let logs = || running().filter_map(ReplicaReport::synced_log);
+        let of_voters = || logs().filter(|(id, _)| self.includes(*id));
+        let voters = replicas.iter().filter(|replica| self.includes(replica.id)).count();
+        // A voter that confirmed before a sync still has its records if only its process has crashed. That is too weak
+        // for the last leader to be enough by itself.
+        let all_voters_report = of_voters().count() == voters && voters >= self.reports_needed;
+        let are_enough = all_voters_report || self.committed_bound(of_voters(), last_leader).is_some();
+        let Some(voter) = longest(of_voters()).filter(|_| are_enough) else { return Count::TooFew };
+        if logs().count() < running().count() {
             return Count::AwaitsReport;
         }
-
-        let Some((leader, _)) = longest(running()) else { return Count::TooFew };
-        let members = running().filter(|(id, _)| self.members.contains(id)).count();
-        // A voter that confirmed before a sync still has its records if only its process has crashed.
-        let all_report = running().count() == voters().count()
-            && (voters().count() >= self.reports_needed || self.includes(last_leader));
-        if members > self.reports_needed || all_report {
+        let (leader, _) = continuation(voter, logs(), is_tiered);
+        let members = logs().filter(|(id, _)| self.members.contains(id)).count();
+        if members > self.reports_needed || logs().count() == replicas.len() {
             Count::Elects(leader)
-        } else if self.committed_bound(running(), last_leader).is_some() {
-            Count::ElectsAfterWait { leader, is_alone: running().count() == 1 }
         } else {
-            Count::TooFew
+            Count::ElectsAfterWait { leader, is_alone: logs().count() == 1 && voters > 1 }
         }
     }
 
