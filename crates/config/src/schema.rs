@@ -759,8 +759,9 @@ pub static KEYS: &[&Key] = &[
         "Maximum number of members in a group.",
     ),
     &Key {
-        about: "Whether a write with `acks=all` waits for all in-sync replicas, or for a majority of the replicas. Give \
-                all nodes the same value. Topics override it with `chronik.commit`.",
+        about: "Whether a write with `acks=all` waits for all in-sync replicas, or for a majority of the replicas. \
+                Without the key, a new cluster uses `quorum` for three or more replicas and synced commits. Give all \
+                nodes the same value. Topics override it with `chronik.commit`.",
         ..described("chronik.commit", NO_UNIT)
     },
     &Key {

@@ -11,7 +11,7 @@ from harness.registry import breadth, case
 from harness.stage import PARTITIONS, with_flow
 
 from cases.cluster_failover import MANY, REQUEST_TIMED_OUT, kill, led_by
-from cases.librdkafka_admin import AlterConfigOpType, alter
+from cases.librdkafka_admin import AlterConfigOpType, alter, describe
 
 COMMIT = "chronik.commit"
 # No node is fenced and no follower leaves the in-sync set for its silence while a case runs.
@@ -20,8 +20,9 @@ PATIENT = {"session_timeout_ms": 600_000, "replica_lag_max_ms": 600_000}
 LARGE_RECORDS, LARGE_BYTES = 12, 900_000
 
 
-@case(nodes=3, only_chronik=True, settings={COMMIT: "quorum", "offsets.topic.num.partitions": "1"}, timeout_s=200)
+@case(nodes=3, only_chronik=True, settings={"offsets.topic.num.partitions": "1"}, timeout_s=200)
 def a_stopped_follower_delays_no_commit_and_does_not_become_leader(cx):
+    """No config asks for quorum commit: it is the default of a new cluster."""
     cluster = cx.new_cluster(replication=PATIENT).start()
     consumer = cx.consumer(group="readers")
     consumer.committed([TopicPartition(cx.topic(), 0)], timeout=60)
@@ -30,6 +31,9 @@ def a_stopped_follower_delays_no_commit_and_does_not_become_leader(cx):
     leader, holder = cluster.others(stopped)
     quorum = create(cx, [leader, stopped, holder])
     in_sync = create(cx, [leader, stopped, holder], {COMMIT: "in-sync"})
+    pair, unsynced = create(cx, [leader, holder]), create(cx, [leader, holder, stopped], {"chronik.sync": "interval"})
+    kinds = [describe(cx, "topic", topic)[COMMIT].value for topic in (quorum, OFFSETS_TOPIC, in_sync, pair, unsynced)]
+    equal(kinds, ["quorum"] * 2 + ["in-sync"] * 3, "the described kinds of commit")
     for topic in (quorum, OFFSETS_TOPIC):
         wait_for_voters(cluster, topic, 3)
     producer = cx.producer(acks="all", enable_idempotence=False, compression_type="none")
@@ -69,6 +73,7 @@ def the_commit_is_switched_and_leaders_change_under_load(cx):
         def preferred_replicas_lead():
             return all(known.leader == known.replicas[0] for known in cx.cluster.partitions(stage.topic).values())
 
+        switch("in-sync", None)
         switch("quorum", 3)
         kill(stage, stage.leader())
         wait_for_voters(cx.cluster, stage.topic, 3, PARTITIONS)
@@ -85,7 +90,9 @@ def the_commit_is_switched_and_leaders_change_under_load(cx):
 def nodes_restart_one_by_one_and_all_at_once(cx):
     def faults(stage):
         cluster = cx.cluster
-        commands.run(cx, "setting", "set", "--cluster", f"{COMMIT}=quorum")
+        for value, voters in ("in-sync", None), ("quorum", 3):
+            commands.run(cx, "setting", "set", "--cluster", f"{COMMIT}={value}")
+            wait_for_voters(cluster, stage.topic, voters, PARTITIONS)
         for node in cluster.nodes:
             wait_for_voters(cluster, stage.topic, 3, PARTITIONS)
             equal(node.stop(), 0, f"node {node.node_id} stopped")

@@ -195,9 +195,12 @@ def an_unclean_election_restores_values(cx):
 
 
 @breadth
-@case(ON_COMMAND, nodes=5, only_chronik=True, timeout_s=200)
+@case({**ON_COMMAND, "chronik.commit": "in-sync"}, nodes=5, only_chronik=True, timeout_s=200)
 def a_killed_copy_restores_values(cx):
-    """Node 3 copies a compacted log, and is killed before a checkpoint has its high watermark."""
+    """Node 3 copies a compacted log, and is killed before a checkpoint has its high watermark.
+
+    One of three replicas commits alone, which only the in-sync commit allows.
+    """
     cluster, topic, configs = cx.cluster, cx.name(), {**COMPACT, "unclean.leader.election.enable": "true"}
     cluster.wait_for_nodes()
     cx.admin().create_topics([NewTopic(topic, 1, replica_assignment=[[1, 2, 3]], config=configs)])[topic].result(30)

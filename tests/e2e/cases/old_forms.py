@@ -9,6 +9,7 @@ from harness.context import equal, eventually
 from harness.records import consume, produce_all
 from harness.registry import case
 
+from cases.librdkafka_admin import describe
 from cases.released_version import LEVEL, wait_for_level
 
 
@@ -93,6 +94,7 @@ def a_cluster_keeps_the_formats_of_an_earlier_version(cx):
     limited.start()
     commands.run(cx, "cluster", "upgrade")
     wait_for_level(limited, LEVEL)
+    equal(describe(cx, "topic", cx.topic())["chronik.commit"].value, "in-sync", "the default after an upgrade")
 
     limited.stop()
     with_flags(limited, "--version-compat", "0.7")

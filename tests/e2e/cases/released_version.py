@@ -11,7 +11,7 @@ from confluent_kafka.admin import ConfigResource
 
 from cases.librdkafka_admin import AlterConfigOpType, alter
 from cases.one_leader import Node, in_sync
-from harness import disk, http, released
+from harness import commands, disk, http, released
 from harness.commands import REFUSED
 from harness.context import equal, eventually
 from harness.flow import end_offset, verdict
@@ -79,6 +79,9 @@ def the_released_program_joins_a_new_cluster_once_the_level_is_lowered(cx):
         eventually(lambda: not last.running(), "a program that does not know the level ends", timeout_s=60)
         assert "version" in last.log_tail(), last.log_tail()
         replace(stage, last, new)
+        code, said = features(cx, "downgrade", "--feature", f"{FEATURE}=0", check=False)
+        assert code != 0 and "setting set --cluster chronik.commit=in-sync" in said, said
+        commands.run(cx, "setting", "set", "--cluster", "chronik.commit=in-sync")
         add_fourth_node(cx, cluster)
         cluster.remove(cluster[2])
         # The rebalance after the removal may still run.

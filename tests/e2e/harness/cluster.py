@@ -9,7 +9,7 @@ from harness.context import eventually
 # Times that a case can wait for; the rest is as it comes.
 SESSION_TIMEOUT_MS = 3000
 HEARTBEAT_INTERVAL_MS = 500
-# `E2E_COMMIT=quorum` runs any case with this default of `chronik.commit`.
+# `E2E_COMMIT=in-sync` runs any case with this default of `chronik.commit`.
 COMMIT = {"chronik.commit": os.environ["E2E_COMMIT"]} if "E2E_COMMIT" in os.environ else {}
 
 

@@ -417,7 +417,8 @@ fn begin(
     });
     let named = Record::Cluster(ClusterRecord { cluster_id: cluster_id.clone() });
     let finalized = (level > 0).then(|| Record::of_version(level));
-    let records: Vec<Record> = [named].into_iter().chain(finalized).chain(brokers).collect();
+    let commit = Record::of_default_commit(level);
+    let records: Vec<Record> = [named].into_iter().chain(finalized).chain(commit).chain(brokers).collect();
     let membership = Membership::of(nodes.iter().map(|(_, directory_id)| raft_id(*directory_id)));
     let founding = |data| SavedSnapshot::founding(membership, data);
     identity.join(disk, &config.data_dir, &cluster_id)?;

@@ -13,6 +13,8 @@ pub(super) struct Quorum {
     is_wanted: bool,
     #[prost(message, optional, tag = "2")]
     voters: Option<Voters>,
+    #[prost(bool, tag = "3")]
+    is_default: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -38,18 +40,19 @@ pub(super) fn encode(quorum: &state::Quorum) -> Option<Quorum> {
         crashed: voters.crashed.clone(),
         successor: voters.successor,
     });
-    (quorum.is_wanted || voters.is_some()).then_some(Quorum { is_wanted: quorum.is_wanted, voters })
+    let state::Quorum { is_wanted, is_default, .. } = *quorum;
+    (is_wanted || is_default || voters.is_some()).then_some(Quorum { is_wanted, voters, is_default })
 }
 
 pub(super) fn decode(message: Option<Quorum>) -> Result<state::Quorum, CodecError> {
-    let Quorum { is_wanted, voters } = message.unwrap_or_default();
+    let Quorum { is_wanted, voters, is_default } = message.unwrap_or_default();
     if voters.as_ref().is_some_and(|voters| voters.reports_needed == 0) {
         return Err(CodecError::Malformed("the voters of a partition need 0 reports for an election".into()));
     }
     let voters = voters.map(|Voters { members, reports_needed, leader_epoch, crashed, successor }| {
         Arc::new(state::Voters { members, reports_needed: reports_needed as usize, leader_epoch, crashed, successor })
     });
-    Ok(state::Quorum { is_wanted, voters })
+    Ok(state::Quorum { is_wanted, is_default, voters })
 }
 
 #[cfg(test)]
@@ -65,12 +68,15 @@ mod tests {
             crashed: vec![2],
             successor: Some(0),
         };
-        let quorum = state::Quorum { is_wanted: true, voters: Some(Arc::new(voters)) };
+        let quorum = state::Quorum { is_wanted: true, is_default: false, voters: Some(Arc::new(voters)) };
         let bytes = encode(&quorum).unwrap().encode_to_vec();
         assert_eq!(bytes, [8, 1, 0x12, 13, 0x0a, 2, 2, 6, 0x10, 2, 0x18, 8, 0x22, 1, 4, 0x28, 0]);
         assert_eq!(decode(Some(Quorum::decode(bytes.as_slice()).unwrap())), Ok(quorum));
         assert!(encode(&state::Quorum::default()).is_none());
-        let unelectable = Quorum { is_wanted: true, voters: Some(Voters::default()) };
+        let of_two_copies = state::Quorum { is_default: true, ..state::Quorum::default() };
+        assert_eq!(encode(&of_two_copies).unwrap().encode_to_vec(), [0x18, 1]);
+        assert_eq!(decode(encode(&of_two_copies)), Ok(of_two_copies));
+        let unelectable = Quorum { is_wanted: true, voters: Some(Voters::default()), is_default: false };
         assert!(matches!(decode(Some(unelectable)), Err(CodecError::Malformed(_))));
     }
 }

@@ -172,7 +172,7 @@ impl World {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
-            quorum: Quorum { is_wanted: bounds.quorum, voters: None },
+            quorum: Quorum { is_wanted: bounds.quorum, ..Quorum::default() },
             min_in_sync_replicas: bounds.min_in_sync_replicas,
             moving: None,
         };

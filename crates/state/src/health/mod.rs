@@ -280,7 +280,7 @@ impl PartitionFacts<'_> {
     /// How many replicas have to be in sync for writes with `acks=all`, as `Partition::required_in_sync` has it; none if the setting is not known.
     fn required_in_sync(&self) -> Option<usize> {
         let copies = self.copies().min(self.replicas.len() - self.removing.len());
-        let quorum = Quorum { is_wanted: self.commits_by_quorum, voters: None };
+        let quorum = Quorum { is_wanted: self.commits_by_quorum, ..Quorum::default() };
         let minimum = quorum.minimum(usize::try_from(self.min_in_sync?).unwrap_or(0), copies);
         Some(effective_min_in_sync(minimum, copies))
     }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::access::quota::{QuotaSettings, is_connection_limit};
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
-use crate::metadata::commit_config::{COMMIT_CONFIG, wants_quorum};
+use crate::metadata::commit_config::{COMMIT_CONFIG, commit_of};
 use crate::metadata::configs::{
     ConfigType, DynamicSettings, SyncPolicy, broker_config, items_of, needs_level_6, topic_config, validate_client_metrics,
     validate_dynamic_broker_configs, validate_group_configs, validate_topic_configs,
@@ -175,7 +175,7 @@ impl Controller {
     /// The partitions' records say what `min.insync.replicas` and `chronik.commit` are: in the same batch as the config, so that no leader
     /// commits by the old one what the controller judges by the new.
     fn change_minimums(&self, records: &mut Vec<Record>) {
-        if !records.iter().any(|record| matches!(record, Record::Config(config) if config.name == MIN_IN_SYNC || config.name == COMMIT_CONFIG)) {
+        if !records.iter().any(|record| matches!(record, Record::Config(config) if [MIN_IN_SYNC, COMMIT_CONFIG, SYNC_CONFIG].contains(&config.name.as_str()))) {
             return;
         }
         self.agree_on_minimums(records);
@@ -187,12 +187,15 @@ impl Controller {
         records.iter().for_each(|record| image.apply(record));
         for topic in image.topics() {
             let min = min_in_sync_replicas(&self.settings, &image, &topic.configs);
-            let wants_quorum = wants_quorum(&self.settings, &image, &topic.configs);
-            let differs = |partition: &Partition| partition.min_in_sync_replicas != min || partition.quorum.is_wanted != wants_quorum;
+            let commit = commit_of(&self.settings, &image, &topic.configs);
+            let differs = |partition: &Partition| {
+                let (agreed, due) = (&partition.quorum, commit.with_copies(partition.copies()));
+                (partition.min_in_sync_replicas, agreed.is_wanted, agreed.is_default) != (min, due.is_wanted, due.is_default)
+            };
             for (index, partition) in topic.partitions.iter().filter(|(_, partition)| differs(partition)) {
                 let mut edit = Edit::of(partition);
                 edit.set_min_in_sync_replicas(min);
-                edit.set_wants_quorum(wants_quorum);
+                edit.set_commit(&commit);
                 if let Some(changed) = edit.finish() {
                     records.push(Record::PartitionChange(partition.change_to(&changed, topic.id, *index)));
                 }

@@ -4,6 +4,7 @@ use alloc::format;
 use alloc::string::String;
 
 use crate::metadata::configs::{self, ConfigMap};
+use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{ConfigResource, ConfigResourceKind};
 use crate::metadata::{Controller, ControllerSettings, Image, MetadataError, layers};
 
@@ -15,10 +16,18 @@ pub(super) const LEVEL: i16 = 7;
 
 /// Returns whether the partitions of a topic with these configs commit by quorum. A default in a node's file takes
 /// effect when the level allows it.
-pub(super) fn wants_quorum(settings: &ControllerSettings, image: &Image, topic: &ConfigMap) -> bool {
+fn wants_quorum(settings: &ControllerSettings, image: &Image, topic: &ConfigMap) -> bool {
     image.chronik_version() >= LEVEL
         && settings.leads_all.is_none()
         && configs::commits_by_quorum(topic, layers(settings, image))
+}
+
+/// Returns the kind of commit of a topic with these configs, before [`Quorum::with_copies`].
+pub(super) fn commit_of(settings: &ControllerSettings, image: &Image, topic: &ConfigMap) -> Quorum {
+    let is_wanted = wants_quorum(settings, image, topic);
+    let is_set = [topic, image.broker_configs(""), &settings.configs].iter().any(|set| set.contains_key(COMMIT_CONFIG));
+    let is_default = !is_wanted && !is_set && settings.leads_all.is_none() && image.defaults_to_quorum(topic);
+    Quorum { is_wanted, is_default, voters: None }
 }
 
 impl Controller {
@@ -126,7 +135,7 @@ mod tests {
         set_default(&mut controller, "", Some("quorum")).unwrap();
         assert!(is_wanted(&controller));
         assert!(
-            set_level(&mut controller, 6, FeatureDirection::Downgrade).unwrap_err().contains("Delete chronik.commit")
+            set_level(&mut controller, 6, FeatureDirection::Downgrade).unwrap_err().contains("chronik.commit=in-sync")
         );
         set_default(&mut controller, "", None).unwrap();
         assert_eq!(

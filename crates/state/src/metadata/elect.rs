@@ -259,6 +259,9 @@ impl<'a> Edit<'a> {
     pub fn finish(mut self) -> Option<Partition> {
         self.complete_move();
         self.update_voters();
+        if self.after.quorum.is_default {
+            self.after.quorum = self.after.quorum.with_copies(self.after.copies());
+        }
         self.after.eligible_leaders = self.eligible_leaders();
         self.after.crashed = self.crashed();
         if self.is_another_leadership() {

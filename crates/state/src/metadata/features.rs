@@ -126,6 +126,9 @@ impl Controller {
             // The nodes' files may ask for quorum commit.
             self.agree_on_minimums(&mut records);
         }
+        if records.iter().filter_map(Record::finalizes).any(|level| level < commit_config::LEVEL) {
+            records.splice(..0, self.image.drop_commit_settings());
+        }
         if command.validate_only {
             records.clear();
         }
@@ -198,8 +201,18 @@ impl Controller {
         if level < 4 && self.image.is_level_4() && topics.iter().any(|name| self.image.topic(name).is_some()) {
             return Some("Clients have used transactions or share groups, whose records need level 4.".into());
         }
+        if level < commit_config::LEVEL && self.image.uses_quorum_commit() {
+            return Some(
+                "The cluster uses quorum commit, which needs level 7. Run chronik-server setting set --cluster \
+                 chronik.commit=in-sync, and remove chronik.commit=quorum from topics. Try again when the leaders have \
+                 given up their voters."
+                    .into(),
+            );
+        }
         // Without tiered topics only the root of the store is left, which the downgrade drops.
-        let mut records = self.image.to_records();
+        let mut image = self.image.clone();
+        self.image.drop_commit_settings().iter().for_each(|record| image.apply(record));
+        let mut records = image.to_records();
         records.retain(|record| !matches!(record, Record::Tier(_)) && record.level() > level);
         let broker_configs = records.iter().filter_map(|record| match record {
             Record::Config(config) if super::version::is_broker_config_of_level_6(config) => Some(&*config.name),
@@ -208,8 +221,7 @@ impl Controller {
         let names = Vec::from_iter(broker_configs.collect::<BTreeSet<_>>()).join(", ");
         Some(match records.iter().map(Record::level).max()? {
             _ if !names.is_empty() => format!("Delete these dynamic broker configs first: {names}."),
-            7.. => "Delete chronik.commit from the topics, the cluster's settings and the nodes' files first. The leaders then give up their voters.".into(),
-            6 => "A change that needs level 6 has not ended: wait until chronik-server cluster status reports HEALTHY.".into(),
+            level @ 6.. => format!("A change that needs level {level} has not ended: wait until chronik-server cluster status reports HEALTHY."),
             5 => "Delete all users, ACLs, quotas and dynamic connection limits, and the topics with tiered records or an unfinished restore first.".into(),
             4 => "Delete the configs of groups and client metrics, and raise the other features to their highest levels first.".into(),
             _ => "A change of the members or a rebalance has not ended: see chronik-server cluster list-nodes.".into(),

@@ -11,6 +11,7 @@ mod alter_configs;
 pub mod alter_partition;
 mod brokers;
 mod commit_config;
+mod commit_default;
 pub mod configs;
 pub mod elect;
 mod features;
@@ -38,6 +39,7 @@ pub use alter_configs::{
 };
 pub use brokers::{BrokerRegistration, ClusterStart, LastRun, Restart};
 pub use commit_config::COMMIT_CONFIG;
+pub use commit_default::QUORUM_DEFAULT;
 pub use features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION, FeatureDirection, FeatureUpdate, SUPPORTED_FEATURES, SupportedFeature, UpdateFeatures};
 pub use image::{Image, Move, Partition, Topic};
 pub use producer_ids::{PRODUCER_IDS_PER_BLOCK, ProducerIdBlock};

@@ -19,11 +19,16 @@ use crate::ids::{BrokerId, LeaderEpoch};
 use crate::metadata::Partition;
 use crate::metadata::record::NO_LEADER;
 
+/// The default applies from this number of copies. With fewer, a majority is all of them.
+pub(super) const DEFAULT_FROM_COPIES: usize = 3;
+
 /// How a partition commits. The default is the in-sync commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Quorum {
-    /// The topic has `chronik.commit=quorum`.
+    /// The partition is to commit by quorum.
     pub is_wanted: bool,
+    /// No config names the kind of commit, and the default of the cluster is quorum: `is_wanted` follows the copies.
+    pub is_default: bool,
     /// The agreed voters. They outlast `is_wanted` until the leader gives them up.
     pub voters: Option<Arc<Voters>>,
 }
@@ -56,6 +61,12 @@ pub enum VoterChange {
 }
 
 impl Quorum {
+    /// Returns the same for a partition with so many copies.
+    pub(super) fn with_copies(&self, copies: usize) -> Quorum {
+        let is_wanted = if self.is_default { copies >= DEFAULT_FROM_COPIES } else { self.is_wanted };
+        Quorum { is_wanted, ..self.clone() }
+    }
+
     /// Returns the minimum of in-sync replicas for a topic's `min.insync.replicas`: with quorum commit at least a
     /// majority of the `copies`.
     pub fn minimum(&self, setting: usize, copies: usize) -> usize {

@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, PartitionIndex, TopicId};
-use crate::metadata::commit_config::wants_quorum;
+use crate::metadata::commit_config::commit_of;
 use crate::metadata::configs::validate_topic_configs;
 use crate::metadata::image::Topic;
 use crate::metadata::placement::place;
@@ -175,7 +175,7 @@ impl Controller {
     }
 
     fn new_quorum(&self, configs: &ConfigMap) -> Quorum {
-        Quorum { is_wanted: wants_quorum(&self.settings, &self.image, configs), voters: None }
+        commit_of(&self.settings, &self.image, configs)
     }
 
     fn assigned(
@@ -242,6 +242,7 @@ impl Controller {
     ) -> PartitionRecord {
         let (in_sync, others): (Vec<BrokerId>, Vec<BrokerId>) = replicas.iter().copied().partition(|id| self.image.is_active(*id));
         let leader = in_sync[0];
+        let quorum = quorum.with_copies(replicas.len());
         // Nothing is committed before the set reaches its minimum: until then whoever has nothing lacks nothing (KIP-966).
         let minimum = quorum.minimum(usize::try_from(min_in_sync_replicas).unwrap_or(0), replicas.len()).min(replicas.len());
         let eligible_leaders = if in_sync.len() < minimum { others } else { Vec::new() };
@@ -258,7 +259,7 @@ impl Controller {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
-            quorum: quorum.clone(),
+            quorum,
             min_in_sync_replicas,
             adding: Vec::new(),
             removing: Vec::new(),

@@ -19,7 +19,7 @@ use crate::ids::BrokerId;
 use crate::metadata::features::implied_level;
 use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::{COMMIT_CONFIG, Controller, Image, MetadataError, commit_config, members};
+use crate::metadata::{COMMIT_CONFIG, Controller, Image, MetadataError, QUORUM_DEFAULT, commit_config, members};
 
 /// The feature's name.
 pub const CHRONIK_VERSION: &str = "chronik.version";
@@ -100,6 +100,7 @@ impl Record {
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,
+            Record::FeatureLevel(feature) if feature.name == QUORUM_DEFAULT => commit_config::LEVEL,
             Record::User(_) => 5,
             Record::Config(config) if config.name == crate::backup::RESTORE_CONFIG => 5,
             Record::Quota(_) => 5,

@@ -31,13 +31,16 @@ pub(crate) fn hide_collision(access: Access<'_>, name: &str, mut failure: Failur
     failure
 }
 
-/// All configs of a topic that itself has `configs`.
+/// All configs of a topic that itself has `configs`, and so many `copies` of its first partition.
 pub(crate) fn topic_configs(
     config: &Config,
     live: &LiveConfig,
     image: &Image,
     configs: &ConfigMap,
+    copies: usize,
 ) -> Vec<ConfigDescription> {
     let name = config.node_id.to_string();
-    describe_topic(configs, live.load().layers(image, &name))
+    let mut described = describe_topic(configs, live.load().layers(image, &name));
+    image.describe_default_commit(&mut described, configs, copies);
+    described
 }

@@ -99,13 +99,18 @@ fn configs(apis: &ConfigApis, image: &Image, asked: &DescribeConfigsResource) ->
 fn configs_of_topic(apis: &ConfigApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
     topic_name::validate(name)?;
     let topic = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
-    Ok(topic_configs(&apis.config, &apis.live, image, &topic.configs))
+    let copies = topic.partitions.get(&0).map_or(0, |partition| partition.copies());
+    Ok(topic_configs(&apis.config, &apis.live, image, &topic.configs, copies))
 }
 
 fn configs_of_broker(apis: &ConfigApis, image: &Image, name: &str) -> Result<Vec<ConfigDescription>, Failure> {
     let own = apis.config.node_id;
     match name.parse::<i32>() {
-        Ok(id) if id == own => Ok(describe_broker(apis.live.load().layers(image, &own.to_string()))),
+        Ok(id) if id == own => {
+            let mut described = describe_broker(apis.live.load().layers(image, &own.to_string()));
+            image.describe_default_commit(&mut described, &ConfigMap::new(), image.brokers().count());
+            Ok(described)
+        }
         Ok(_) => refuse(format!("Unexpected broker id, expected {own} or empty string, but received {name}")),
         Err(_) => refuse(format!("Broker id must be an integer, but it is: {name}")),
     }

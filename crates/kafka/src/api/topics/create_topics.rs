@@ -117,8 +117,8 @@ fn success(request: &Request<'_, TopicApis>, name: &StrBytes, created: CreatedTo
     } else if request.version() >= 5 {
         result.num_partitions = created.partitions;
         result.replication_factor = created.replication_factor;
-        let configs =
-            topic_configs(&request.apis.config, &request.apis.live, &request.apis.metadata.image(), &created.configs);
+        let (apis, copies) = (&request.apis, usize::try_from(created.replication_factor).unwrap_or(0));
+        let configs = topic_configs(&apis.config, &apis.live, &apis.metadata.image(), &created.configs, copies);
         result.configs = Some(
             configs
                 .into_iter()

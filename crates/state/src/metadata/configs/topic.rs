@@ -102,7 +102,7 @@ const ARRAY_BYTES_MAX: i64 = 2_147_483_639;
 pub static TOPIC_CONFIGS: &[TopicConfig] = &[
     key("chronik.commit", String, "in-sync", OneOf(COMMIT_KINDS))
         .from(&[same("chronik.commit")])
-        .doc("Which replicas a write with acks=all waits for. With in-sync, all in-sync replicas. With quorum, a majority of the replicas and at least min.insync.replicas, so that one slow follower of three does not delay producers."),
+        .doc("Which replicas a write with acks=all waits for. With in-sync, all in-sync replicas. With quorum, a majority of the replicas and at least min.insync.replicas, so that one slow follower of three does not delay producers. In a cluster that was founded with level 7 of chronik.version, quorum is the default for three or more replicas and chronik.sync=commit."),
     key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()
         .doc("Set by chronik-server backup restore until the topic is complete. Clients cannot produce or fetch while it is set."),
     key("chronik.sync", String, "commit", OneOf(SYNC_POLICIES))

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use super::Edit;
 use crate::ids::BrokerId;
-use crate::metadata::quorum::{VoterChange, Voters};
+use crate::metadata::quorum::{Quorum, VoterChange, Voters};
 use crate::metadata::record::NO_LEADER;
 use crate::rule::{Rule, upheld};
 
@@ -13,7 +13,12 @@ impl Edit<'_> {
     /// The topic's `chronik.commit` has changed. This changes the minimum of in-sync replicas at once, and the voters
     /// when the leader proposes it.
     pub fn set_wants_quorum(&mut self, is_wanted: bool) {
-        self.after.quorum.is_wanted = is_wanted;
+        self.set_commit(&Quorum { is_wanted, ..Quorum::default() });
+    }
+
+    /// The same, with the kind of commit of a new partition of the topic.
+    pub(in crate::metadata) fn set_commit(&mut self, commit: &Quorum) {
+        (self.after.quorum.is_wanted, self.after.quorum.is_default) = (commit.is_wanted, commit.is_default);
     }
 
     /// Elects the replica that the reports have shown to have all committed records. The voters stay until it replaces them.

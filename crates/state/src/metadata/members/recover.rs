@@ -250,6 +250,7 @@ fn recover_partition(
         }
     }
     let epoch = copies.iter().filter_map(|copy| copy.end.last_epoch).fold(before.leader_epoch, LeaderEpoch::max);
+    let copies = replicas.len();
     Partition {
         replicas: replicas.into(),
         in_sync: Arc::default(),
@@ -261,7 +262,7 @@ fn recover_partition(
         recovering: false,
         crashed: Default::default(),
         unclean_epoch: 0,
-        quorum: Quorum { is_wanted: before.quorum.is_wanted, voters: None },
+        quorum: Quorum { voters: None, ..before.quorum }.with_copies(copies),
         min_in_sync_replicas: before.min_in_sync_replicas,
         moving: None,
     }

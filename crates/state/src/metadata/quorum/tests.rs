@@ -40,7 +40,7 @@ impl Cluster {
         let reports_needed = replicas.len() / 2 + 1;
         let voters =
             Voters { members: replicas, reports_needed, leader_epoch: 0, crashed: Vec::new(), successor: None };
-        let quorum = Quorum { is_wanted: true, voters: Some(Arc::new(voters)) };
+        let quorum = Quorum { is_wanted: true, is_default: false, voters: Some(Arc::new(voters)) };
         let record = Partition { quorum, ..cluster.partition().clone() }.to_record(LOG.topic, 0);
         cluster.apply([Record::Partition(record)].into());
         cluster

@@ -40,7 +40,7 @@ impl AgreedQuorum {
 impl Leader {
     /// Takes over a new record, after its replicas and its minimum.
     pub(super) fn take_quorum(&mut self, agreed: AgreedQuorum) {
-        let is_used = agreed.quorum != Quorum::default();
+        let is_used = agreed.quorum.is_wanted || agreed.quorum.voters.is_some();
         self.quorum = is_used.then(|| Box::new(QuorumState { agreed, due: VoterChange::Keep }));
         if is_used {
             let due = self.fitting_change(&self.in_sync().collect());

@@ -35,7 +35,7 @@ fn partition(in_sync: &[BrokerId], voters: Option<(usize, LeaderEpoch)>) -> Part
         recovering: false,
         crashed: Arc::default(),
         unclean_epoch: 0,
-        quorum: Quorum { is_wanted: true, voters },
+        quorum: Quorum { is_wanted: true, is_default: false, voters },
         min_in_sync_replicas: 1,
         moving: None,
     }
