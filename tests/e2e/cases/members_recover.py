@@ -61,8 +61,9 @@ def assert_stops(node, says):
     assert node.process.returncode == FAILED and says in node.log_tail(), node.log_tail()
 
 
-@case(nodes=3, only_chronik=True)
+@case({"chronik.commit": "in-sync"}, nodes=3, only_chronik=True)
 def one_of_three_survives_and_the_old_majority_is_refused(cx):
+    """The survivor is a follower. Only the in-sync commit promises that it has each acknowledged record."""
     cluster = ElasticCluster(cx).start()
     survivor, *lost = cluster.nodes
     create(cx, "orders", [2, 3, 1])
