@@ -126,12 +126,12 @@ fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
 /// Prints which walk and which cluster misses each rule of quorum commit.
 fn quorum_rules(seeds: u64) -> ExitCode {
     println!("| rule removed | first model run that fails | first cluster that fails |\n|---|---|---|");
-    print_rows(&Rule::QUORUM, |rule| {
+    let are_missed = print_rows(&Rule::QUORUM, |rule| {
         let walk = model::missed(*rule, WALKS_TO_MISS).map_or("–".to_owned(), |(seed, _)| seed.to_string());
         let cluster = cluster::missed(*rule, &cluster::Plan::QUORUM, seeds).map_or("–".to_owned(), |(seed, _)| seed.to_string());
-        (format!("| `{rule:?}` | {walk} | {cluster} |"), true)
+        (format!("| `{rule:?}` | {walk} | {cluster} |"), walk != "–" || cluster != "–")
     });
-    ExitCode::SUCCESS
+    ExitCode::from(u8::from(!are_missed))
 }
 
 /// Runs one seed of a scenario, with or without a trace.
@@ -232,7 +232,7 @@ fn promise(what: &str) -> String {
 }
 
 fn model() -> ExitCode {
-    println!("records crashes fencings breaks lags min changed quorum switches handovers durable eager |   worlds depth");
+    println!("records crashes fencings breaks lags min changed quorum switches handovers short deletes turns durable eager |   worlds depth");
     let explored = SMALL.iter().chain(&LARGE).map(|bounds| {
         let explored = model::explore(*bounds);
         println!("{} | {:8} {:5}", columns(bounds), explored.unique, explored.depth);
@@ -253,8 +253,8 @@ fn model() -> ExitCode {
 }
 
 fn columns(bounds: &Bounds) -> String {
-    let Bounds { records, crashes, fencings, breaks, lags, min_in_sync_replicas, minimums, quorum, switches, handovers, durable, eager } = bounds;
-    format!("{records:7} {crashes:7} {fencings:8} {breaks:6} {lags:4} {min_in_sync_replicas:3} {minimums:7} {quorum:6} {switches:8} {handovers:9} {durable:7} {eager:5}")
+    let Bounds { records, crashes, fencings, breaks, lags, min_in_sync_replicas, minimums, quorum, switches, handovers, short_disk, deletes, turns_durable, durable, eager } = bounds;
+    format!("{records:7} {crashes:7} {fencings:8} {breaks:6} {lags:4} {min_in_sync_replicas:3} {minimums:7} {quorum:6} {switches:8} {handovers:9} {short_disk:5} {deletes:7} {turns_durable:5} {durable:7} {eager:5}")
 }
 
 fn tell_way(what: &str, actions: &[Action]) -> bool {

@@ -11,7 +11,7 @@ pub struct Plan {
     pub peaceful: bool,
     /// Operators add, remove and replace nodes, and the cluster heals itself.
     pub changes_members: bool,
-    /// Topics have up to five replicas and both kinds of commit, and are switched under load.
+    /// Topics have up to five replicas and both kinds of commit, and are switched under load. Whole sites fail.
     pub mixes_commits: bool,
 }
 
@@ -52,6 +52,10 @@ pub struct Statistics {
     pub short: u64,
     /// Crashes of all nodes at once.
     pub total_crashes: u64,
+    /// Sites that were cut off, lost their power or were destroyed.
+    pub site_faults: u64,
+    /// Sites of several nodes that lost all their disks.
+    pub sites_destroyed: u64,
     /// Disks that hung for a while.
     pub hung: u64,
     /// Disks that were slow for a while.
@@ -83,6 +87,8 @@ impl Statistics {
         self.rotten += other.rotten;
         self.short += other.short;
         self.total_crashes += other.total_crashes;
+        self.site_faults += other.site_faults;
+        self.sites_destroyed += other.sites_destroyed;
         self.hung += other.hung;
         self.slow += other.slow;
         self.breaks += other.breaks;
@@ -97,10 +103,10 @@ impl Statistics {
 
 impl fmt::Display for Statistics {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, hung, slow, breaks, elections, voter_elections, moves, terms, healing_ms, members } = self;
+        let Statistics { events, acked, shown, commits, crashes, rotten, short, total_crashes, site_faults, sites_destroyed, hung, slow, breaks, elections, voter_elections, moves, terms, healing_ms, members } = self;
         write!(
             formatter,
-            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {breaks} broken connections, \
+            "{events} events, {acked} records acknowledged, {shown} shown, {commits} offsets committed, {crashes} crashes, {total_crashes} of all nodes, {site_faults} faults of a site, {sites_destroyed} sites of several nodes destroyed, {short} short disks, {rotten} rotten disks found, {hung} disks hung, {slow} slow, {breaks} broken connections, \
              {elections} leaderships, {voter_elections} elected by voters, {moves} moves, {terms} metadata leaders, healed after {healing_ms} ms at most{members}"
         )
     }

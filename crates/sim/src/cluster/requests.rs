@@ -8,7 +8,7 @@ use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, Record
 use chronik_state::metadata::survey::{LogReport, Waits};
 use chronik_state::metadata::{
     BrokerRegistration, CHRONIK_VERSION, ClusterStart, ConfigChange, ConfigOperation, Controller, CreatableTopic, CreateTopics, ElectionType,
-    IncrementalAlterConfigs, LastRun, LevelRange, MetadataError, PartitionAssignment, Reassignment, ResourceChanges, Restart, SupportedFeature,
+    IncrementalAlterConfigs, LastRun, LevelRange, MetadataError, PartitionAssignment, QUORUM_DEFAULT, Reassignment, ResourceChanges, Restart, SupportedFeature,
 };
 use chronik_state::partition::leader::{Outcome, Proposal};
 
@@ -33,7 +33,7 @@ pub(super) enum Asker {
 /// What is asked.
 #[derive(Debug, Clone)]
 pub(super) enum Request {
-    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun, rack: Option<String> },
+    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun, rack: Option<String>, defaults_to_quorum: bool },
     /// An empty directory asks for its number.
     Admit(Applicant),
     Command(Command),
@@ -76,12 +76,12 @@ impl Seat {
         match (request, from) {
             (Request::Admit(applicant), _) => Some((controller.admit_directory(&applicant).records, None)),
             (Request::Command(command), _) => self.decide_command(&command, now_ms),
-            (Request::Register { incarnation, directory, last_run, rack }, Some(id)) => {
+            (Request::Register { incarnation, directory, last_run, rack, defaults_to_quorum }, Some(id)) => {
                 if self.members.is_some() && !controller.image().is_member(id, directory) {
                     return Some((Vec::new(), Some(Reply::NoMember)));
                 }
                 let registration = BrokerRegistration { rack, ..registration(id, incarnation, directory) };
-                let admitted = controller.admit_broker(&cluster_start(), &registration, last_run, next_offset);
+                let admitted = controller.admit_broker(&cluster_start(defaults_to_quorum), &registration, last_run, next_offset);
                 let epoch = admitted.reply.ok()?;
                 self.heard.insert(id, (epoch, now_ms));
                 Some((admitted.records, None))
@@ -149,10 +149,11 @@ impl Seat {
     }
 }
 
-fn cluster_start() -> ClusterStart {
+fn cluster_start(defaults_to_quorum: bool) -> ClusterStart {
     let mut features = SupportedFeature::levels_at_birth();
     // All of its nodes are of one version.
     features.insert(CHRONIK_VERSION.into(), LevelRange::OURS.max);
+    features.extend(defaults_to_quorum.then(|| (QUORUM_DEFAULT.into(), 1)));
     ClusterStart { cluster_id: CLUSTER.into(), features }
 }
 

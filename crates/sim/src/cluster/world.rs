@@ -14,6 +14,7 @@ mod nodes;
 mod operators;
 mod raft;
 mod short_disks;
+mod sites;
 mod trouble;
 
 use std::collections::BTreeMap;
@@ -207,7 +208,7 @@ struct World {
 impl World {
     fn new(seed: u64, plan: &Plan, traced: bool) -> Self {
         let mut random = Random::new(seed);
-        let count: BrokerId = if random.chance(70) { 3 } else { 5 };
+        let count: BrokerId = if random.chance(if plan.mixes_commits { 50 } else { 70 }) { 3 } else { 5 };
         let durable = random.chance(60);
         let one_may_do = durable && random.chance(30);
         let confirmation = if durable { Confirmation::Durable } else { Confirmation::Written };

@@ -15,6 +15,9 @@ const NOTHING: Bounds = Bounds {
     quorum: false,
     switches: 0,
     handovers: 0,
+    short_disk: false,
+    deletes: false,
+    turns_durable: false,
     durable: true,
     eager: true,
 };

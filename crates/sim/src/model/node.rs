@@ -18,11 +18,13 @@ pub(super) type Records = Vec<(LeaderEpoch, Value)>;
 pub(super) struct Node {
     pub(super) up: bool,
     pub(super) id: BrokerId,
-    confirmation: Confirmation,
+    pub(super) confirmation: Confirmation,
     /// The version of the metadata that registered this process: before it knows that one, it takes no role.
     pub(super) broker_epoch: i64,
     pub(super) log: Records,
     pub(super) durable: usize,
+    /// Its log starts after the first record.
+    pub(super) has_deleted: bool,
     pub(super) epochs: LeaderEpochs,
     pub(super) high_watermark: Offset,
     /// Up to which version of the metadata it has read.
@@ -50,6 +52,7 @@ impl Node {
             broker_epoch: 0,
             log: Vec::new(),
             durable: 0,
+            has_deleted: false,
             epochs: LeaderEpochs::default(),
             high_watermark: 0,
             known: 0,
@@ -61,6 +64,10 @@ impl Node {
 
     pub(super) fn end(&self) -> Offset {
         self.log.len() as Offset
+    }
+
+    pub(super) fn rules(&self) -> Rules {
+        Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records: None }
     }
 
     /// Takes the role that `version` gives it.
@@ -81,7 +88,7 @@ impl Node {
             log_end_offset: self.end(),
             durable_end_offset: self.durable as Offset,
             high_watermark: self.high_watermark,
-            rules: Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records: None },
+            rules: self.rules(),
             now_ms,
         });
         self.high_watermark = leader.high_watermark();

@@ -17,6 +17,9 @@ const MUCH: Bounds = Bounds {
     quorum: false,
     switches: 0,
     handovers: 0,
+    short_disk: false,
+    deletes: false,
+    turns_durable: false,
     durable: true,
     eager: false,
 };
@@ -75,12 +78,15 @@ pub const WALKED: [Bounds; 5] = [
 const QUORUM: Bounds = Bounds { quorum: true, records: 8, ..MUCH };
 
 /// The same with quorum commit, alone and switched under load.
-pub const WALKED_WITH_QUORUM: [Bounds; 5] = [
+pub const WALKED_WITH_QUORUM: [Bounds; 8] = [
     QUORUM,
     Bounds { fencings: 4, crashes: 0, lags: 1, handovers: 1, ..QUORUM },
     Bounds { crashes: 1, durable: false, ..QUORUM },
     Bounds { min_in_sync_replicas: 1, switches: 3, handovers: 2, ..QUORUM },
     Bounds { quorum: false, switches: 2, minimums: 2, handovers: 1, ..QUORUM },
+    Bounds { short_disk: true, crashes: 0, fencings: 1, breaks: 1, lags: 0, ..QUORUM },
+    Bounds { deletes: true, crashes: 0, fencings: 3, lags: 1, ..QUORUM },
+    Bounds { turns_durable: true, durable: false, crashes: 0, fencings: 3, lags: 0, ..QUORUM },
 ];
 
 const STEPS_MAX: usize = 2_000;
@@ -112,7 +118,7 @@ pub fn walk(model: &Push, seed: u64) -> Walk {
         if broken.is_some() || possible.is_empty() {
             return Walk { actions, broken, end: world };
         }
-        let action = choose(&possible, &mut random);
+        let action = choose(&possible, &model.bounds, &mut random);
         if let Some(next) = model.next_state(&world, action) {
             actions.push(action);
             world = next;
@@ -121,8 +127,10 @@ pub fn walk(model: &Push, seed: u64) -> Walk {
 }
 
 /// Trouble comes seldom, or all of it would come at the beginning.
-fn choose(possible: &[Action], random: &mut Random) -> Action {
-    let (trouble, life): (Vec<Action>, Vec<Action>) = possible.iter().partition(|action| action.is_trouble());
+fn choose(possible: &[Action], bounds: &Bounds, random: &mut Random) -> Action {
+    // The change to synced commits matters only for records that wait for their sync.
+    let is_rare = |action: &&Action| action.is_trouble() || (bounds.turns_durable && matches!(action, Action::Sync(_)));
+    let (trouble, life): (Vec<Action>, Vec<Action>) = possible.iter().partition(is_rare);
     let from = if life.is_empty() || (!trouble.is_empty() && random.below(10) == 0) { trouble } else { life };
     from[random.below(from.len() as u64) as usize]
 }
@@ -130,7 +138,7 @@ fn choose(possible: &[Action], random: &mut Random) -> Action {
 /// Walks without `rule` until it is missed: the seed, and what broke. Each of the worlds is walked through with each seed.
 pub fn missed(rule: Rule, seeds: u64) -> Option<(u64, &'static str)> {
     rule::without(rule, || {
-        let worlds = if Rule::QUORUM.contains(&rule) { &WALKED_WITH_QUORUM } else { &WALKED };
+        let worlds: &[Bounds] = if Rule::QUORUM.contains(&rule) { &WALKED_WITH_QUORUM } else { &WALKED };
         let walks = (0..seeds).flat_map(|seed| worlds.iter().map(move |bounds| (seed, Push { bounds: *bounds })));
         walks.into_iter().find_map(|(seed, model)| Some((seed, walk(&model, seed).broken?)))
     })

@@ -1,6 +1,7 @@
 //! The world of the model: its state, what may happen in it, and what must hold.
 
 mod controller;
+mod deletion;
 mod messages;
 mod push;
 mod roles;
@@ -45,6 +46,12 @@ pub struct Bounds {
     pub switches: u8,
     /// How often another replica is asked to lead.
     pub handovers: u8,
+    /// One disk may return from a crash without an acknowledged record.
+    pub short_disk: bool,
+    /// A leader deletes the first record, and probes its followers for that.
+    pub deletes: bool,
+    /// The topic changes to `chronik.sync=commit`, and each node learns of that at its own time.
+    pub turns_durable: bool,
     /// A record counts once it is on disk; otherwise once it is written, and a crashed broker is not trusted.
     pub durable: bool,
     /// What is waited for by nobody happens at once: a leader sends what there is as soon as it is there, and a disk is quick
@@ -90,6 +97,10 @@ pub struct World {
     /// Each node's last report for an election among voters, with its broker epoch.
     reports: [Option<(i64, LogReport)>; NODES as usize],
     spent: Spent,
+    /// The node whose disk has lost an acknowledged record.
+    short_disk: Option<BrokerId>,
+    /// The leader epoch in which the first record was deleted, and the number of the probe for it.
+    deletion: Option<(LeaderEpoch, u64)>,
     now_ms: i64,
     /// Answered as committed: offset and value.
     acked: BTreeSet<(Offset, Value)>,
@@ -156,6 +167,14 @@ pub enum Action {
     Report(BrokerId),
     /// The controller elects this voter.
     Elect(BrokerId),
+    /// A node crashes, and its disk loses the last acknowledged record.
+    CrashShort(BrokerId),
+    /// A node learns that records count only after a sync.
+    TurnDurable(BrokerId),
+    /// A leader deletes the first record.
+    Delete(BrokerId),
+    /// A follower gets the probe of a deletion from a leader, and echoes it.
+    Echo(BrokerId, BrokerId),
 }
 
 impl World {
@@ -186,6 +205,8 @@ impl World {
             outcomes: Vec::new(),
             reports: Default::default(),
             spent: Spent::default(),
+            short_disk: None,
+            deletion: None,
             now_ms: 1_000_000,
             acked: BTreeSet::new(),
             shown: BTreeSet::new(),
@@ -238,7 +259,7 @@ impl Action {
         matches!(
             self,
             Action::Crash(..) | Action::Fence(_) | Action::Break(..) | Action::Unheard(_) | Action::Lag(_) | Action::Minimum(_)
-                | Action::Switch | Action::HandOver(_)
+                | Action::Switch | Action::HandOver(_) | Action::CrashShort(_) | Action::TurnDurable(_) | Action::Echo(..)
         )
     }
 }

@@ -79,7 +79,7 @@ impl<'a> Edit<'a> {
 
     /// The broker's last process did not stop in good order, so its log may be shorter than it was. Call this before
     /// [`Edit::restart`].
-    pub(super) fn note_crash(&mut self, broker: BrokerId) {
+    pub fn note_crash(&mut self, broker: BrokerId) {
         if upheld(Rule::CrashedLogsAreCompared) {
             self.crashed.push(broker);
         }

@@ -8,9 +8,10 @@ use crate::cluster::coordinator::offsets_place;
 use crate::cluster::requests::{Asker, Request};
 
 impl World {
-    /// Returns `chronik.commit` for a topic; `None` in runs with only the in-sync commit.
+    /// Returns `chronik.commit` for a topic; `None` for the cluster's default, which is in-sync in runs with only that.
     pub(super) fn draw_commit(&mut self) -> Option<&'static str> {
-        self.mixes_commits.then(|| if self.random.chance(80) { "quorum" } else { "in-sync" })
+        let kinds = [Some("quorum"), Some("quorum"), Some("quorum"), Some("in-sync"), None];
+        if self.mixes_commits { *self.random.pick(&kinds) } else { None }
     }
 
     /// Returns the number of replicas of a partition that would else have `usual`.

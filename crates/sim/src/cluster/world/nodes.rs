@@ -183,6 +183,7 @@ impl World {
                 directory: directory_id(id, node.directory),
                 last_run: running.last_run,
                 rack: self.rack(id),
+                defaults_to_quorum: self.mixes_commits,
             },
             Some(epoch) => Request::Heartbeat { epoch, applied: running.seat.raft.applied_index() },
         };

@@ -112,6 +112,14 @@ impl World {
         }
         self.after(ASK_AGAIN_MS, Event::ReplaceDisk { old, new });
         let Some(leader) = self.raft_leader() else { return Ok(()) };
+        // With two lost disks, a repeated change would keep the other one from its turn.
+        let is_replaced = |running: &super::Running| {
+            let members = running.seat.raft.member.membership();
+            !members.is_joint() && members.voters.contains(&new) && !members.voters.contains(&old)
+        };
+        if self.nodes[&leader].running.as_ref().is_some_and(is_replaced) {
+            return Ok(());
+        }
         let change = [Change::Voter(new), Change::Remove(old)];
         // Not now, perhaps: it is asked for again.
         self.attend(leader, |seat| _ = seat.raft.member.change_membership(&change))

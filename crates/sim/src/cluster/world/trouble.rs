@@ -37,7 +37,7 @@ impl World {
         if self.random.chance(14) {
             return self.crash_all_or_shorten(id);
         }
-        if self.lose_files(id) || self.trouble_voters() {
+        if self.lose_files(id) || self.trouble_voters() || self.trouble_site() {
             return;
         }
         match self.random.below(25) {

@@ -7,7 +7,7 @@ use chronik_state::metadata::alter_partition::alter_with;
 use chronik_state::metadata::elect::Edit;
 use chronik_state::partition::leader::{Outcome, Standing};
 
-use super::{NODES, Version, World};
+use super::{Bounds, NODES, Version, World};
 use crate::model::node::Role;
 
 impl World {
@@ -33,11 +33,17 @@ impl World {
         self.change(|edit, may_lead| edit.change_standing(id, may_lead), standings);
     }
 
-    pub(super) fn restart(&mut self, id: BrokerId, keeps_its_end: bool) {
+    pub(super) fn restart(&mut self, id: BrokerId, bounds: &Bounds) {
         let mut standings = self.latest().standings;
         let epoch = self.versions() as i64;
         standings[id as usize] = Standing { broker_epoch: epoch, eligible: false };
-        self.change(|edit, may_lead| edit.restart(id, keeps_its_end, may_lead), standings);
+        let register = |edit: &mut Edit, may_lead: &dyn Fn(BrokerId) -> bool| {
+            if bounds.short_disk {
+                edit.note_crash(id);
+            }
+            edit.restart(id, bounds.durable, may_lead);
+        };
+        self.change(register, standings);
         let known = self.versions() - 2;
         let node = self.node(id);
         node.up = true;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use chronik_state::ids::{LeaderEpoch, Offset};
+use chronik_state::partition::leader::Confirmation;
 use stateright::{Model, Property};
 
 use super::{Action, LAG_MAX_MS, NODES, Push, World};
@@ -58,11 +59,20 @@ impl Model for Push {
             if !standing.eligible && node.known as i64 >= node.broker_epoch && node.broker_epoch == standing.broker_epoch {
                 actions.push(Action::Unfence(id));
             }
-            if world.new_report(node, bounds.durable).is_some() {
+            if world.new_report(node).is_some() {
                 actions.push(Action::Report(id));
             }
             if spent.handovers < bounds.handovers && version.partition.leader >= 0 && version.partition.leader != id {
                 actions.push(Action::HandOver(id));
+            }
+            if bounds.short_disk && world.may_shorten(node) {
+                actions.push(Action::CrashShort(id));
+            }
+            if bounds.turns_durable && node.confirmation == Confirmation::Written {
+                actions.push(Action::TurnDurable(id));
+            }
+            if bounds.deletes {
+                world.deletion_actions(node, actions);
             }
             match &node.role {
                 Role::Leader(machine) => {
@@ -135,7 +145,7 @@ impl Model for Push {
                 world.spent.crashes += 1;
                 world.crash(id, loses);
             }
-            Action::Restart(id) => world.restart(id, self.bounds.durable),
+            Action::Restart(id) => world.restart(id, &self.bounds),
             Action::Unfence(id) => world.unfence(id),
             Action::Fence(id) => {
                 if world.nodes[id as usize].up {
@@ -170,12 +180,16 @@ impl Model for Push {
                 let standings = world.latest().standings;
                 world.change(|edit, may_lead| edit.hand_over(|other| other == id && may_lead(id)), standings);
             }
-            Action::Report(id) => world.reports[id as usize] = world.new_report(&world.nodes[id as usize], self.bounds.durable),
+            Action::Report(id) => world.reports[id as usize] = world.new_report(&world.nodes[id as usize]),
             Action::Elect(id) => {
                 world.reports = Default::default();
                 let standings = world.latest().standings;
                 world.change(|edit, _| edit.elect_voter(id), standings);
             }
+            Action::CrashShort(id) => world.crash_short(id),
+            Action::TurnDurable(id) => world.turn_durable(id),
+            Action::Delete(id) => world.delete(id)?,
+            Action::Echo(leader, follower) => world.echo(leader, follower)?,
             Action::Lag(id) => {
                 world.spent.lags += 1;
                 world.now_ms += LAG_MAX_MS + 1;
@@ -226,11 +240,12 @@ impl Model for Push {
                 let members = in_sync.chain(partition.eligible_leaders.iter());
                 // One that lost records it was not to lose says so when it comes back, before it is elected.
                 let nodes = members.map(|id| &world.nodes[*id as usize]).filter(|node| node.up || model.bounds.durable);
-                nodes.into_iter().all(|node| World::holds(node, &world.acked))
+                nodes.into_iter().all(|node| World::holds(node, &world.acked) || world.is_known_to_be_crashed(node))
             }),
             Property::always("enough voters have all acknowledged records", |model: &Push, world: &World| {
-                world.voters_cover_the_commit(|node| node.up || model.bounds.durable)
+                world.voters_cover_the_commit(|node| (node.up || model.bounds.durable) && !world.is_known_to_be_crashed(node))
             }),
+            Property::always("electable replicas have an answered deletion", |_, world: &World| world.electable_have_the_deletion()),
             Property::sometimes(WITNESS, |_, world: &World| {
                 world.acked.iter().any(|(_, value)| *value > 1) && world.led.len() > 1
             }),
