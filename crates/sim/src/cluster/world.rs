@@ -14,9 +14,11 @@ mod nodes;
 mod operators;
 mod raft;
 mod short_disks;
+mod sites;
 mod trouble;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
@@ -206,11 +208,11 @@ struct World {
 impl World {
     fn new(seed: u64, plan: &Plan, traced: bool) -> Self {
         let mut random = Random::new(seed);
-        let count: BrokerId = if random.chance(70) { 3 } else { 5 };
+        let count: BrokerId = if random.chance(if plan.mixes_commits { 50 } else { 70 }) { 3 } else { 5 };
         let durable = random.chance(60);
         let one_may_do = durable && random.chance(30);
         let confirmation = if durable { Confirmation::Durable } else { Confirmation::Written };
-        let lag_max_records = (plan.mixes_commits && random.chance(25)).then_some(3);
+        let lag_max_records = NonZeroU32::new(3).filter(|_| plan.mixes_commits && random.chance(25));
         let ids: Vec<BrokerId> = (1..=count).collect();
         let mut nodes = BTreeMap::new();
         for id in &ids {
@@ -234,7 +236,7 @@ impl World {
             next_record: 1,
             committer: Committer::default(),
             group_records: BTreeMap::new(),
-            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS, lag_max_records },
+            rules: Rules { confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records },
             one_may_do,
             mixes_commits: plan.mixes_commits,
             members: plan.changes_members.then(|| Members::draw(&mut random)),

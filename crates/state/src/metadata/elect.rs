@@ -79,7 +79,7 @@ impl<'a> Edit<'a> {
 
     /// The broker's last process did not stop in good order, so its log may be shorter than it was. Call this before
     /// [`Edit::restart`].
-    pub(super) fn note_crash(&mut self, broker: BrokerId) {
+    pub fn note_crash(&mut self, broker: BrokerId) {
         if upheld(Rule::CrashedLogsAreCompared) {
             self.crashed.push(broker);
         }
@@ -259,6 +259,9 @@ impl<'a> Edit<'a> {
     pub fn finish(mut self) -> Option<Partition> {
         self.complete_move();
         self.update_voters();
+        if self.after.quorum.is_default {
+            self.after.quorum = self.after.quorum.with_copies(self.after.copies());
+        }
         self.after.eligible_leaders = self.eligible_leaders();
         self.after.crashed = self.crashed();
         if self.is_another_leadership() {
@@ -295,7 +298,7 @@ impl<'a> Edit<'a> {
     fn lead_from_within(&mut self) {
         if self.after.leader != NO_LEADER && !self.after.replicas.contains(&self.after.leader) {
             let first = self.after.replicas.iter().copied().find(|id| self.after.in_sync.contains(id));
-            self.after.leader = first.unwrap_or(NO_LEADER);
+            self.after.leader = first.filter(|_| !self.elects_by_reports()).unwrap_or(NO_LEADER);
         }
     }
 

@@ -40,7 +40,7 @@ impl AgreedQuorum {
 impl Leader {
     /// Takes over a new record, after its replicas and its minimum.
     pub(super) fn take_quorum(&mut self, agreed: AgreedQuorum) {
-        let is_used = agreed.quorum != Quorum::default();
+        let is_used = agreed.quorum.is_wanted || agreed.quorum.voters.is_some();
         self.quorum = is_used.then(|| Box::new(QuorumState { agreed, due: VoterChange::Keep }));
         if is_used {
             let due = self.fitting_change(&self.in_sync().collect());
@@ -209,7 +209,7 @@ impl Leader {
 
     fn lacks_too_many_records(&self, replica: &Replica) -> bool {
         let lacking = self.position(replica).map_or(0, |position| self.high_watermark - position);
-        self.rules.lag_max_records.is_some_and(|limit| lacking > limit)
+        self.rules.lag_max_records.is_some_and(|limit| lacking > limit.get().into())
     }
 
     fn in_sync_with(&self, replica: &Replica) -> BTreeSet<BrokerId> {
