@@ -175,7 +175,7 @@ def sites_take_effect_when_the_level_is_raised(cx):
     for node in cluster.nodes:
         del node.tables["cluster"]
     cluster.start()
-    commands.until_it_says(cx, "", "cluster", "upgrade", "--yes", code=commands.DONE)
+    commands.until_it_says(cx, "", "cluster", "upgrade", code=commands.DONE)
     eventually(lambda: len(status(cluster)["sites"]) == 3, "the nodes have their sites", timeout_s=60)
     wait_for_voters(cluster, topic, 3)
 

@@ -198,7 +198,7 @@ impl Controller {
             return Some("Topics use remote storage, which needs level 5. Switch it off or delete them first.".into());
         }
         let has_site = self.image.brokers().any(|broker| broker.site.is_some());
-        if has_site || self.image.topics().any(|topic| topic.leader_site().is_some()) {
+        if has_site || self.image.topics().any(|topic| topic.configs.contains_key(super::sites::LEADER_SITE_CONFIG)) {
             return Some("Sites need level 7. Delete chronik.leader.datacenter from the topics, and restart the nodes without [cluster.datacenters] first.".into());
         }
         let topics = [topic_name::TRANSACTION_STATE, topic_name::SHARE_GROUP_STATE];

@@ -182,7 +182,8 @@ fn a_leader_site_needs_nodes_and_the_level() {
     assert!(create(&mut cluster, 1, 3, Some("d")).unwrap_err().ends_with("Use one of: a, b, c."));
     create(&mut cluster, 1, 3, None).unwrap();
     let before = cluster.image().clone();
-    assert!(set_leader_site(&mut cluster, "").is_err() && *cluster.image() == before);
+    assert!(set_leader_site(&mut cluster, "A").is_err() && *cluster.image() == before);
+    assert_eq!(set_leader_site(&mut cluster, ""), Ok(()));
 
     let mut cluster = Cluster::new(3, 0);
     assert!(create(&mut cluster, 1, 3, Some("a")).unwrap_err().contains("no node has a site"));

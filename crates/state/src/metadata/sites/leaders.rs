@@ -11,13 +11,13 @@ use crate::metadata::elect::Edit;
 use crate::metadata::record::{NO_LEADER, RebalanceRecord, Record};
 use crate::metadata::{Controller, Decision, MetadataError, Topic};
 
-/// The name of the topic config.
+/// The name of the topic config. An empty value names no site, so that a restore can override that of its backup.
 pub const LEADER_SITE_CONFIG: &str = "chronik.leader.datacenter";
 
 impl Topic {
     /// Returns the site in which its leaders belong.
     pub fn leader_site(&self) -> Option<&str> {
-        self.configs.get(LEADER_SITE_CONFIG).map(|site| site.as_str())
+        self.configs.get(LEADER_SITE_CONFIG).map(|site| site.as_str()).filter(|site| !site.is_empty())
     }
 }
 
@@ -64,10 +64,12 @@ impl Controller {
                 "{LEADER_SITE_CONFIG} needs chronik.version {LEVEL}, and the cluster is at {level}. Upgrade all nodes, then \
                  run: chronik-server cluster upgrade"
             )
+        } else if site.is_empty() {
+            return Ok(None);
         } else if sites.is_empty() {
             format!(
                 "{LEADER_SITE_CONFIG} names the site {site:?}, but no node has a site. Give the nodes \
-                 [cluster.datacenters] first (docs/operate/sites.md), or leave the config out."
+                 [cluster.datacenters] first (docs/operate/sites.md), or leave the value empty."
             )
         } else if !sites.contains(site) {
             format!(
