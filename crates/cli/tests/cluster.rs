@@ -1,8 +1,14 @@
 //! The configuration of a node of a cluster: what it comes to, and what is refused.
 
 mod common;
+#[path = "cluster/discovery.rs"]
+mod discovery;
 #[path = "cluster/members.rs"]
 mod members;
+#[path = "cluster/one_address.rs"]
+mod one_address;
+#[path = "cluster/sites.rs"]
+mod sites;
 
 use common::{Run, Workplace};
 use serde_json::{Value, json};
@@ -354,7 +360,7 @@ fn an_older_shape_that_says_too_little_is_refused_with_what_is_missing() {
         "      [[peers]]\n      id = 1\n      kafka = \"HOST:PORT\"\n      wal = \"HOST:PORT\"\n",
     ];
     refused(
-        "node_id = 1\n[cluster]\nenabled = true\n[cluster.peers]\nnodes = [{ id = 1, addr = \"n1:9092\" }]\n",
+        "node_id = 1\n[cluster]\nenabled = true\n[cluster.peers]\nnodes = [{ id = 1 }]\n",
         &texts,
     );
     refused("[cluster]\nenabled = true\n", &texts[..1]);

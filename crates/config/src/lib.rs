@@ -10,11 +10,13 @@
 //! - `secret_file`, `value`
 //! - `schema`
 //! - `settings`
-//! - `acl`, `addresses`, `node_security`, `one_host`, `store`
-//! - `http`, `one_leader`, `peers`, `security`
-//! - `listeners`, `raft_peers`
+//! - `acl`, `addresses`, `node_security`, `one_address`, `one_host`, `store`
+//! - `discovery`, `http`, `one_leader`, `peers`, `security`
+//! - `datacenters`, `listeners`, `raft_peers`
 //! - `layer`, `shared`
-//! - `cluster`, `old_names`, `own_id`
+//! - `old_names`, `own_id`
+//! - `own_addresses`
+//! - `cluster`
 //! - `file`, `flags`, `node`
 //! - `environment`
 //! - `load`
@@ -22,6 +24,8 @@
 mod acl;
 mod addresses;
 mod cluster;
+mod datacenters;
+mod discovery;
 mod environment;
 mod file;
 mod flags;
@@ -36,8 +40,10 @@ mod look_alike;
 mod node;
 mod node_security;
 mod old_names;
+mod one_address;
 mod one_host;
 mod one_leader;
+mod own_addresses;
 mod own_id;
 mod peers;
 mod problem;

@@ -32,7 +32,7 @@ pub(crate) fn complete(settings: &mut Settings) {
 
 /// Whether a node has any part in it.
 pub(crate) fn is_configured(settings: &Settings) -> bool {
-    settings.peers.is_none() && [&FOLLOWERS, &RECEIVER].into_iter().any(|key| settings.entry(key).value.is_some())
+    !settings.is_cluster() && [&FOLLOWERS, &RECEIVER].into_iter().any(|key| settings.entry(key).value.is_some())
 }
 
 /// Those that copy this node.
@@ -50,10 +50,11 @@ pub(crate) fn config(
     problems: &mut Vec<Problem>,
     resolve: Resolve,
 ) -> Option<OneLeader> {
-    if settings.peers.is_some() {
+    if settings.is_cluster() {
         problems.extend([&FOLLOWERS, &RECEIVER].into_iter().filter_map(|key| with_peers(settings, key)));
         return None;
     }
+    problems.extend(quorum(settings));
     let replica_lag_max_ms = settings.integer(&schema::REPLICA_LAG).unsigned_abs();
     match (settings.entry(&FOLLOWERS).value.is_some(), settings.address(&RECEIVER)) {
         (false, None) => None,
@@ -84,6 +85,11 @@ fn place(settings: &Settings, key: &Key) -> Place {
 
 fn with_peers(settings: &Settings, key: &Key) -> Option<Problem> {
     settings.entry(key).value.as_ref()?;
+    if settings.discovers() {
+        let what = format!("`{}` does not apply to a cluster, but [cluster.discovery] makes this node part of one", key.path());
+        let problem = Problem::error(Code::Contradiction, what).at(place(settings, key));
+        return Some(problem.fix("remove the setting, or remove [cluster.discovery] to run one leader without elections"));
+    }
     Some(
         Problem::error(
             Code::Contradiction,
@@ -111,6 +117,17 @@ fn factor(settings: &Settings) -> Option<Problem> {
             .why("every follower holds a replica of every partition")
             .fix("remove it; `min_insync_replicas` sets how many nodes must have a record before it is acknowledged"),
     )
+}
+
+fn quorum(settings: &Settings) -> Option<Problem> {
+    let key = schema::find("kafka.chronik.commit").expect("it is in the schema");
+    let is_quorum = settings.entry(key).value.as_ref().is_some_and(|value| value.to_string() == "quorum");
+    (is_quorum && is_configured(settings)).then(|| {
+        Problem::error(Code::Contradiction, "`chronik.commit` cannot be `quorum` with one configured leader")
+            .at(place(settings, key))
+            .why("quorum commit needs elections: a follower that is promoted could lack acknowledged records")
+            .fix("remove the setting, or list the nodes in [[peers]] to run a cluster with elections")
+    })
 }
 
 fn check_followers(settings: &Settings, kafka_listen: &[SocketAddr], resolve: Resolve) -> Vec<Problem> {

@@ -15,6 +15,8 @@ const RAFT: (&str, &str) = ("crates/consensus/src/tests.rs", "a_leader_says_as_m
 const STORE: (&str, &str) = ("tests/e2e/cases/object_store.py", "the_online_check_names_what_is_missing");
 const CREDENTIALS: (&str, &str) = (STORE.0, "credentials_come_from_a_role_a_profile_variables_or_a_file");
 const SNAPSHOTS: &str = "crates/controller/src/metadata/snapshot.rs";
+const DISCOVERY: &str = "tests/e2e/cases/discovery.py";
+const SITES: (&str, &str) = ("tests/e2e/cases/sites.py", "leaders_and_consumers_stay_in_their_sites");
 const MACHINES: &str = "tests/e2e/cases/cluster_machines.py";
 const AUTOMATIC: &str = "tests/e2e/cases/members_automatic.py";
 const MEMBERS: &str = "tests/e2e/cases/members_configuration.py";
@@ -55,7 +57,12 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("raft.rpc_timeout_ms", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
     ("raft.max_inflight_messages", RAFT),
     ("raft.max_append_entries_size", RAFT),
+    ("cluster.datacenters.local", SITES),
+    ("cluster.datacenters.remotes", (SITES.0, "nodes_with_other_sites_are_refused")),
+    ("cluster.datacenters.replication_mode", SITES),
+    ("replication.window", (SITES.0, "a_follower_in_another_site_gets_a_larger_window")),
     ("replication.session_timeout_ms", (OPERATOR, "settings_of_a_cluster_are_kept_to")),
+    ("replication.replica_lag_max_entries", ("tests/e2e/cases/cluster_quorum.py", "a_follower_that_lacks_too_many_committed_records_leaves")),
     ("replication.replica_lag_max_ms", ("crates/node/src/tests/replication/leading.rs", "a_follower_that_lags_leaves_the_set_and_comes_back")),
     ("replication.enable_leadership_transfer", (OPERATOR, "a_node_that_stops_hands_on_what_it_leads_as_it_was_told")),
     ("replication.leadership_transfer_timeout_ms", (OPERATOR, "a_node_that_stops_hands_on_what_it_leads_as_it_was_told")),
@@ -67,6 +74,16 @@ const PROOFS: &[(&str, (&str, &str))] = &[
     ("cluster.discovery.mode", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_service", (MACHINES, "nodes_that_dns_knows")),
     ("cluster.discovery.dns_server", ("crates/config/src/cluster.rs", "dns_is_asked_where_it_is_wanted")),
+    ("cluster.discovery.join", (DISCOVERY, "join_founds_a_cluster_and_grows_it")),
+    ("cluster.discovery.expect", (DISCOVERY, "dns_founds_a_cluster_and_grows_it")),
+    ("cluster.discovery.insecure", (DISCOVERY, "lists_that_differ_and_nodes_that_are_not_admitted")),
+    ("cluster.discovery.url", (DISCOVERY, "etcd_founds_a_cluster_that_outlives_it")),
+    ("cluster.discovery.ca_file", (DISCOVERY, "etcd_refuses_a_login_until_it_is_right")),
+    ("cluster.discovery.service", (DISCOVERY, "consul_founds_a_cluster_that_outlives_it")),
+    ("cluster.discovery.token_file", (DISCOVERY, "consul_refuses_a_token_until_it_is_right")),
+    ("cluster.discovery.prefix", (DISCOVERY, "etcd_founds_a_cluster_that_outlives_it")),
+    ("cluster.discovery.user", (DISCOVERY, "etcd_refuses_a_login_until_it_is_right")),
+    ("cluster.discovery.password_file", (DISCOVERY, "etcd_refuses_a_login_until_it_is_right")),
     ("cluster.max_level", ("tests/e2e/cases/old_forms.py", "a_cluster_keeps_the_formats_of_an_earlier_version")),
     ("replication.followers", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),
     ("replication.receiver", ("tests/e2e/cases/one_leader.py", "followers_have_everything_and_are_only_read")),

@@ -9,7 +9,9 @@
 
 mod acl;
 mod members;
+mod quorum;
 mod quota;
+mod site;
 mod users;
 mod tier;
 
@@ -172,6 +174,8 @@ struct Broker {
     unsynced: Option<Unsynced>,
     #[prost(uint32, tag = "13")]
     transition: u32,
+    #[prost(message, optional, tag = "14")]
+    site: Option<site::Site>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -272,6 +276,8 @@ struct Certainty {
     crashed: Vec<i32>,
     #[prost(sint32, tag = "6")]
     unclean_epoch: i32,
+    #[prost(message, optional, tag = "7")]
+    quorum: Option<quorum::Quorum>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -351,6 +357,7 @@ impl From<&Record> for Kind {
                     recovering: record.recovering,
                     crashed: record.crashed.clone(),
                     unclean_epoch: record.unclean_epoch,
+                    quorum: quorum::encode(&record.quorum),
                     min_in_sync_replicas: record.min_in_sync_replicas,
                 }),
                 adding: record.adding.clone(),
@@ -369,6 +376,7 @@ impl From<&Record> for Kind {
                     recovering: record.recovering,
                     crashed: record.crashed.clone(),
                     unclean_epoch: record.unclean_epoch,
+                    quorum: quorum::encode(&record.quorum),
                     min_in_sync_replicas: record.min_in_sync_replicas,
                 }),
                 assignment: record.assignment.as_ref().map(|assignment| Assignment {
@@ -416,6 +424,7 @@ fn broker(record: &state::BrokerRecord) -> Broker {
         directory_id: record.directory_id.to_vec(),
         endpoints: record.endpoints.iter().map(endpoint).collect(),
         rack: record.rack.clone(),
+        site: record.site.as_ref().map(Into::into),
         fenced: record.fenced,
         shutting_down: record.shutting_down,
         confirms_unsynced: record.confirms_unsynced,
@@ -468,6 +477,7 @@ impl TryFrom<Kind> for Record {
                     recovering: certainty.recovering,
                     crashed: certainty.crashed,
                     unclean_epoch: certainty.unclean_epoch,
+                    quorum: quorum::decode(certainty.quorum)?,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
                     adding: message.adding,
                     removing: message.removing,
@@ -487,6 +497,7 @@ impl TryFrom<Kind> for Record {
                     recovering: certainty.recovering,
                     crashed: certainty.crashed,
                     unclean_epoch: certainty.unclean_epoch,
+                    quorum: quorum::decode(certainty.quorum)?,
                     min_in_sync_replicas: certainty.min_in_sync_replicas,
                     assignment: message.assignment.map(|Assignment { replicas, adding, removing }| state::Assignment {
                         replicas,
@@ -543,6 +554,7 @@ impl TryFrom<Broker> for state::BrokerRecord {
             directory_id: id(&message.directory_id)?,
             endpoints: endpoints.collect::<Result<_, CodecError>>()?,
             rack: message.rack,
+            site: message.site.map(Into::into),
             fenced: message.fenced,
             shutting_down: message.shutting_down,
             confirms_unsynced: message.confirms_unsynced,
@@ -589,6 +601,7 @@ mod tests {
                     security_protocol: 0,
                 }],
                 rack: Some(String::new()),
+                site: Some(chronik_state::metadata::sites::Site { local: "a".into(), remotes: ["b".into(), "c".into()].into() }),
                 fenced: true,
                 shutting_down: true,
                 confirms_unsynced: true,
@@ -611,6 +624,7 @@ mod tests {
                 recovering: true,
                 crashed: vec![0, 2],
                 unclean_epoch: 3,
+                quorum: Default::default(),
                 min_in_sync_replicas: 2,
                 adding: vec![],
                 removing: vec![],
@@ -627,6 +641,7 @@ mod tests {
                 recovering: false,
                 crashed: Default::default(),
                 unclean_epoch: 0,
+                quorum: Default::default(),
                 min_in_sync_replicas: 1,
                 assignment: None,
             }),
@@ -643,6 +658,7 @@ mod tests {
                 recovering: false,
                 crashed: Default::default(),
                 unclean_epoch: 0,
+                quorum: Default::default(),
                 min_in_sync_replicas: 2,
                 adding: moves.adding.clone(),
                 removing: moves.removing.clone(),
@@ -659,6 +675,7 @@ mod tests {
                 recovering: false,
                 crashed: Default::default(),
                 unclean_epoch: 0,
+                quorum: Default::default(),
                 min_in_sync_replicas: 2,
                 assignment: Some(moves),
             }),

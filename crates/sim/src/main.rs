@@ -10,7 +10,7 @@ use chronik_metadata_raft::order::Order;
 use chronik_sim::{bank, tier};
 use chronik_sim::cluster::{self, MEMBER_ORDERS, MEMBER_RULES};
 use chronik_sim::crash::{self, Plan, Statistics};
-use chronik_sim::model::{self, Action, BY_SCENARIO, Bounds, LARGE, Push, SMALL, WALKED};
+use chronik_sim::model::{self, Action, BY_SCENARIO, Bounds, LARGE, Push, SMALL, WALKED, WALKED_WITH_QUORUM};
 use chronik_state::rule::Rule;
 
 const USAGE: &str = "chronik-sim soak                        whole clusters, seed after seed, until one breaks a promise or it is stopped\n\
@@ -20,6 +20,7 @@ const USAGE: &str = "chronik-sim soak                        whole clusters, see
                      chronik-sim cluster replay SEED\n\
                      chronik-sim cluster rules --seeds N     takes out one rule after the other, and says which seed misses it\n\
                      chronik-sim members soak|replay|rules   as `cluster`, with nodes that join and leave\n\
+                     chronik-sim quorum soak|replay|rules    as `cluster`, with both kinds of commit; also quorum-members\n\
                      chronik-sim bank soak|replay|rules      transactions, compaction and a consumer group\n\
                      chronik-sim tier soak|replay            a tiered partition and a failing object store\n\
                      chronik-sim rules --seeds N             takes out each rule, in the model and in N clusters; see docs/simulation.md\n\
@@ -40,6 +41,9 @@ fn main() -> ExitCode {
         ["soak", "--seeds", seeds, "--from", from] => with_numbers(seeds, from, soak),
         ["cluster", rest @ ..] => clusters(&cluster::Plan::default(), rest),
         ["members", rest @ ..] => clusters(&cluster::Plan::MEMBERS, rest),
+        ["quorum", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| quorum_rules(seeds)),
+        ["quorum", rest @ ..] => clusters(&cluster::Plan::QUORUM, rest),
+        ["quorum-members", rest @ ..] => clusters(&cluster::Plan::QUORUM_MEMBERS, rest),
         ["bank", "rules", "--seeds", seeds] => with_numbers(seeds, "0", |seeds, _| bank_rules(seeds)),
         ["bank", rest @ ..] => scenario("bank", bank::run, rest),
         ["tier", rest @ ..] => scenario("tier", tier::run, rest),
@@ -67,7 +71,7 @@ const SEEDS_AT_ONCE: u64 = 100;
 
 fn soak_for_hours() -> ExitCode {
     let mut from = 0;
-    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS];
+    let plans = [cluster::Plan::default(), cluster::Plan::MEMBERS, cluster::Plan::QUORUM, cluster::Plan::QUORUM_MEMBERS];
     while plans.iter().all(|plan| cluster_soak(plan, SEEDS_AT_ONCE, from) == ExitCode::SUCCESS) {
         from += SEEDS_AT_ONCE;
     }
@@ -75,7 +79,12 @@ fn soak_for_hours() -> ExitCode {
 }
 
 fn cluster_soak(plan: &cluster::Plan, seeds: u64, from: u64) -> ExitCode {
-    let kind = if plan.changes_members { "members" } else { "cluster" };
+    let kind = match (plan.mixes_commits, plan.changes_members) {
+        (false, false) => "cluster",
+        (false, true) => "members",
+        (true, false) => "quorum",
+        (true, true) => "quorum-members",
+    };
     let begun = Instant::now();
     let (mut total, mut failures) = (cluster::Statistics::default(), 0_u64);
     for seed in from..from.saturating_add(seeds) {
@@ -112,6 +121,17 @@ fn cluster_rules(plan: &cluster::Plan, seeds: u64) -> ExitCode {
         }
     }
     ExitCode::SUCCESS
+}
+
+/// Prints which walk and which cluster misses each rule of quorum commit.
+fn quorum_rules(seeds: u64) -> ExitCode {
+    println!("| rule removed | first model run that fails | first cluster that fails |\n|---|---|---|");
+    let are_missed = print_rows(&Rule::QUORUM, |rule| {
+        let walk = model::missed(*rule, WALKS_TO_MISS).map_or("–".to_owned(), |(seed, _)| seed.to_string());
+        let cluster = cluster::missed(*rule, &cluster::Plan::QUORUM, seeds).map_or("–".to_owned(), |(seed, _)| seed.to_string());
+        (format!("| `{rule:?}` | {walk} | {cluster} |"), walk != "–" || cluster != "–")
+    });
+    ExitCode::from(u8::from(!are_missed))
 }
 
 /// Runs one seed of a scenario, with or without a trace.
@@ -212,13 +232,13 @@ fn promise(what: &str) -> String {
 }
 
 fn model() -> ExitCode {
-    println!("records crashes fencings breaks lags min changed durable eager |   worlds depth");
+    println!("records crashes fencings breaks lags min changed quorum switches handovers short deletes turns durable eager |   worlds depth");
     let explored = SMALL.iter().chain(&LARGE).map(|bounds| {
         let explored = model::explore(*bounds);
         println!("{} | {:8} {:5}", columns(bounds), explored.unique, explored.depth);
         explored.broken.is_none_or(|(what, actions)| tell_way(what, &actions))
     });
-    let walked = WALKED.iter().map(|bounds| {
+    let walked = WALKED.iter().chain(&WALKED_WITH_QUORUM).map(|bounds| {
         let (mut steps, mut good) = (0, true);
         for seed in 0..WALKS {
             let walked = model::walk(&Push { bounds: *bounds }, seed);
@@ -233,8 +253,8 @@ fn model() -> ExitCode {
 }
 
 fn columns(bounds: &Bounds) -> String {
-    let Bounds { records, crashes, fencings, breaks, lags, min_in_sync_replicas, minimums, durable, eager } = bounds;
-    format!("{records:7} {crashes:7} {fencings:8} {breaks:6} {lags:4} {min_in_sync_replicas:3} {minimums:7} {durable:7} {eager:5}")
+    let Bounds { records, crashes, fencings, breaks, lags, min_in_sync_replicas, minimums, quorum, switches, handovers, short_disk, deletes, turns_durable, durable, eager } = bounds;
+    format!("{records:7} {crashes:7} {fencings:8} {breaks:6} {lags:4} {min_in_sync_replicas:3} {minimums:7} {quorum:6} {switches:8} {handovers:9} {short_disk:5} {deletes:7} {turns_durable:5} {durable:7} {eager:5}")
 }
 
 fn tell_way(what: &str, actions: &[Action]) -> bool {

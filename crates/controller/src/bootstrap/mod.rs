@@ -5,8 +5,13 @@
 //!   For the same reason no member of an existing cluster may have called them (`callers.rs`).
 //! - The directory is empty, and an existing cluster admits it, because `add-node` or `replace-node` reserved its number.
 //! - The directory belongs to a single node, and all its peers are empty. It becomes the first member, and admits them.
+//!
+//! A node without `[[peers]]` takes the first two ways by the rules of `discover.rs`.
 
+mod announce;
 pub(crate) mod callers;
+mod discover;
+mod seeds;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -23,15 +28,17 @@ use chronik_metadata_raft::snapshot::{has_founded, write_founding};
 use chronik_runtime::config::{self, ClusterConfig, Config, HostPort};
 use chronik_runtime::ids::format_id;
 use chronik_security::nodes::Transport;
-use chronik_state::metadata::members;
 use chronik_state::metadata::record::{BrokerRecord, ClusterRecord, Endpoint, Record};
+use chronik_state::metadata::{members, sites};
 use thiserror::Error;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 use tracing::{info, warn};
 
+pub use self::announce::keep_announcing;
 use self::callers::Callers;
+use self::discover::Search;
 use crate::cluster::Member;
 use crate::dns;
 use crate::endpoints::ENDPOINTS;
@@ -70,8 +77,29 @@ pub enum BootstrapError {
 /// The cluster that a data directory belongs to, as known before the metadata log is opened.
 pub struct Bootstrapped {
     pub cluster_id: String,
+    /// The ID of this node. With discovery, the cluster may have chosen it.
+    pub node_id: i32,
     /// The others, where the metadata does not tell yet.
     pub members: BTreeMap<u64, Member>,
+    /// The peers of a single node that grows, as they have introduced themselves.
+    pub introduced: Vec<Introduction>,
+}
+
+impl Bootstrapped {
+    /// Gives the peers of a growing node the `kafka` and `wal` addresses that they advertise. The list may lack them, and
+    /// the cluster admits a peer only with the addresses that were reserved for it.
+    pub fn complete_peers(&self, config: &mut Config) {
+        let host_port = |address: &Option<Address>| {
+            let address = address.as_ref()?;
+            Some(HostPort { host: address.host.clone(), port: u16::try_from(address.port).ok()? })
+        };
+        for peer in config.cluster.iter_mut().flat_map(|cluster| &mut cluster.peers) {
+            let node = self.introduced.iter().find(|node| node.node_id == peer.id);
+            if let Some((kafka, wal)) = node.and_then(|node| host_port(&node.kafka).zip(host_port(&node.wal))) {
+                (peer.kafka, peer.wal) = (kafka, wal);
+            }
+        }
+    }
 }
 
 /// Who this node is.
@@ -89,6 +117,12 @@ pub(crate) fn introduction(config: &Config, directory_id: [u8; 16]) -> Introduct
         peers,
         levels: Some(Levels::of_node(config)),
         program: config.program.clone(),
+        discovery: config.cluster.as_ref().and_then(|cluster| Some(cluster.discovery.as_ref()?.seeds.to_string())),
+        sites: config
+            .cluster
+            .as_ref()
+            .and_then(|cluster| cluster.site.as_ref())
+            .map(|site| SiteSettings::of(Some(site))),
     }
 }
 
@@ -103,7 +137,12 @@ pub async fn bootstrap(
     listener: &TcpListener,
 ) -> Result<Bootstrapped, BootstrapError> {
     let disk = storage.disk();
-    let as_it_is = Bootstrapped { cluster_id: identity.cluster_id.clone(), members: BTreeMap::new() };
+    let as_it_is = Bootstrapped {
+        cluster_id: identity.cluster_id.clone(),
+        node_id: identity.node_id,
+        members: BTreeMap::new(),
+        introduced: Vec::new(),
+    };
     if !is_single && has_founded(disk, &config.data_dir)? {
         return Ok(as_it_is);
     }
@@ -113,13 +152,23 @@ pub async fn bootstrap(
             config.data_dir.display()
         )));
     }
+    if is_single && cluster.discovery.is_some() {
+        return Err(BootstrapError::Foreign(format!(
+            "{} belongs to a single node, and discovery works only with empty data directories and members\n\n\
+             Two single nodes with the same settings would each become a cluster. Nothing was changed.\n\n\
+             Fix: give this node an empty data directory. To keep its data, grow it with [[peers]] first \
+             (docs/operate/cluster.md#grow-from-one-node)",
+            config.data_dir.display()
+        )));
+    }
     if !is_single {
         check_empty(storage, config)?;
     }
     let own = introduction(config, directory_id(&identity.directory_id));
     let listener = listener.try_clone().map_err(BootstrapError::Service)?;
     let (stop, stopped) = oneshot::channel::<()>();
-    let callers = (!is_single).then(|| Arc::new(Callers::listen(own.peers.iter().copied())));
+    let listed = own.peers.iter().copied().filter(|_| cluster.discovery.is_none());
+    let callers = (!is_single).then(|| Arc::new(Callers::listen(listed)));
     let greeter = Greeter {
         own: own.clone(),
         cluster_id: is_single.then(|| identity.cluster_id.clone()),
@@ -129,11 +178,18 @@ pub async fn bootstrap(
         let _ = stopped.await;
     };
     let serving = tokio::spawn(service::serve(greeter, Arc::clone(transport), listener, stopped));
-    let introduced = gather(transport, cluster, &own, callers.as_deref()).await;
-    let founded = match introduced.iter().find(|answer| answer.knows_you) {
-        _ if is_single => check_peers_of_single(&introduced, config).map(|()| as_it_is),
-        Some(member) => join(disk, config, identity, &introduced, member),
-        None => begin(disk, config, identity, &introduced),
+    let founded = if let (Some(discovery), Some(callers)) = (&cluster.discovery, &callers) {
+        Search { disk, config, discovery, identity, transport, own: &own, callers }.run(&cluster.peers[0].raft).await
+    } else {
+        let introduced = gather(transport, cluster, &own, callers.as_deref()).await;
+        match introduced.iter().find(|answer| answer.knows_you) {
+            _ if is_single => check_peers_of_single(&introduced, config).map(|()| Bootstrapped {
+                introduced: introduced.iter().filter_map(|answer| answer.from.clone()).collect(),
+                ..as_it_is
+            }),
+            Some(member) => join(disk, config, identity, &introduced, member),
+            None => begin(disk, config, identity, &introduced),
+        }
     };
     // Nobody listens if the service has ended by itself.
     let _ = stop.send(());
@@ -190,7 +246,8 @@ async fn gather(
     callers: Option<&Callers>,
 ) -> Vec<IntroduceResponse> {
     let has_data = callers.is_none();
-    let request = IntroduceRequest { version: VERSION, from: Some(own.clone()), has_data, is_forwarded: false };
+    let request =
+        IntroduceRequest { version: VERSION, from: Some(own.clone()), has_data, ..IntroduceRequest::default() };
     let mut answers: BTreeMap<i32, IntroduceResponse> = BTreeMap::new();
     let mut waiting = Waiting::since(Instant::now());
     // Each by the number that the configuration gives it.
@@ -243,7 +300,8 @@ async fn gather(
         let founded = !cluster_ids.is_empty();
         let known = cluster_ids.len() == 1 && answers.values().any(|answer| answer.knows_you);
         let may_found = answers.len() == cluster.peers.len() && callers.is_none_or(Callers::permit_new_cluster);
-        if known || (founded && has_data) || (!founded && may_found) {
+        let other_sites = (may_found && !founded).then(|| refuse_sites(answers.values(), true)).flatten();
+        if known || (founded && has_data) || (!founded && may_found && other_sites.is_none()) {
             return answers.into_values().collect();
         }
         let missing: Vec<_> = cluster.peers.iter().map(|peer| peer.id).filter(|id| !answers.contains_key(id)).collect();
@@ -251,9 +309,12 @@ async fn gather(
         let newest =
             answers.values().filter(|answer| !answer.cluster_id.is_empty()).max_by_key(|answer| answer.applied_index);
         let caller = callers.and_then(|callers| callers.addresses().pop_first()).filter(|_| !founded);
-        let is_refused =
-            cluster_ids.len() > 1 || caller.is_some() || newest.is_some_and(|answer| answer.refusal.is_some());
+        let is_refused = cluster_ids.len() > 1
+            || caller.is_some()
+            || other_sites.is_some()
+            || newest.is_some_and(|answer| answer.refusal.is_some());
         let text = match newest {
+            _ if let Some(text) = other_sites => text,
             _ if cluster_ids.len() > 1 => format!(
                 "the other nodes belong to different clusters, {cluster_ids:?}, so this node joins none: stop the nodes of \
                  the wrong cluster, or correct [[peers]]"
@@ -301,6 +362,13 @@ async fn ask_callers(
             answer => answers.extend(answer.map(|answer| (id, answer))),
         }
     }
+}
+
+/// Returns the cause and the fix if the sites of these founders allow no cluster.
+fn refuse_sites<'a>(founders: impl Iterator<Item = &'a IntroduceResponse>, are_all_nodes: bool) -> Option<String> {
+    let founders: Vec<_> =
+        founders.filter_map(|answer| answer.from.as_ref()).map(|node| (node.node_id, node.site())).collect();
+    sites::check_founders(&founders, are_all_nodes).err().map(|refusal| refusal.to_string())
 }
 
 /// The nodes of somebody who belongs to no cluster yet, and means others than this node does.
@@ -356,16 +424,13 @@ fn begin(
         cluster_id.replace_range(..1, "A");
     }
     let brokers = nodes.iter().map(|(node, directory_id)| {
-        Record::Broker(BrokerRecord::unregistered(
-            node.node_id,
-            *directory_id,
-            endpoints(node).unwrap_or_default(),
-            None,
-        ))
+        let broker = BrokerRecord::unregistered(node.node_id, *directory_id, endpoints(node).unwrap_or_default(), None);
+        Record::Broker(BrokerRecord { site: node.site().filter(|_| level >= sites::LEVEL), ..broker })
     });
     let named = Record::Cluster(ClusterRecord { cluster_id: cluster_id.clone() });
     let finalized = (level > 0).then(|| Record::of_version(level));
-    let records: Vec<Record> = [named].into_iter().chain(finalized).chain(brokers).collect();
+    let commit = Record::of_default_commit(level);
+    let records: Vec<Record> = [named].into_iter().chain(finalized).chain(commit).chain(brokers).collect();
     let membership = Membership::of(nodes.iter().map(|(_, directory_id)| raft_id(*directory_id)));
     let founding = |data| SavedSnapshot::founding(membership, data);
     identity.join(disk, &config.data_dir, &cluster_id)?;
@@ -374,7 +439,7 @@ fn begin(
     write_founding(disk, &config.data_dir, &records, founding)?;
     let ids: Vec<_> = nodes.iter().map(|(node, _)| node.node_id).collect();
     info!(cluster_id, nodes = ?ids, "cluster created");
-    Ok(Bootstrapped { cluster_id, members: members(introduced) })
+    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced), introduced: Vec::new() })
 }
 
 /// The cluster counts this directory as a member, and its leader sends a snapshot.
@@ -389,8 +454,8 @@ fn join(
     identity.join(disk, &config.data_dir, &cluster_id)?;
     vote::write(disk, &config.data_dir, Vote::default())?;
     write_founding(disk, &config.data_dir, &[], |_| SavedSnapshot::default())?;
-    info!(cluster_id, "joined the cluster: the metadata comes from its leader");
-    Ok(Bootstrapped { cluster_id, members: members(introduced) })
+    info!(cluster_id, node = identity.node_id, "joined the cluster: the metadata comes from its leader");
+    Ok(Bootstrapped { cluster_id, node_id: identity.node_id, members: members(introduced), introduced: Vec::new() })
 }
 
 fn introductions(introduced: &[IntroduceResponse]) -> impl Iterator<Item = (&Introduction, [u8; 16])> {
@@ -513,3 +578,6 @@ impl Peer for Greeter {
 fn too_early() -> Status {
     Status::unavailable("this node is being founded")
 }
+
+#[cfg(test)]
+mod tests;

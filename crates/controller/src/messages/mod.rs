@@ -9,7 +9,9 @@
 mod log_report;
 mod origin;
 mod share_state;
+mod site;
 mod tier;
+mod voters;
 
 use chronik_consensus::Message as RaftMessage;
 use chronik_state::metadata::LevelRange;
@@ -18,7 +20,9 @@ use prost::Message;
 pub(crate) use self::log_report::ReportedLog;
 pub use self::origin::Origin;
 pub use self::share_state::{ShareStateAction, ShareStateItem, ShareStateRequest, ShareStateResponse};
+pub use self::site::SiteSettings;
 pub use self::tier::{AlterTierRequest, AlterTierResponse, StoredSnapshot};
+pub(crate) use voters::ProposedVoters;
 
 /// What this program speaks.
 pub(crate) const VERSION: u32 = 1;
@@ -66,6 +70,12 @@ pub struct Introduction {
     /// The version of its program, for people; empty if it does not say.
     #[prost(string, tag = "8")]
     pub program: String,
+    /// The settings that define its founders, if it has no [[peers]]. Until it has joined, its `node_id` may then be -1.
+    #[prost(string, optional, tag = "20")]
+    pub discovery: Option<String>,
+    /// Absent without `[cluster.datacenters]`.
+    #[prost(message, optional, tag = "21")]
+    pub sites: Option<SiteSettings>,
 }
 
 /// The range of levels of `chronik.version` that a program supports.
@@ -107,6 +117,16 @@ pub(crate) struct IntroduceRequest {
     /// A member has passed the request on to the metadata leader.
     #[prost(bool, tag = "4")]
     pub is_forwarded: bool,
+    /// The sender has no [[peers]], and asks for admission. Without this field, such a sender changes nothing.
+    #[prost(message, optional, tag = "5")]
+    pub application: Option<Application>,
+}
+
+/// The facts that `add-node` would supply, besides the addresses.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Application {
+    #[prost(string, optional, tag = "1")]
+    pub rack: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -130,6 +150,9 @@ pub(crate) struct IntroduceResponse {
     /// The answer holds for this entry of the metadata log or a later one; 0 if unknown.
     #[prost(uint64, tag = "22")]
     pub applied_index: u64,
+    /// The ID under which the cluster has the asker's directory, or -1; absent from programs without discovery.
+    #[prost(int32, optional, tag = "23")]
+    pub known_as: Option<i32>,
 }
 
 /// Messages of the metadata's Raft group, in order.
@@ -242,6 +265,8 @@ pub(crate) enum Refusal {
     StaleDirectory = 6,
     /// Its directory was removed or replaced. From level 3 on.
     NoMember = 7,
+    /// Its sites contradict those of a member. From level 7 on.
+    OtherSites = 8,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -250,6 +275,9 @@ pub(crate) struct RegisterResponse {
     pub refusal: i32,
     #[prost(int64, tag = "2")]
     pub broker_epoch: i64,
+    /// With [`Refusal::OtherSites`]: the cause and the fix.
+    #[prost(string, tag = "3")]
+    pub reason: String,
 }
 
 /// A broker lives, and says how far it is.
@@ -301,6 +329,9 @@ pub(crate) struct HeartbeatRequest {
     /// Keeps another cluster at the leader's address from telling the sender to stop. Absent before version 0.8.
     #[prost(string, optional, tag = "42")]
     pub cluster_id: Option<String>,
+    /// Absent if the sender does not say.
+    #[prost(message, optional, tag = "50")]
+    pub sites: Option<SiteSettings>,
 }
 
 /// See `chronik_state::metadata::hearing`.
@@ -406,6 +437,8 @@ pub(crate) struct InSyncProposal {
     pub partition_epoch: i32,
     #[prost(message, repeated, tag = "5")]
     pub in_sync: Vec<InSyncMember>,
+    #[prost(message, optional, tag = "6")]
+    pub voters: Option<ProposedVoters>,
 }
 
 #[derive(Clone, PartialEq, Message)]

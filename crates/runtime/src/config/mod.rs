@@ -1,5 +1,6 @@
 //! The configuration that a node starts with. Plain data: `chronik-config` parses and checks it.
 
+pub mod discovery;
 pub mod http;
 pub mod security;
 
@@ -9,6 +10,7 @@ use std::path::{PathBuf, absolute};
 
 use chronik_state::access::acl::AclSettings;
 use chronik_state::metadata::LevelRange;
+use chronik_state::metadata::sites::Site;
 
 use crate::config::security::SecurityConfig;
 
@@ -141,8 +143,10 @@ impl Detail {
 /// A cluster, as the file of one of its nodes describes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// The founding nodes of the cluster, including this one, by ascending id.
+    /// The founding nodes of the cluster, including this one, by ascending id. With `discovery`, only this node.
     pub peers: Vec<Peer>,
+    /// The source of the other nodes' addresses, if the configuration lists no peers.
+    pub discovery: Option<discovery::Discovery>,
     /// The address on which this node receives records from leaders.
     pub wal_listen: SocketAddr,
     /// No setting gives the port of `wal_listen`. If it is in use, the node takes a free port and registers that.
@@ -153,6 +157,10 @@ pub struct ClusterConfig {
     pub dns: Option<Dns>,
     /// The rack of this node (KIP-36).
     pub rack: Option<String>,
+    /// The site of this node, and the other sites of a cluster that spans several.
+    pub site: Option<Site>,
+    /// The unconfirmed bytes of one partition that a leader sends to a follower; none to choose by the follower's site.
+    pub window_bytes: Option<u64>,
     /// A follower of the metadata that hears nothing from its leader for one to two times this starts an election.
     pub election_timeout_ms: u64,
     /// The longest time between two heartbeats of the metadata leader.
@@ -173,6 +181,8 @@ pub struct ClusterConfig {
     pub rpc_timeout_ms: u64,
     /// A follower that has not caught up for this long leaves the in-sync set.
     pub replica_lag_max_ms: u64,
+    /// A follower that lacks more committed records leaves it too.
+    pub replica_lag_max_entries: Option<std::num::NonZeroU32>,
     /// A node that stops transfers the metadata's leadership first.
     pub enable_leadership_transfer: bool,
     /// The longest wait for that transfer.
@@ -252,11 +262,14 @@ impl ClusterConfig {
     pub fn new(peers: Vec<Peer>, wal_listen: SocketAddr, raft_listen: SocketAddr) -> Self {
         ClusterConfig {
             peers,
+            discovery: None,
             wal_listen,
             has_default_wal_port: false,
             raft_listen,
             dns: None,
             rack: None,
+            site: None,
+            window_bytes: None,
             election_timeout_ms: 1000,
             heartbeat_interval_ms: 100,
             session_timeout_ms: 3000,
@@ -267,6 +280,7 @@ impl ClusterConfig {
             max_append_entries_bytes: 1 << 20,
             rpc_timeout_ms: 5000,
             replica_lag_max_ms: 10_000,
+            replica_lag_max_entries: None,
             enable_leadership_transfer: true,
             leadership_transfer_timeout_ms: 5000,
             fetch_from_followers: true,

@@ -8,7 +8,7 @@ use chronik_state::metadata::record::{ConfigResource, ConfigResourceKind, Record
 use chronik_state::metadata::survey::{LogReport, Waits};
 use chronik_state::metadata::{
     BrokerRegistration, CHRONIK_VERSION, ClusterStart, ConfigChange, ConfigOperation, Controller, CreatableTopic, CreateTopics, ElectionType,
-    IncrementalAlterConfigs, LastRun, LevelRange, MetadataError, PartitionAssignment, Reassignment, ResourceChanges, Restart, SupportedFeature,
+    IncrementalAlterConfigs, LastRun, LevelRange, MetadataError, PartitionAssignment, QUORUM_DEFAULT, Reassignment, ResourceChanges, Restart, SupportedFeature,
 };
 use chronik_state::partition::leader::{Outcome, Proposal};
 
@@ -33,7 +33,7 @@ pub(super) enum Asker {
 /// What is asked.
 #[derive(Debug, Clone)]
 pub(super) enum Request {
-    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun, rack: Option<String> },
+    Register { incarnation: [u8; 16], directory: [u8; 16], last_run: LastRun, rack: Option<String>, defaults_to_quorum: bool },
     /// An empty directory asks for its number.
     Admit(Applicant),
     Command(Command),
@@ -43,11 +43,11 @@ pub(super) enum Request {
     /// Its logs of partitions without a leader.
     Report { epoch: i64, logs: Vec<(LogId, LogReport)>, waits: Waits },
     Alter { epoch: i64, place: Place, proposal: Proposal },
-    CreateTopic { topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &'static str },
+    CreateTopic { topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &'static str, commit: Option<&'static str> },
     /// The preferred replica is to lead again.
     Elect { place: Place },
-    /// `min.insync.replicas` of a partition's topic is to be this.
-    Minimum { place: Place, min: &'static str },
+    /// A config of a partition's topic is to be this.
+    Configure { place: Place, name: &'static str, value: &'static str },
     /// The partition is to be there; none calls off what is under way.
     Move { place: Place, replicas: Option<Vec<BrokerId>> },
 }
@@ -76,12 +76,12 @@ impl Seat {
         match (request, from) {
             (Request::Admit(applicant), _) => Some((controller.admit_directory(&applicant).records, None)),
             (Request::Command(command), _) => self.decide_command(&command, now_ms),
-            (Request::Register { incarnation, directory, last_run, rack }, Some(id)) => {
+            (Request::Register { incarnation, directory, last_run, rack, defaults_to_quorum }, Some(id)) => {
                 if self.members.is_some() && !controller.image().is_member(id, directory) {
                     return Some((Vec::new(), Some(Reply::NoMember)));
                 }
                 let registration = BrokerRegistration { rack, ..registration(id, incarnation, directory) };
-                let admitted = controller.admit_broker(&cluster_start(), &registration, last_run, next_offset);
+                let admitted = controller.admit_broker(&cluster_start(defaults_to_quorum), &registration, last_run, next_offset);
                 let epoch = admitted.reply.ok()?;
                 self.heard.insert(id, (epoch, now_ms));
                 Some((admitted.records, None))
@@ -109,14 +109,14 @@ impl Seat {
                 Some((controller.elect_by_log_ends(&self.survey, &ids, waits, now_ms).records, None))
             }
             (Request::Alter { epoch, place, proposal }, Some(id)) => Some(alter(controller, id, epoch, place, proposal)),
-            (Request::CreateTopic { topic, assignments, sync }, _) => Some(create_topic(controller, topic, assignments, sync)),
+            (Request::CreateTopic { topic, assignments, sync, commit }, _) => Some(create_topic(controller, topic, assignments, sync, commit)),
             (Request::Elect { place }, _) => {
                 let partitions = [(topic_name(place).into(), log_id(place).partition)];
                 Some((controller.elect_leaders(ElectionType::Preferred, &partitions).records, None))
             }
-            (Request::Minimum { place, min }, _) => {
+            (Request::Configure { place, name, value }, _) => {
                 let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic_name(place) };
-                let changes = vec![ConfigChange { name: "min.insync.replicas".into(), operation: ConfigOperation::Set, value: Some(min.into()) }];
+                let changes = vec![ConfigChange { name: name.into(), operation: ConfigOperation::Set, value: Some(value.into()) }];
                 let command = IncrementalAlterConfigs { resources: vec![ResourceChanges { resource, changes }], validate_only: false };
                 Some((controller.incremental_alter_configs(&command, next_offset).records, None))
             }
@@ -149,10 +149,11 @@ impl Seat {
     }
 }
 
-fn cluster_start() -> ClusterStart {
+fn cluster_start(defaults_to_quorum: bool) -> ClusterStart {
     let mut features = SupportedFeature::levels_at_birth();
     // All of its nodes are of one version.
     features.insert(CHRONIK_VERSION.into(), LevelRange::OURS.max);
+    features.extend(defaults_to_quorum.then(|| (QUORUM_DEFAULT.into(), 1)));
     ClusterStart { cluster_id: CLUSTER.into(), features }
 }
 
@@ -179,7 +180,8 @@ fn alter(controller: &Controller, id: BrokerId, epoch: i64, place: Place, propos
     (decision.records, Some(Reply::Altered { place, upon, outcome }))
 }
 
-fn create_topic(controller: &Controller, topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &str) -> Decided {
+fn create_topic(controller: &Controller, topic: PartitionIndex, assignments: Vec<Vec<BrokerId>>, sync: &str, commit: Option<&str>) -> Decided {
+    let configs = [("min.insync.replicas", "2"), ("chronik.sync", sync)].into_iter().chain(commit.map(|commit| ("chronik.commit", commit)));
     let assignments = assignments.into_iter().zip(0..);
     let place = super::places::place(topic, 0);
     let topic_wanted = CreatableTopic {
@@ -188,7 +190,7 @@ fn create_topic(controller: &Controller, topic: PartitionIndex, assignments: Vec
         partitions: -1,
         replication_factor: -1,
         assignments: assignments.map(|(replicas, partition)| PartitionAssignment { partition, replicas }).collect(),
-        configs: [("min.insync.replicas", "2"), ("chronik.sync", sync)].map(|(name, value)| (name.into(), Some(value.into()))).into(),
+        configs: configs.map(|(name, value)| (name.into(), Some(value.into()))).collect(),
     };
     let decision = controller.create_topics(&CreateTopics { topics: vec![topic_wanted], validate_only: false });
     // One that is there already was created by an earlier request of the same client, which heard no answer.

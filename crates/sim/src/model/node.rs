@@ -3,7 +3,7 @@
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::partition::epochs::LeaderEpochs;
 use chronik_state::partition::follower::{self, Follower, Following};
-use chronik_state::partition::leader::{self, AgreedPartition, Confirmation, Election, Leader, Rules, Standing};
+use chronik_state::partition::leader::{self, AgreedPartition, AgreedQuorum, Confirmation, Election, Leader, Rules, Standing};
 use chronik_state::partition::stream::{BatchBounds, Frame, SessionId};
 
 use super::world::{LAG_MAX_MS, Version};
@@ -18,11 +18,13 @@ pub(super) type Records = Vec<(LeaderEpoch, Value)>;
 pub(super) struct Node {
     pub(super) up: bool,
     pub(super) id: BrokerId,
-    confirmation: Confirmation,
+    pub(super) confirmation: Confirmation,
     /// The version of the metadata that registered this process: before it knows that one, it takes no role.
     pub(super) broker_epoch: i64,
     pub(super) log: Records,
     pub(super) durable: usize,
+    /// Its log starts after the first record.
+    pub(super) has_deleted: bool,
     pub(super) epochs: LeaderEpochs,
     pub(super) high_watermark: Offset,
     /// Up to which version of the metadata it has read.
@@ -50,6 +52,7 @@ impl Node {
             broker_epoch: 0,
             log: Vec::new(),
             durable: 0,
+            has_deleted: false,
             epochs: LeaderEpochs::default(),
             high_watermark: 0,
             known: 0,
@@ -61,6 +64,10 @@ impl Node {
 
     pub(super) fn end(&self) -> Offset {
         self.log.len() as Offset
+    }
+
+    pub(super) fn rules(&self) -> Rules {
+        Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS as i32, lag_max_records: None }
     }
 
     /// Takes the role that `version` gives it.
@@ -75,12 +82,13 @@ impl Node {
             replicas: version.replicas(),
             in_sync: partition.in_sync.iter().copied().collect(),
             copies: partition.copies(),
-            min_in_sync_replicas: partition.min_in_sync_replicas as usize,
+            min_in_sync_replicas: partition.minimum(),
+            quorum: AgreedQuorum::of(partition),
             log_start_offset: 0,
             log_end_offset: self.end(),
             durable_end_offset: self.durable as Offset,
             high_watermark: self.high_watermark,
-            rules: Rules { confirmation: self.confirmation, lag_max_ms: LAG_MAX_MS },
+            rules: self.rules(),
             now_ms,
         });
         self.high_watermark = leader.high_watermark();
@@ -157,7 +165,8 @@ impl Version {
             replicas: self.replicas(),
             in_sync: self.partition.in_sync.iter().copied().collect(),
             copies: self.partition.copies(),
-            min_in_sync_replicas: self.partition.min_in_sync_replicas as usize,
+            min_in_sync_replicas: self.partition.minimum(),
+            quorum: AgreedQuorum::of(&self.partition),
         }
     }
 }

@@ -1,16 +1,20 @@
 //! The world of the model: its state, what may happen in it, and what must hold.
 
 mod controller;
+mod deletion;
 mod messages;
 mod push;
 mod roles;
 mod settle;
+mod voters;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use chronik_state::ids::{BrokerId, LeaderEpoch, Offset};
 use chronik_state::metadata::Partition;
+use chronik_state::metadata::quorum::Quorum;
+use chronik_state::metadata::survey::LogReport;
 use chronik_state::partition::leader::{Outcome, Proposal, Standing};
 use chronik_state::partition::stream::{Ack, Answer, Frame, Replicate, SessionId};
 
@@ -36,6 +40,18 @@ pub struct Bounds {
     pub min_in_sync_replicas: i32,
     /// How often that is changed: to anything where a record counts once it is on disk, and not to less where a crash may take it.
     pub minimums: u8,
+    /// The topic has `chronik.commit=quorum` at the beginning.
+    pub quorum: bool,
+    /// How often the kind of commit is switched.
+    pub switches: u8,
+    /// How often another replica is asked to lead.
+    pub handovers: u8,
+    /// One disk may return from a crash without an acknowledged record.
+    pub short_disk: bool,
+    /// A leader deletes the first record, and probes its followers for that.
+    pub deletes: bool,
+    /// The topic changes to `chronik.sync=commit`, and each node learns of that at its own time.
+    pub turns_durable: bool,
     /// A record counts once it is on disk; otherwise once it is written, and a crashed broker is not trusted.
     pub durable: bool,
     /// What is waited for by nobody happens at once: a leader sends what there is as soon as it is there, and a disk is quick
@@ -78,7 +94,13 @@ pub struct World {
     pipes: Vec<Vec<Message>>,
     proposals: Vec<(BrokerId, Proposal)>,
     outcomes: Vec<(BrokerId, i32, Outcome)>,
+    /// Each node's last report for an election among voters, with its broker epoch.
+    reports: [Option<(i64, LogReport)>; NODES as usize],
     spent: Spent,
+    /// The node whose disk has lost an acknowledged record.
+    short_disk: Option<BrokerId>,
+    /// The leader epoch in which the first record was deleted, and the number of the probe for it.
+    deletion: Option<(LeaderEpoch, u64)>,
     now_ms: i64,
     /// Answered as committed: offset and value.
     acked: BTreeSet<(Offset, Value)>,
@@ -100,6 +122,8 @@ struct Spent {
     breaks: u8,
     lags: u8,
     minimums: u8,
+    switches: u8,
+    handovers: u8,
 }
 
 /// Something happens.
@@ -135,6 +159,22 @@ pub enum Action {
     Lag(BrokerId),
     /// `min.insync.replicas` becomes this.
     Minimum(i32),
+    /// The topic gets the other kind of commit.
+    Switch,
+    /// This in-sync replica is to lead.
+    HandOver(BrokerId),
+    /// The controller gets a node's report of its log.
+    Report(BrokerId),
+    /// The controller elects this voter.
+    Elect(BrokerId),
+    /// A node crashes, and its disk loses the last acknowledged record.
+    CrashShort(BrokerId),
+    /// A node learns that records count only after a sync.
+    TurnDurable(BrokerId),
+    /// A leader deletes the first record.
+    Delete(BrokerId),
+    /// A follower gets the probe of a deletion from a leader, and echoes it.
+    Echo(BrokerId, BrokerId),
 }
 
 impl World {
@@ -151,6 +191,7 @@ impl World {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
+            quorum: Quorum { is_wanted: bounds.quorum, ..Quorum::default() },
             min_in_sync_replicas: bounds.min_in_sync_replicas,
             moving: None,
         };
@@ -162,7 +203,10 @@ impl World {
             pipes: vec![Vec::new(); (NODES * NODES) as usize],
             proposals: Vec::new(),
             outcomes: Vec::new(),
+            reports: Default::default(),
             spent: Spent::default(),
+            short_disk: None,
+            deletion: None,
             now_ms: 1_000_000,
             acked: BTreeSet::new(),
             shown: BTreeSet::new(),
@@ -215,6 +259,7 @@ impl Action {
         matches!(
             self,
             Action::Crash(..) | Action::Fence(_) | Action::Break(..) | Action::Unheard(_) | Action::Lag(_) | Action::Minimum(_)
+                | Action::Switch | Action::HandOver(_) | Action::CrashShort(_) | Action::TurnDurable(_) | Action::Echo(..)
         )
     }
 }

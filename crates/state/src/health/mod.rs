@@ -8,6 +8,7 @@ mod hidden;
 mod members;
 mod network;
 mod problems;
+mod sites;
 #[cfg(test)]
 mod tests;
 mod tier;
@@ -19,12 +20,14 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::ids::BrokerId;
+use crate::metadata::quorum::Quorum;
 use crate::partition::effective_min_in_sync;
 
 pub use hidden::HiddenTopics;
 pub use members::{RaftRole, Stage};
 pub(crate) use problems::bytes_text;
 pub use problems::{CODES, Problem, Severity};
+pub use sites::SiteHealth;
 pub use tier::TierStatus;
 
 /// The answer in a word. Ordered: the worst is the greatest.
@@ -125,6 +128,8 @@ pub struct PartitionFacts<'a> {
     pub removing: &'a [BrokerId],
     /// The topic's `min.insync.replicas`; none if that is not known.
     pub min_in_sync: Option<i32>,
+    /// The topic has `chronik.commit=quorum`: it needs a majority in sync, and waits for no more.
+    pub commits_by_quorum: bool,
 }
 
 /// What is wrong with a partition; the worst of it. Ordered: the worst is the greatest.
@@ -147,6 +152,8 @@ pub struct Health {
     pub metadata_leader: Option<BrokerId>,
     /// Every node by ascending number.
     pub nodes: Vec<NodeHealth>,
+    /// Every site that has nodes, by name.
+    pub sites: Vec<SiteHealth>,
     /// How many of what.
     pub counts: Counts,
     /// Partitions that are not as they should be, in the order in which they came.
@@ -242,6 +249,7 @@ pub struct Examination {
     network: network::Network,
     few_copies: copies::FewCopies,
     hidden: HiddenTopics,
+    sites: sites::Sites,
 }
 
 /// What is on its way.
@@ -277,7 +285,9 @@ impl PartitionFacts<'_> {
     /// How many replicas have to be in sync for writes with `acks=all`, as `Partition::required_in_sync` has it; none if the setting is not known.
     fn required_in_sync(&self) -> Option<usize> {
         let copies = self.copies().min(self.replicas.len() - self.removing.len());
-        self.min_in_sync.map(|min| effective_min_in_sync(usize::try_from(min).unwrap_or(0), copies))
+        let quorum = Quorum { is_wanted: self.commits_by_quorum, ..Quorum::default() };
+        let minimum = quorum.minimum(usize::try_from(self.min_in_sync?).unwrap_or(0), copies);
+        Some(effective_min_in_sync(minimum, copies))
     }
 }
 
@@ -376,6 +386,7 @@ impl Examination {
             network: network::Network::default(),
             few_copies: copies::FewCopies::default(),
             hidden: HiddenTopics::default(),
+            sites: sites::Sites::default(),
         };
         copies::FewCopies::count_members(&mut examination);
         examination
@@ -413,6 +424,7 @@ impl Examination {
         self.counts.partitions += 1;
         self.count_shares(partition);
         self.few_copies.examine(partition);
+        self.examine_sites(partition);
         if !partition.adding.is_empty() {
             self.counts.moving += 1;
             self.moving.to.extend(partition.adding);
@@ -460,6 +472,7 @@ impl Examination {
                 Some(Severity::Unavailable) => Verdict::Unavailable,
             },
             metadata_leader: self.metadata_leader,
+            sites: self.site_health(),
             nodes: self.nodes.into_values().collect(),
             counts: self.counts,
             affected: self.affected,
@@ -499,7 +512,8 @@ impl Examination {
         let leader = partition.leader.and_then(|id| self.nodes.get(&id));
         leader.is_some_and(|node| node.shortage.is_some() || node.state == NodeState::DiskHangs)
             || (self.metadata_leader.is_none()
-                && (self.has_configured_leader || partition.in_sync.iter().any(|id| !self.serves(*id))))
+                && (self.has_configured_leader
+                    || (!partition.commits_by_quorum && partition.in_sync.iter().any(|id| !self.serves(*id)))))
     }
 
     /// Replicas that should have everything, and do not.

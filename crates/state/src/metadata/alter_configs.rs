@@ -10,13 +10,14 @@ use alloc::vec::Vec;
 use crate::access::quota::{QuotaSettings, is_connection_limit};
 use crate::ids::{BrokerId, Offset, TopicId};
 use crate::metadata::brokers::SYNC_CONFIG;
+use crate::metadata::commit_config::{COMMIT_CONFIG, commit_of};
 use crate::metadata::configs::{
     ConfigType, DynamicSettings, SyncPolicy, broker_config, items_of, needs_level_6, topic_config, validate_client_metrics,
     validate_dynamic_broker_configs, validate_group_configs, validate_topic_configs,
 };
 use crate::metadata::elect::Edit;
 use crate::metadata::record::{BrokerRecord, ConfigRecord, ConfigResource, ConfigResourceKind, Record, Unsynced};
-use crate::metadata::{ConfigMap, Controller, Decision, MIN_IN_SYNC, MetadataError, Topic, UNCLEAN_ELECTIONS, layers, min_in_sync_replicas, resolve};
+use crate::metadata::{ConfigMap, Controller, Decision, MIN_IN_SYNC, MetadataError, Partition, Topic, UNCLEAN_ELECTIONS, layers, min_in_sync_replicas, resolve};
 use crate::rule::{Rule, upheld};
 
 /// Change these configs, each resource for itself.
@@ -132,6 +133,10 @@ impl Controller {
             }
             let configs = configs?;
             self.validate_configs(resource, &configs)?;
+            self.check_commit_config(resource, self.current_configs(resource).get(COMMIT_CONFIG), &configs)?;
+            if resource.kind == ConfigResourceKind::Topic {
+                records.extend(self.change_leader_site(&resource.name, &configs)?);
+            }
             records.extend(self.close_tiered_topic(resource, &configs));
             records.extend(differences(resource, self.current_configs(resource), &configs));
             Ok(())
@@ -170,10 +175,10 @@ impl Controller {
         }
     }
 
-    /// The partitions' records say what `min.insync.replicas` is: in the same batch as the config, so that no leader
+    /// The partitions' records say what `min.insync.replicas` and `chronik.commit` are: in the same batch as the config, so that no leader
     /// commits by the old one what the controller judges by the new.
     fn change_minimums(&self, records: &mut Vec<Record>) {
-        if !records.iter().any(|record| matches!(record, Record::Config(config) if config.name == MIN_IN_SYNC)) {
+        if !records.iter().any(|record| matches!(record, Record::Config(config) if [MIN_IN_SYNC, COMMIT_CONFIG, SYNC_CONFIG].contains(&config.name.as_str()))) {
             return;
         }
         self.agree_on_minimums(records);
@@ -185,9 +190,15 @@ impl Controller {
         records.iter().for_each(|record| image.apply(record));
         for topic in image.topics() {
             let min = min_in_sync_replicas(&self.settings, &image, &topic.configs);
-            for (index, partition) in topic.partitions.iter().filter(|(_, partition)| partition.min_in_sync_replicas != min) {
+            let commit = commit_of(&self.settings, &image, &topic.configs);
+            let differs = |partition: &Partition| {
+                let (agreed, due) = (&partition.quorum, commit.with_copies(partition.copies()));
+                (partition.min_in_sync_replicas, agreed.is_wanted, agreed.is_default) != (min, due.is_wanted, due.is_default)
+            };
+            for (index, partition) in topic.partitions.iter().filter(|(_, partition)| differs(partition)) {
                 let mut edit = Edit::of(partition);
                 edit.set_min_in_sync_replicas(min);
+                edit.set_commit(&commit);
                 if let Some(changed) = edit.finish() {
                     records.push(Record::PartitionChange(partition.change_to(&changed, topic.id, *index)));
                 }

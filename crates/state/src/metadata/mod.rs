@@ -10,6 +10,8 @@
 mod alter_configs;
 pub mod alter_partition;
 mod brokers;
+mod commit_config;
+mod commit_default;
 pub mod configs;
 pub mod elect;
 mod features;
@@ -18,10 +20,12 @@ mod image;
 pub mod members;
 mod placement;
 mod producer_ids;
+pub mod quorum;
 mod reassign;
 pub mod record;
 mod replicas;
 mod shared_map;
+pub mod sites;
 pub mod succession;
 pub mod survey;
 pub mod topic_name;
@@ -35,6 +39,8 @@ pub use alter_configs::{
     AlterConfigs, ConfigChange, ConfigOperation, IncrementalAlterConfigs, ResourceChanges, ResourceConfigs,
 };
 pub use brokers::{BrokerRegistration, ClusterStart, LastRun, Restart};
+pub use commit_config::COMMIT_CONFIG;
+pub use commit_default::QUORUM_DEFAULT;
 pub use features::{GROUP_VERSION, SHARE_VERSION, STREAMS_VERSION, TRANSACTION_VERSION, FeatureDirection, FeatureUpdate, SUPPORTED_FEATURES, SupportedFeature, UpdateFeatures};
 pub use image::{Image, Move, Partition, Topic};
 pub use producer_ids::{PRODUCER_IDS_PER_BLOCK, ProducerIdBlock};

@@ -9,6 +9,8 @@ use alloc::vec::Vec;
 use crate::access::acl::Acl;
 use crate::access::users::UserRecord;
 use crate::ids::{BrokerId, LeaderEpoch, LogId, Offset, PartitionIndex, ProducerId, TopicId};
+use crate::metadata::quorum::Quorum;
+use crate::metadata::sites::Site;
 use crate::rule::{Rule, upheld};
 use crate::tier::TierRecord;
 
@@ -98,6 +100,8 @@ pub struct BrokerRecord {
     pub endpoints: Vec<Endpoint>,
     /// Where it stands (KIP-36).
     pub rack: Option<String>,
+    /// Its `[cluster.datacenters]`. From level 7.
+    pub site: Option<Site>,
     /// A fenced broker leads nothing and is in no in-sync set.
     pub fenced: bool,
     /// Nor is one that is on its way out (KIP-841).
@@ -190,6 +194,7 @@ impl BrokerRecord {
             directory_id,
             endpoints,
             rack,
+            site: None,
             fenced: true,
             shutting_down: false,
             confirms_unsynced: false,
@@ -257,6 +262,8 @@ pub struct PartitionRecord {
     /// See [`PartitionChangeRecord`].
     pub unclean_epoch: LeaderEpoch,
     /// See [`PartitionChangeRecord`].
+    pub quorum: Quorum,
+    /// See [`PartitionChangeRecord`].
     pub min_in_sync_replicas: i32,
     /// See [`Assignment`].
     pub adding: Vec<BrokerId>,
@@ -300,6 +307,8 @@ pub struct PartitionChangeRecord {
     pub crashed: Vec<BrokerId>,
     /// Committed records of earlier leader epochs were given up by an unclean election or an operator. 0 below level 6.
     pub unclean_epoch: LeaderEpoch,
+    /// The kind of commit, and the voters.
+    pub quorum: Quorum,
     /// `min.insync.replicas` of the topic, here so that leader and controller never disagree upon it.
     pub min_in_sync_replicas: i32,
     /// Where it is from now on; none where it stays.

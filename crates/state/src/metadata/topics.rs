@@ -7,12 +7,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::ids::{BrokerId, PartitionIndex, TopicId};
+use crate::metadata::commit_config::commit_of;
 use crate::metadata::configs::validate_topic_configs;
 use crate::metadata::image::Topic;
 use crate::metadata::placement::place;
+use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{
     ConfigRecord, ConfigResource, ConfigResourceKind, NO_LEADER, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
+use crate::metadata::sites::LEADER_SITE_CONFIG;
 use crate::metadata::topic_name::{self, METADATA_TOPIC, may_collide, unified};
 use crate::metadata::{ConfigMap, Controller, Decision, MetadataError, min_in_sync_replicas};
 
@@ -162,13 +165,18 @@ impl Controller {
         let replication_factor = topic.replication_factor();
         let replicas = match &wanted.assignments {
             Some(assignments) => self.assigned(assignments, count, first, replication_factor)?,
-            None => place(&self.image, self.image.partition_count() + placed, count, replication_factor)
+            None => place(&self.image, self.image.partition_count() + placed, count, replication_factor, topic.leader_site())
                 .map_err(MetadataError::InvalidReplicationFactor)?,
         };
         let replicas = self.held_by_all(replicas);
         let indexed = replicas.into_iter().zip(first..);
         let minimum = min_in_sync_replicas(&self.settings, &self.image, &topic.configs);
-        Ok(indexed.map(|(replicas, index)| self.new_partition(topic.id, index, replicas, minimum)).collect())
+        let quorum = self.new_quorum(&topic.configs);
+        Ok(indexed.map(|(replicas, index)| self.new_partition(topic.id, index, replicas, minimum, &quorum)).collect())
+    }
+
+    fn new_quorum(&self, configs: &ConfigMap) -> Quorum {
+        commit_of(&self.settings, &self.image, configs)
     }
 
     fn assigned(
@@ -231,11 +239,13 @@ impl Controller {
         partition: PartitionIndex,
         replicas: Vec<BrokerId>,
         min_in_sync_replicas: i32,
+        quorum: &Quorum,
     ) -> PartitionRecord {
         let (in_sync, others): (Vec<BrokerId>, Vec<BrokerId>) = replicas.iter().copied().partition(|id| self.image.is_active(*id));
         let leader = in_sync[0];
+        let quorum = quorum.with_copies(replicas.len());
         // Nothing is committed before the set reaches its minimum: until then whoever has nothing lacks nothing (KIP-966).
-        let minimum = usize::try_from(min_in_sync_replicas).unwrap_or(0).min(replicas.len());
+        let minimum = quorum.minimum(usize::try_from(min_in_sync_replicas).unwrap_or(0), replicas.len()).min(replicas.len());
         let eligible_leaders = if in_sync.len() < minimum { others } else { Vec::new() };
         PartitionRecord {
             topic_id,
@@ -250,6 +260,7 @@ impl Controller {
             recovering: false,
             crashed: Default::default(),
             unclean_epoch: 0,
+            quorum,
             min_in_sync_replicas,
             adding: Vec::new(),
             removing: Vec::new(),
@@ -303,7 +314,10 @@ impl CreationPart<'_, '_> {
         self.check_name(&topic.name)?;
         let configs = creation_configs(topic)?;
         self.controller.check_tiering(&topic.name, &configs)?;
-        let replicas = self.replicas(topic)?;
+        let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.name.clone() };
+        self.controller.check_commit_config(&resource, None, &configs)?;
+        self.controller.change_leader_site(&topic.name, &configs)?;
+        let replicas = self.replicas(topic, configs.get(LEADER_SITE_CONFIG).map(String::as_str))?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;
         check_request_size(self.request.placed + replicas.len(), "")?;
         let created = CreatedTopic {
@@ -336,15 +350,15 @@ impl CreationPart<'_, '_> {
         }
     }
 
-    fn replicas(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
+    fn replicas(&self, topic: &CreatableTopic, leader_site: Option<&str>) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
         let replicas = match topic.assignments.is_empty() {
-            true => self.placed_replicas(topic),
+            true => self.placed_replicas(topic, leader_site),
             false => self.assigned_replicas(topic),
         };
         replicas.map(|replicas| self.controller.held_by_all(replicas))
     }
 
-    fn placed_replicas(&self, topic: &CreatableTopic) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
+    fn placed_replicas(&self, topic: &CreatableTopic, leader_site: Option<&str>) -> Result<Vec<Vec<BrokerId>>, MetadataError> {
         let settings = &self.controller.settings;
         let replication_factor = match topic.replication_factor {
             // The configuration of a cluster that has shrunk may still ask for more copies than it has nodes.
@@ -369,7 +383,7 @@ impl CreationPart<'_, '_> {
         check_request_size(self.request.placed + partitions as usize, "")?;
         let image = &self.controller.image;
         let start = image.partition_count() + self.request.placed - self.in_image;
-        place(image, start, partitions as usize, replication_factor as usize).map_err(|why| {
+        place(image, start, partitions as usize, replication_factor as usize, leader_site).map_err(|why| {
             let text = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
             MetadataError::InvalidReplicationFactor(text)
         })
@@ -419,7 +433,8 @@ impl CreationPart<'_, '_> {
         }));
         let controller = self.controller;
         let minimum = min_in_sync_replicas(&controller.settings, &controller.image, configs);
-        let partition = |(replicas, index)| controller.new_partition(topic_id, index, replicas, minimum);
+        let quorum = controller.new_quorum(configs);
+        let partition = |(replicas, index)| controller.new_partition(topic_id, index, replicas, minimum, &quorum);
         self.records.extend(replicas.into_iter().zip(0..).map(partition).map(Record::Partition));
     }
 }

@@ -9,6 +9,7 @@
 //!   level 4            compaction, transactions, and consumer, share and streams groups
 //!   level 5            users, ACLs, quotas, named listeners, and object storage
 //!   level 6            elections by log ends, and more broker settings that change while a node runs
+//!   level 7            quorum commit, and sites
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -16,8 +17,9 @@ use alloc::format;
 
 use crate::ids::BrokerId;
 use crate::metadata::features::implied_level;
+use crate::metadata::quorum::Quorum;
 use crate::metadata::record::{FeatureLevelRecord, Record};
-use crate::metadata::{Controller, Image, MetadataError, members};
+use crate::metadata::{COMMIT_CONFIG, Controller, Image, MetadataError, QUORUM_DEFAULT, commit_config, members, sites};
 
 /// The feature's name.
 pub const CHRONIK_VERSION: &str = "chronik.version";
@@ -35,7 +37,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 6 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 7 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -95,14 +97,20 @@ impl Record {
         match self {
             Record::Acl(_) | Record::RemoveAcl(_) => 5,
             Record::Tier(_) => 5,
+            Record::Broker(broker) if broker.site.is_some() => sites::LEVEL,
+            Record::Config(config) if config.name == sites::LEADER_SITE_CONFIG => sites::LEVEL,
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,
+            Record::FeatureLevel(feature) if feature.name == QUORUM_DEFAULT => commit_config::LEVEL,
             Record::User(_) => 5,
             Record::Config(config) if config.name == crate::backup::RESTORE_CONFIG => 5,
             Record::Quota(_) => 5,
             Record::Config(config) if crate::access::quota::is_connection_limit(&config.name) => 5,
             Record::Config(config) if is_broker_config_of_level_6(config) => 6,
+            Record::Config(config) if config.name == COMMIT_CONFIG => commit_config::LEVEL,
+            Record::Partition(partition) if partition.quorum != Quorum::default() => commit_config::LEVEL,
+            Record::PartitionChange(change) if change.quorum != Quorum::default() => commit_config::LEVEL,
             Record::Config(config) => config.resource.kind.level(),
             Record::Cluster(_)
             | Record::FeatureLevel(_)
@@ -188,6 +196,7 @@ mod tests {
             directory_id: [2; 16],
             endpoints: Vec::new(),
             rack: None,
+            site: None,
             fenced: id == 3,
             shutting_down: false,
             confirms_unsynced: false,

@@ -10,6 +10,9 @@ use chronik_config::schema::{MIN_INSYNC_REPLICAS, REPLICATION_FACTOR};
 use super::nodes::{address_text, find};
 use crate::text::escaped;
 
+/// A cluster that has one of these keys has no `[[peers]]`.
+const DISCOVERY_KEYS: [&str; 2] = ["cluster.discovery.join =", "cluster.discovery.expect ="];
+
 /// Returns the file for the node that `command` adds or replaces. After a dry run, the report does not list that node.
 pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
     let (id, own) = (command.node_id, addresses(command, report));
@@ -27,11 +30,33 @@ pub(super) fn text(command: &MemberCommand, report: &MemberReport) -> String {
     }
     let host = if own.kafka.host.contains(':') { format!("[{}]", own.kafka.host) } else { own.kafka.host.clone() };
     text.extend(report.shared_settings.replace(OWN_HOST, &host).lines().map(|line| shared_line(line, peers.len())));
+    text += &site_lines(report, id);
     text += &format!("\n[node.addresses]\n{}", address_lines(&own, listen_address));
+    if report.shared_settings.lines().any(|line| DISCOVERY_KEYS.iter().any(|key| line.starts_with(key))) {
+        return text + &format!("\n[node.advertise]\n{}", address_lines(&own, address_text));
+    }
     for (id, addresses) in peers {
         text += &format!("\n[[peers]]\nid = {id}\n{}", address_lines(addresses, address_text));
     }
     text
+}
+
+/// Returns `[cluster.datacenters]`: that of a node that is replaced, or one in which the operator has to fill in the site.
+fn site_lines(report: &MemberReport, id: i32) -> String {
+    let own = find(report, id).filter(|node| node.site.is_some());
+    let Some(node) = own.or_else(|| report.nodes.iter().find(|node| node.site.is_some())) else { return String::new() };
+    let (local, remotes) =
+        (node.site.as_deref().unwrap_or_default(), node.remote_sites.iter().map(|site| quoted(site)));
+    let (local, remotes) = (quoted(local), remotes.collect::<Vec<_>>().join(", "));
+    let sites = match own {
+        Some(_) => format!("cluster.datacenters.local = {local}\ncluster.datacenters.remotes = [{remotes}]\n"),
+        None => format!(
+            "# Set the site of this node, and the other sites. Node {} has:\n# cluster.datacenters.local = {local}\n\
+             # cluster.datacenters.remotes = [{remotes}]\n",
+            node.id
+        ),
+    };
+    sites + "cluster.datacenters.replication_mode = \"sync\"\n"
 }
 
 pub(super) fn addresses(command: &MemberCommand, report: &MemberReport) -> Addresses {

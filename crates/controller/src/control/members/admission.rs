@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use chronik_state::discovery::UNNUMBERED;
 use chronik_state::metadata::members::{Applicant, Refusal, raft_id};
 use tracing::{info, warn};
 
@@ -15,9 +16,16 @@ pub(in crate::control) async fn introduce(control: &Control, request: IntroduceR
     if let Some(from) = request.from.as_ref().filter(|_| request.has_data) {
         super::addresses::note(control, from);
     }
-    let refusal = match applicant.as_ref().filter(|_| !request.has_data) {
-        Some(applicant) => admit(control, applicant, &request).await.err(),
-        None => None,
+    let discovers = request.from.as_ref().is_some_and(|from| from.discovery.is_some());
+    let refusal = match (applicant.as_ref().filter(|_| !request.has_data), &request.application) {
+        (Some(applicant), _) if let Some(refusal) = refuse_site(control, applicant, &request) => Some(refusal),
+        (Some(applicant), Some(application)) => {
+            super::enrolment::enrol(control, applicant, application, &request).await
+        }
+        (Some(applicant), None) if !discovers => {
+            admit(control, applicant, &request).await.err().map(|refusal| refusal.to_string())
+        }
+        _ => None,
     };
     // In this order: the image is at least as new as the index.
     let (applied_index, image) = (control.metadata.applied_index(), control.cluster.known());
@@ -26,10 +34,20 @@ pub(in crate::control) async fn introduce(control: &Control, request: IntroduceR
         from: Some(introduction(&control.node_config, control.cluster.directory_id)),
         cluster_id: control.cluster.cluster_id.clone(),
         knows_you: applicant.as_ref().is_some_and(|sender| image.is_member(sender.id, sender.directory_id)),
+        known_as: Some(
+            applicant.as_ref().and_then(|it| image.node_of_directory(it.directory_id)).unwrap_or(UNNUMBERED),
+        ),
         knows_your_number: Some(applicant.is_some_and(|sender| image.broker(sender.id).is_some())),
-        refusal: refusal.map(|refusal| refusal.to_string()),
+        refusal,
         applied_index,
     }
+}
+
+/// Keeps a directory with other sites out of the metadata. A member learns that when it registers.
+fn refuse_site(control: &Control, applicant: &Applicant, request: &IntroduceRequest) -> Option<String> {
+    let (image, site) = (control.cluster.known(), request.from.as_ref()?.site());
+    let is_member = image.node_of_directory(applicant.directory_id).is_some();
+    image.check_site(applicant.id, site.as_ref()).err().filter(|_| !is_member).map(|refusal| refusal.to_string())
 }
 
 fn applicant(from: &Introduction) -> Option<Applicant> {

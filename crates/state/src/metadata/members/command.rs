@@ -100,6 +100,16 @@ impl Controller {
             _ => return Ok(plan),
         };
         let (replicas, bytes) = (plan.stranded_replicas, bytes_text(plan.stranded_bytes));
+        if image.has_sites() {
+            return Err(Refusal::new(
+                what,
+                format!(
+                    "{replicas} replicas with {bytes} have no running node with enough free disk space, except in a site \
+                     that would then have a majority of a partition's replicas"
+                ),
+                "first start, replace or add a node in the site that lacks one, or free disk space there",
+            ));
+        }
         Err(Refusal::new(
             what,
             format!("{replicas} replicas with {bytes} have no running node with enough free disk space to go to"),
@@ -255,6 +265,7 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
     let id = broker.id;
     let held = || image.partitions().filter(|(_, partition)| partition.replicas.contains(&id));
     let depends = |held: &Partition| match broker.raft_id() {
+        _ if held.voters().is_some() => !held.voters_can_lose(id),
         // The crashed replicas had every committed record that this one has.
         Some(_) if !held.crashed.is_empty() && !held.in_sync.contains(&id) && !held.is_candidate(id) => false,
         Some(_) => held.in_sync.iter().chain(&*held.eligible_leaders).all(|other| *other == id),
@@ -274,6 +285,7 @@ fn retire(image: &Image, broker: &BrokerRecord, transition: Transition, force: F
         // No process has this epoch, so requests and connections of the old one are refused.
         epoch: broker.epoch + 1,
         transition: Some(transition),
+        site: broker.site.clone(),
         ..BrokerRecord::unregistered(id, NO_DIRECTORY, broker.endpoints.clone(), broker.rack.clone())
     };
     // These nodes start the partitions anew that have no other copy at all.
