@@ -70,7 +70,7 @@ class Nodes:
 
     def command(self, *arguments, stdin=""):
         command = [os.environ["E2E_SERVER"], *map(str, arguments), *(self.options or ["-b", self.bootstrap])]
-        return subprocess.run(command, capture_output=True, text=True, timeout=120, input=stdin)
+        return subprocess.run(command, capture_output=True, text=True, timeout=120, input=stdin, check=False)
 
     def wait_until_healthy(self, count):
         """Waits for a healthy cluster of so many nodes. Returns their Kafka hosts by ID."""

@@ -47,7 +47,7 @@ class Registry(Process):
 
     def attempt(self, name, *arguments):
         command = [program(name), *map(str, arguments)]
-        return subprocess.run(command, capture_output=True, text=True, timeout=60, env=self._environment() | self.variables)
+        return subprocess.run(command, capture_output=True, text=True, timeout=60, env=self._environment() | self.variables, check=False)
 
     def _environment(self):
         return {"HOME": str(self.directory), "CHECKPOINT_DISABLE": "1"}
