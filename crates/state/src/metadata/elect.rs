@@ -203,7 +203,9 @@ impl<'a> Edit<'a> {
     pub fn call_off_move(&mut self) -> bool {
         let original: Arc<[BrokerId]> = self.before.original().collect();
         let in_sync: Arc<[BrokerId]> = self.before.in_sync.iter().copied().filter(|id| original.contains(id)).collect();
-        if in_sync.is_empty() && upheld(Rule::CalledOffWithTheRecords) {
+        // An added replica that has won an election among voters may have the only whole log.
+        let is_led_by_added = self.before.voters().is_some() && self.before.adding().contains(&self.before.latest_leader());
+        if (in_sync.is_empty() || is_led_by_added) && upheld(Rule::CalledOffWithTheRecords) {
             return false;
         }
         (self.after.replicas, self.after.in_sync, self.after.moving) = (original, in_sync, None);

@@ -107,6 +107,10 @@ impl Partition {
     pub(crate) fn voters_can_lose(&self, lost: BrokerId) -> bool {
         let Some(voters) = self.voters() else { return false };
         let leader = self.latest_leader();
+        // Such a leader was elected because its log is longer than those of the voters.
+        if lost == leader && !voters.includes(lost) && !voters.crashed.is_empty() {
+            return false;
+        }
         let has_other_leader = leader != lost && (self.leader != NO_LEADER || voters.members.contains(&leader));
         !voters.includes(lost) || has_other_leader || self.has_enough_voters(|id| id != lost)
     }

@@ -230,12 +230,21 @@ fn crashed_voters_give_way_to_a_longer_log_of_another_replica() {
 }
 
 #[test]
-fn a_cancelled_move_takes_no_leader_from_the_in_sync_set() {
+fn a_move_is_not_cancelled_while_an_added_replica_leads_the_voters() {
     let before = Cluster::of(3).partition().clone();
     let (replicas, moving) = (Arc::<[BrokerId]>::from([1, 2, 3, 4]), crate::metadata::Move::of(&[4], &[]));
     let led_by_added = Partition { leader: 4, in_sync: replicas.clone(), replicas, moving, ..before };
     let mut edit = crate::metadata::elect::Edit::of(&led_by_added);
-    assert!(edit.call_off_move() && edit.is_leaderless());
+    assert!(!edit.call_off_move());
+}
+
+#[test]
+fn a_leader_that_has_continued_crashed_voters_is_not_given_up_silently() {
+    let mut cluster = Cluster::of(3);
+    cluster.start(3, Restart::Damage).start(1, Restart::Crash).start(2, Restart::Crash);
+    assert_eq!(cluster.report(1, 5).report(2, 10).report(3, 20).leader(), 3);
+    assert!(!cluster.partition().voters_can_lose(3));
+    assert!(cluster.partition().voters_can_lose(1));
 }
 
 #[test]
