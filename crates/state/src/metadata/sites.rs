@@ -18,6 +18,8 @@ use crate::metadata::{Controller, Decision, Image};
 
 /// The level of `chronik.version` from which the metadata holds sites.
 pub const LEVEL: i16 = 7;
+/// With fewer sites, the loss of one stops the cluster.
+const SITES_MIN: usize = 3;
 const NAME_BYTES_MAX: usize = 63;
 
 /// The `[cluster.datacenters]` of a node.
@@ -114,11 +116,28 @@ impl Image {
         })
     }
 
+    /// Returns the site of a node if only two sites would have nodes without it.
+    pub(crate) fn site_that_needs(&self, id: BrokerId) -> Option<&str> {
+        let others = self.brokers().filter(|node| node.id != id && node.takes_replicas());
+        let remaining: BTreeSet<&str> = others.filter_map(|node| node.site_name()).collect();
+        self.site_of(id).filter(|own| self.has_sites() && !remaining.contains(own) && remaining.len() == SITES_MIN - 1)
+    }
+
     /// Checks the `[cluster.datacenters]` of a node that starts.
     ///
     /// # Errors
-    /// It contradicts that of a member, or a new node lacks it.
+    /// It contradicts that of a member, a new node lacks it, or it would leave two sites.
     pub fn check_site(&self, id: BrokerId, site: Option<&Site>) -> Result<(), Refusal> {
+        let is_taken = |name: &str| self.brokers().any(|other| other.id != id && other.site_name() == Some(name));
+        if let Some((before, after)) = self.site_that_needs(id).zip(site).filter(|(_, after)| is_taken(&after.local)) {
+            return Err(Refusal::new(
+                format!("this node cannot change to site {}", after.local),
+                format!("it is the last node of site {before}, and two sites cannot survive the loss of one"),
+                format!(
+                    "set `local` in [cluster.datacenters] to {before} again, or first add another node to that site"
+                ),
+            ));
+        }
         let is_new = self.broker(id).is_none_or(|known| known.let_in_epoch == 0);
         let contradicts = |other: &Site| site.map_or(is_new && self.has_sites(), |site| !site.agrees_with(other));
         let mut others = self.brokers().filter(|other| other.id != id && other.raft_id().is_some());

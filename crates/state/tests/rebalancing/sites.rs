@@ -198,7 +198,9 @@ fn a_leader_site_needs_nodes_and_the_level() {
 fn lists_of_sites_may_differ_only_by_a_site_without_nodes() {
     let cluster = in_sites("abc", 3, 0);
     let is_accepted = |id, local, sites| cluster.image().check_site(id, Some(&site(local, sites))).is_ok();
-    assert!(is_accepted(4, 'b', "abc") && is_accepted(3, 'c', "abcd") && is_accepted(3, 'a', "abc"));
+    assert!(is_accepted(4, 'b', "abc") && is_accepted(3, 'c', "abcd"));
+    assert!(!is_accepted(3, 'a', "abc"), "two sites would remain");
+    assert!(in_sites("abcc", 4, 0).image().check_site(3, Some(&site('a', "abc"))).is_ok());
     assert!(!is_accepted(4, 'd', "abcd") && !is_accepted(3, 'b', "abd") && !is_accepted(3, 'c', "acd"));
     assert!(cluster.image().check_site(3, None).is_ok() && cluster.image().check_site(4, None).is_err());
 
@@ -264,11 +266,19 @@ fn from_any_voters_every_site_ends_with_less_than_half() {
 }
 
 #[test]
-fn a_site_that_returns_gets_its_votes_back() {
-    let mut cluster = in_sites("aaabbbcc", 8, 0);
-    [7, 8].into_iter().for_each(|id| cluster.kill(id));
-    let voters = settled_voters(&cluster, &[1, 2, 4, 7, 8], 5, &[7, 8]);
-    assert_eq!(shape(&cluster, &voters), [3, 2]);
-    [7, 8].into_iter().for_each(|id| cluster.start(id));
-    assert_eq!(shape(&cluster, &settled_voters(&cluster, &voters, 5, &[])), [2, 2, 1]);
+fn a_site_that_is_down_keeps_its_votes() {
+    for (sites, voters, gone) in [("aaabbbcc", &[1, 2, 4, 7, 8][..], &[7, 8][..]), ("aaabc", &[1, 4, 5], &[5])] {
+        let mut cluster = in_sites(sites, sites.len() as i32, 0);
+        gone.iter().for_each(|id| cluster.kill(*id));
+        assert_eq!(settled_voters(&cluster, voters, 5, gone), voters, "{sites}");
+    }
+}
+
+#[test]
+fn the_last_node_of_the_third_site_is_not_removed() {
+    let remove = |id| Command::RemoveNode { id, force: false, fewer_copies: true, accept_data_loss: false };
+    let refusal = in_sites("aabc", 4, 0).command(remove(4)).unwrap_err();
+    assert!(refusal.why.contains("the last node of site c"), "{refusal}");
+    in_sites("aabc", 4, 0).command(remove(2)).unwrap();
+    in_sites("abcd", 4, 0).command(remove(4)).unwrap();
 }

@@ -189,6 +189,10 @@ fn check_orderly_removal(image: &Image, broker: &BrokerRecord, what: &str) -> Re
         return Err(Refusal::new(what, "it is down", fix));
     }
     check_no_removal(image, what)?;
+    if let Some(site) = image.site_that_needs(id) {
+        let why = format!("it is the last node of site {site}, and two sites cannot survive the loss of one");
+        return Err(Refusal::new(what, why, "first add a node in the site, or in a new site"));
+    }
     let others = || image.brokers().filter(|other| other.id != id && other.raft_id().is_some());
     let down: Vec<BrokerId> = others().filter(|other| other.fenced).map(|other| other.id).collect();
     let count = others().count();

@@ -47,6 +47,10 @@ pub fn next_quorum_change(
     let (voters, learners) = (|| quorum.voters.iter().copied(), || quorum.learners.iter().copied());
     let stays = |id: &u64| nodes.get(id).is_some_and(|node| !node.is_leaving());
     let is_ready = |id: &u64| quorum.caught_up.contains(id) && nodes.get(id).is_some_and(|node| node.may_lead());
+    // A site that is down keeps its votes: in the two other sites, one would get the majority.
+    let keeps_votes =
+        image.voters_across_sites(voters_max, gone).is_none() && image.voters_across_sites(voters_max, &[]).is_some();
+    let gone = if keeps_votes { &[] } else { gone };
     let is_gone = |id: &u64| nodes.get(id).is_none_or(|node| gone.contains(&node.id));
 
     // The Raft library cannot run a leader that is no member.

@@ -251,7 +251,7 @@ impl Leader {
 
     /// May a write with acks=all begin? Of the agreed set: what is only proposed has not promised anything.
     pub fn check_in_sync(&self) -> Result<(), NotEnoughReplicas> {
-        if upheld(Rule::EnoughToBegin) { self.check_count(self.in_sync().count()) } else { Ok(()) }
+        if upheld(Rule::EnoughToBegin) { self.check_count(self.counted_in_sync()) } else { Ok(()) }
     }
 
     /// May a write with acks=all that the high watermark has passed be answered as such?
@@ -327,7 +327,7 @@ impl Leader {
     }
 
     fn advance(&mut self, now_ms: TimestampMs, effects: &mut Effects) {
-        if self.in_sync().count() < self.required_in_sync() && upheld(Rule::StrictMinimum) {
+        if self.counted_in_sync() < self.required_in_sync() && upheld(Rule::StrictMinimum) {
             return;
         }
         let confirmed = match &self.quorum {

@@ -68,6 +68,17 @@ impl Leader {
         Some(joining.filter_map(|replica| self.position(replica)).fold(agreed.min(next), Offset::min))
     }
 
+    /// Returns the in-sync replicas that count towards the minimum. During a move with quorum commit, these are the
+    /// replicas from before it or those after it: a replica and its successor may be in the same site.
+    pub(super) fn counted_in_sync(&self) -> usize {
+        let agreed = self.quorum.as_deref().map(|state| &state.agreed).filter(|agreed| agreed.quorum.is_wanted);
+        let without = |others: &[BrokerId]| self.in_sync().filter(|id| !others.contains(id)).count();
+        match agreed.and_then(|agreed| agreed.moving.as_deref()) {
+            Some(moving) => without(&moving.adding).max(without(&moving.removing)),
+            None => self.in_sync().count(),
+        }
+    }
+
     /// Proposes the voters that fit the in-sync set, as soon as that is safe.
     pub(super) fn consider_voters(&mut self, effects: &mut Effects) {
         if self.pending.is_none() && self.quorum.as_ref().is_some_and(|state| state.due != VoterChange::Keep) {

@@ -313,3 +313,16 @@ fn a_read_needs_the_echoes_of_a_quorum_and_a_deletion_those_of_all_voters() {
     };
     needs(Rule::VotersEcho, deletes, false, true);
 }
+
+/// Node 4 takes the place of node 1, perhaps in the same site.
+#[test]
+fn a_replica_and_its_successor_do_not_commit_alone() {
+    let after_append = |in_sync: &[BrokerId]| {
+        let moving = Move::of(&[4], &[1]);
+        let mut led = Led::elect(Partition { replicas: [4, 2, 3, 1].into(), moving, ..partition(in_sync, None) }, 10);
+        led.append(20).confirm(in_sync[1], 10).confirm(in_sync[1], 20);
+        (led.leader.check_in_sync().is_ok(), led.committed())
+    };
+    assert_eq!(after_append(&[1, 4]), (false, 10));
+    assert_eq!(after_append(&[1, 2]), (true, 20));
+}
