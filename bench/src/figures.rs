@@ -17,10 +17,13 @@ mod network_disk;
 mod one_record;
 mod partitions;
 mod produce;
+mod quorum_cost;
 mod rebalance;
 mod restart;
 mod security;
 mod shapes;
+mod sites;
+mod slow_follower;
 mod start;
 mod streams;
 mod three_disks;
@@ -71,6 +74,9 @@ pub(crate) const APART: &[Figure] = &[
     network_disk::FIGURE,
     streams::LOCAL_DISK,
     three_disks::FIGURE,
+    slow_follower::FIGURE,
+    sites::FIGURE,
+    quorum_cost::FIGURE,
 ];
 
 /// What a change to the server is looked at with: a few minutes, and nothing to be fetched.

@@ -4,6 +4,7 @@
 //! A transaction that has to wait for the markers of the previous one is retried after 1 ms instead of 20 ms.
 
 use std::fs;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -33,13 +34,13 @@ rootLogger.appenderRef.stderr.ref = STDERR
 pub(crate) struct Node {
     pub(crate) id: usize,
     pub(crate) port: u16,
-    /// The controllers' ports of all nodes, by ascending id from 1.
-    pub(crate) controllers: Vec<u16>,
+    /// The controllers of all nodes, by ascending id from 1. The broker listens on the host of its own.
+    pub(crate) controllers: Vec<SocketAddr>,
 }
 
 impl Node {
     pub(crate) fn alone(port: u16, controller_port: u16) -> Node {
-        Node { id: 1, port, controllers: vec![controller_port] }
+        Node { id: 1, port, controllers: vec![(Ipv4Addr::LOCALHOST, controller_port).into()] }
     }
 }
 
@@ -88,15 +89,16 @@ fn java(jars: &Path, directory: &Path, heap: &[&str]) -> Command {
 /// On several nodes everything has three copies, two of which have to be in sync, as on ours.
 fn settings(data: &Path, node: &Node) -> String {
     let Node { id, port, controllers } = node;
-    let controller_port = controllers[id - 1];
-    let voters: Vec<_> = controllers.iter().zip(1..).map(|(port, id)| format!("{id}@127.0.0.1:{port}")).collect();
+    let controller = controllers[id - 1];
+    let host = controller.ip();
+    let voters: Vec<_> = controllers.iter().zip(1..).map(|(address, id)| format!("{id}@{address}")).collect();
     let (copies, in_sync) = if controllers.len() > 1 { (3, 2) } else { (1, 1) };
     format!(
         "process.roles=broker,controller
 node.id={id}
 controller.quorum.voters={voters}
-listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}
-advertised.listeners=PLAINTEXT://127.0.0.1:{port}
+listeners=PLAINTEXT://{host}:{port},CONTROLLER://{controller}
+advertised.listeners=PLAINTEXT://{host}:{port}
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=PLAINTEXT
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT

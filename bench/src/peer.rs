@@ -15,6 +15,10 @@ pub(crate) enum Peer {
     OursThree,
     /// Three nodes of the earlier version.
     BaselineThree,
+    /// Three nodes of our server with `chronik.commit=quorum`.
+    Quorum,
+    /// Three nodes of our server with `chronik.commit=in-sync`.
+    InSync,
     /// Apache Kafka as it ships: an acknowledged record is in the page cache.
     Kafka,
     /// Apache Kafka with `flush.messages=1` on the topic: it syncs each append before it acknowledges it.
@@ -37,6 +41,8 @@ impl Peer {
             Peer::BaselineUnsynced => "earlier program, sync = interval",
             Peer::OursThree => "Chronik, three nodes",
             Peer::BaselineThree => "earlier program, three nodes",
+            Peer::Quorum => "quorum",
+            Peer::InSync => "in-sync",
             Peer::Kafka => "Kafka",
             Peer::KafkaFlushed => "Kafka, flush.messages=1",
             Peer::Floor => "minimal broker",
@@ -71,6 +77,8 @@ impl Peer {
         match self {
             Peer::Kafka => &[("file.delete.delay.ms", "100")],
             Peer::KafkaFlushed => &[("file.delete.delay.ms", "100"), ("flush.messages", "1")],
+            Peer::Quorum => &[("chronik.commit", "quorum")],
+            Peer::InSync => &[("chronik.commit", "in-sync")],
             _ => &[],
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -52,8 +52,9 @@ impl Programs {
     }
 }
 
-/// A broker on loopback. Killed and its directory removed when it goes out of scope.
+/// A broker, on loopback unless [`Broker::at`] names another host. Killed and its directory removed when it goes out of scope.
 pub(crate) struct Broker {
+    host: Ipv4Addr,
     pub(crate) port: u16,
     command: Command,
     launched: Instant,
@@ -71,7 +72,7 @@ impl Broker {
                 let sync = if peer.is_unsynced() { "interval" } else { "commit" };
                 server(programs.chronik(peer)?, &directory, port, sync, settings)?
             }
-            Peer::OursThree | Peer::BaselineThree => bail!("a cluster is not a broker"),
+            Peer::OursThree | Peer::BaselineThree | Peer::Quorum | Peer::InSync => bail!("a cluster is not a broker"),
             Peer::RawDisk => bail!("the raw disk is not a broker"),
             Peer::Floor => floor(&programs.floor, &directory, port, true),
             Peer::FloorUnsynced => floor(&programs.floor, &directory, port, false),
@@ -92,13 +93,23 @@ impl Broker {
         command.stdin(Stdio::null()).current_dir(&directory);
         let launched = Instant::now();
         let process = spawn(&mut command, &directory)?;
-        Ok(Broker { port, command, launched, process, directory })
+        Ok(Broker { host: Ipv4Addr::LOCALHOST, port, command, launched, process, directory })
+    }
+
+    /// Names the host on which it listens.
+    pub(crate) fn at(mut self, host: Ipv4Addr) -> Broker {
+        self.host = host;
+        self
+    }
+
+    pub(crate) fn address(&self) -> SocketAddr {
+        SocketAddr::from((self.host, self.port))
     }
 
     /// Waits until a connection is accepted.
     pub(crate) fn wait(&self) -> Result<()> {
         let deadline = Instant::now() + START;
-        while TcpStream::connect(SocketAddr::from(([127, 0, 0, 1], self.port))).is_err() {
+        while TcpStream::connect(self.address()).is_err() {
             ensure!(Instant::now() < deadline, "no broker after {START:?}: see {}", self.directory.display());
             std::thread::sleep(Duration::from_micros(500));
         }
@@ -114,9 +125,13 @@ impl Broker {
 
     /// Sends SIGTERM and waits until the process has ended. Its files stay.
     pub(crate) fn terminate(&mut self) -> Result<()> {
-        rustix::process::kill_process(rustix::process::Pid::from_child(&self.process), rustix::process::Signal::TERM)?;
+        self.signal(rustix::process::Signal::TERM)?;
         self.process.wait()?;
         Ok(())
+    }
+
+    pub(crate) fn signal(&self, signal: rustix::process::Signal) -> Result<()> {
+        Ok(rustix::process::kill_process(rustix::process::Pid::from_child(&self.process), signal)?)
     }
 
     /// Starts it again on its files and its port, without waiting for it.
@@ -159,7 +174,7 @@ impl Broker {
 
     /// Asks the node for the finalized level of `chronik.version`.
     pub(crate) fn chronik_version(&self) -> Result<i16> {
-        Ok(Cluster::connect(&format!("127.0.0.1:{}", self.port))?.feature_level("chronik.version")?)
+        Ok(Cluster::connect(&self.address().to_string())?.feature_level("chronik.version")?)
     }
 
     /// Returns the processor time of the process so far in seconds, including that of threads that have ended.

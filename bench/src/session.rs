@@ -8,13 +8,15 @@ use chronik_client::consumer::{Consumer, Cursor, Event, Isolation};
 use chronik_client::records::Record;
 use chronik_client::{Cluster, Connection, Settings, code_text};
 use chronik_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use chronik_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use chronik_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
+use chronik_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use chronik_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 use chronik_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use chronik_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use chronik_wire::messages::{
-    AlterPartitionReassignmentsRequest, CreateTopicsRequest, FindCoordinatorRequest, IncrementalAlterConfigsRequest,
-    KafkaDecode, KafkaRequest, KafkaResponse, ListOffsetsRequest, ProduceRequest, ProduceResponse, RequestResponsePair,
+    AlterPartitionReassignmentsRequest, CreateTopicsRequest, DescribeQuorumRequest, FindCoordinatorRequest,
+    IncrementalAlterConfigsRequest, KafkaDecode, KafkaRequest, KafkaResponse, ListOffsetsRequest, ProduceRequest,
+    ProduceResponse, RequestResponsePair,
 };
 use chronik_wire::{ErrorCode, decode_response, message};
 use tokio::runtime::{Builder, Runtime};
@@ -50,7 +52,7 @@ pub(crate) struct Session {
 impl Session {
     pub(crate) fn open(broker: &Broker) -> Result<Session> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let connection = runtime.block_on(Connection::connect(("127.0.0.1", broker.port), TIMEOUT))?;
+        let connection = runtime.block_on(Connection::connect(broker.address(), TIMEOUT))?;
         Ok(Session { connection, runtime })
     }
 
@@ -73,14 +75,34 @@ impl Session {
 
     /// Creates a topic with one partition, whose only replica is on this node.
     pub(crate) fn create_topic_on(&mut self, name: &str, node: i32) -> Result<()> {
-        let assignments = vec![message!(CreatableReplicaAssignment { partition_index: 0, broker_ids: vec![node] })];
+        self.create_assigned_topic(name, &[node], &[])
+    }
+
+    /// Creates a topic with one partition on these nodes, of which the first leads.
+    pub(crate) fn create_assigned_topic(&mut self, name: &str, nodes: &[i32], configs: &[(&str, &str)]) -> Result<()> {
+        let assignments = vec![message!(CreatableReplicaAssignment { partition_index: 0, broker_ids: nodes.to_vec() })];
+        let config = |&(name, value): &(&str, &str)| {
+            message!(CreatableTopicConfig { name: name.into(), value: Some(value.into()) })
+        };
         let topics = vec![message!(CreatableTopic {
             name: name.into(),
             num_partitions: -1,
             replication_factor: -1,
-            assignments
+            assignments,
+            configs: configs.iter().map(config).collect()
         })];
         self.ask(&message!(CreateTopicsRequest { topics }), 5, |response| response.topics[0].error_code).map(drop)
+    }
+
+    /// Returns the id of the metadata leader, if the broker knows one.
+    pub(crate) fn metadata_leader(&mut self) -> Result<Option<i32>> {
+        let partitions = vec![message!(PartitionData { partition_index: 0 })];
+        let topics = vec![message!(TopicData { topic_name: "__cluster_metadata".into(), partitions })];
+        let response = self.ask(&message!(DescribeQuorumRequest { topics }), 0, |response| response.error_code)?;
+        let partition = response.topics.first().and_then(|topic| topic.partitions.first());
+        Ok(partition
+            .filter(|partition| partition.error_code == 0 && partition.leader_id >= 0)
+            .map(|partition| partition.leader_id))
     }
 
     /// Starts to move partition 0 to these nodes.

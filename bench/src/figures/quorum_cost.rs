@@ -1,0 +1,162 @@
+//! The cost of quorum commit beside the in-sync commit: processor time per GB, failover, and idle partitions.
+
+use std::collections::BTreeMap;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use chronik_client::records::{BatchBuilder, Compression};
+
+use crate::figure::{Claim, Figure, Measured, Outcome, turns};
+use crate::lab::Lab;
+use crate::machine;
+use crate::network::Network;
+use crate::peer::Peer;
+use crate::replicated::Replicated;
+use crate::sample::Samples;
+use crate::session::{PRODUCE, Session, TIMEOUT, produce_code, produce_request, record};
+use crate::topic::batches;
+use crate::trio::{NODES, Options, Trio};
+
+pub(crate) const FIGURE: Figure = Figure {
+    name: "quorum-cost",
+    about: "a cluster of three healthy nodes for each kind of commit, in network namespaces, three replicas, acks=all: \
+            300 MB in batches of 100 KiB to six partitions; the time from kill -9 of a leader to the first acknowledged \
+            record; 10,000 idle partitions",
+    run,
+};
+
+const PARTITIONS: usize = 6;
+const BATCHES: usize = 3_000;
+const ROUNDS: usize = 5;
+const IDLE_TOPICS: usize = 10;
+const IDLE_PARTITIONS_EACH: usize = 1_000;
+/// A node has then written its checkpoint, and has returned the memory for it.
+const IDLE_SETTLE: Duration = Duration::from_secs(27);
+const IDLE_WINDOW: Duration = Duration::from_secs(5);
+const IDLE_WINDOWS: usize = 3;
+const RETRY_BACKOFF: Duration = Duration::from_millis(2);
+
+type Clusters = BTreeMap<Peer, Trio>;
+
+fn run(lab: &mut Lab) -> Result<Outcome> {
+    lab.stop_all();
+    Network::with(|network| {
+        let mut outcome = Outcome::default();
+        // The metrics of all idle partitions show that they have voters.
+        let options = Options { tables: &|_| "\n[metrics]\nmax_series = 1000000\n".to_owned(), ..Options::on(network) };
+        let launch = |lab: &mut Lab, peers: &[Peer]| -> Result<Clusters> {
+            lab.present(peers).into_iter().map(|peer| Ok((peer, Trio::launch_on(lab, peer, &options)?))).collect()
+        };
+        let mut clusters = launch(lab, &[Peer::Quorum, Peer::InSync, Peer::Kafka])?;
+        produce(lab, &clusters, &mut outcome).context("producing")?;
+        failover(lab, &mut clusters, &mut outcome).context("failover")?;
+        drop(clusters);
+        // New nodes have no memory left from the load.
+        let clusters = launch(lab, &[Peer::Quorum, Peer::InSync])?;
+        idle(lab, &clusters, &mut outcome).context("idle partitions")?;
+        outcome.remark(
+            "The processor time of a run includes the time until both followers have all records. The killed leader is not \
+             the metadata leader. Kafka has one failover and no idle partitions here; the figure `cluster` has 1,000 of them.",
+        );
+        Ok(outcome)
+    })
+}
+
+/// Adds the row of a quantity, and the claim that quorum commit needs at most a tenth more of it.
+fn compare<const N: usize>(outcome: &mut Outcome, measured: &Measured<N>, quantity: usize, names: [&str; 3]) {
+    let [name, what, unit] = names;
+    outcome.row(what, unit, measured.row(quantity));
+    let ratio = measured.ratio(quantity, Peer::Quorum, Peer::InSync);
+    let what = format!("quorum relative to in-sync commit, {what}");
+    outcome.claim(Claim::at_most(&format!("quorum-cost-{name}"), &what, "×", ratio, 1.1, 1.0));
+}
+
+fn produce(lab: &mut Lab, clusters: &Clusters, outcome: &mut Outcome) -> Result<()> {
+    let count = lab.size(BATCHES, 60);
+    let measured = turns(lab, &Vec::from_iter(clusters.keys().copied()), ROUNDS, |lab, peer, round| {
+        let trio = &clusters[&peer];
+        let mut topic = Replicated::placed(trio, peer, &lab.topic_name("cost"), PARTITIONS, &[])?.warm()?;
+        topic.produce(&batches(100, if round == 0 { count } else { count / 10 }, 2)).context("warming up")?;
+        topic.wait_for_replicas()?;
+        let before = trio.cpu_seconds()?;
+        let produced = topic.produce(&batches(100, count, 2))?;
+        topic.wait_for_replicas()?;
+        let (spent, gigabytes) = (trio.cpu_seconds()? - before, produced.bytes as f64 / 1e9);
+        topic.delete()?;
+        machine::settle();
+        Ok([spent / gigabytes, gigabytes * 1e3 / produced.seconds])
+    })?;
+    compare(outcome, &measured, 0, ["cpu", "produce: processor time of all nodes", "CPU-s/GB"]);
+    outcome.row("produce: throughput", "MB/s", measured.row(1));
+    Ok(())
+}
+
+fn failover(lab: &mut Lab, clusters: &mut Clusters, outcome: &mut Outcome) -> Result<()> {
+    let measured = turns(lab, &Vec::from_iter(clusters.keys().copied()), ROUNDS, |lab, peer, _| {
+        let Some(trio) = clusters.get_mut(&peer) else { return Ok([f64::NAN]) };
+        let [metadata_leader, leader, follower] = trio.metadata_leader_first()?;
+        let replicas = [leader, follower, metadata_leader];
+        let mut topic = Replicated::on(trio, peer, &lab.topic_name("failover"), replicas)?;
+        let mut sessions = [Session::open(trio.broker(follower))?, Session::open(trio.broker(metadata_leader))?];
+        let began = Instant::now();
+        trio.broker_mut(leader).kill()?;
+        first_acknowledgement(&mut sessions, topic.name())?;
+        let took_ms = began.elapsed().as_secs_f64() * 1e3;
+        if peer == Peer::Kafka {
+            clusters.remove(&peer);
+        } else {
+            trio.broker_mut(leader).launch_again()?;
+            trio.broker(leader).wait()?;
+            topic.wait_for_replicas()?;
+            topic.delete()?;
+        }
+        Ok([took_ms])
+    })?;
+    compare(outcome, &measured, 0, ["failover", "failover", "ms"]);
+    Ok(())
+}
+
+/// Sends a record to the nodes in turn, until one of them acknowledges it.
+fn first_acknowledgement(sessions: &mut [Session], topic: &str) -> Result<()> {
+    let (mut builder, deadline) = (BatchBuilder::default(), Instant::now() + TIMEOUT);
+    builder.push(&record(None, b"after the failover"));
+    let request = produce_request(topic, builder.seal(Compression::None).finish(-1, -1, -1));
+    loop {
+        for session in sessions.iter_mut() {
+            session.send(&request, PRODUCE)?;
+            if produce_code(&session.receive(PRODUCE)?) == 0 {
+                return Ok(());
+            }
+        }
+        ensure!(Instant::now() < deadline, "no node acknowledges a record {TIMEOUT:?} after the leader was killed");
+        thread::sleep(RETRY_BACKOFF);
+    }
+}
+
+/// Both clusters are measured during the same seconds.
+fn idle(lab: &mut Lab, clusters: &Clusters, outcome: &mut Outcome) -> Result<()> {
+    let (each, mut topics) = (lab.size(IDLE_PARTITIONS_EACH, 10), Vec::new());
+    for (peer, trio) in clusters {
+        for _ in 0..IDLE_TOPICS {
+            topics.push(Replicated::placed(trio, *peer, &lab.topic_name("idle"), each, &[])?);
+        }
+    }
+    thread::sleep(lab.time(IDLE_SETTLE));
+    let mut samples: Vec<[Samples; 2]> = clusters.values().map(|_| Default::default()).collect();
+    let window = lab.time(IDLE_WINDOW);
+    for _ in 0..lab.rounds(IDLE_WINDOWS) {
+        let before = clusters.values().map(Trio::cpu_seconds).collect::<Result<Vec<_>>>()?;
+        thread::sleep(window);
+        for ((trio, before), [cpu, memory]) in clusters.values().zip(before).zip(&mut samples) {
+            cpu.add((trio.cpu_seconds()? - before) / window.as_secs_f64() * 100.0 / NODES as f64);
+            memory.add(trio.resident_mib()? / NODES as f64);
+        }
+    }
+    // Only afterwards, because a scrape of so many partitions takes memory.
+    topics.iter_mut().try_for_each(Replicated::wait_for_replicas)?;
+    let measured = Measured::new(&Vec::from_iter(clusters.keys().copied()), samples);
+    compare(outcome, &measured, 0, ["idle-cpu", "10,000 idle partitions: processor time per node", "% of a core"]);
+    compare(outcome, &measured, 1, ["idle-memory", "10,000 idle partitions: resident memory per node", "MiB"]);
+    Ok(())
+}

@@ -1,0 +1,170 @@
+//! One cluster over three sites: the latency of a commit, and the throughput of one partition over the long link.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use chronik_load::{BatchShape, ProduceLoad, Rhythm, Until};
+
+use super::streams::{LARGE_RECORDS, megabytes_per_second, percentiles_ms};
+use crate::figure::{Claim, Figure, Outcome, turns};
+use crate::lab::Lab;
+use crate::machine;
+use crate::network::{Network, Path};
+use crate::peer::Peer;
+use crate::replicated::Replicated;
+use crate::sample::Samples;
+use crate::topic::RECORD_BYTES;
+use crate::trio::{NODES, Options, Trio};
+
+pub(crate) const FIGURE: Figure = Figure {
+    name: "sites",
+    about: "three sites of one node in network namespaces, two of them 20 ms apart and the third 140 ms from both, one \
+            partition with three replicas, acks=all, the client beside the leader: 100 records of 1 KiB per second to a \
+            leader in a near site for 2 s; then batches of 900 KiB with 64 in flight to a leader in the far site for 3 s",
+    run,
+};
+
+const SITES: [&str; NODES] = ["home", "near", "far"];
+const HOME: usize = 0;
+const NEAR: usize = 1;
+const FAR: usize = 2;
+const SHORT: Path = Path::with_round_trip_ms(20);
+const LONG: Path = Path::with_round_trip_ms(140);
+/// Each sends one record per second, so that no record waits for another on its connection.
+const PRODUCERS: usize = 100;
+const LATENCY_TIME: Duration = Duration::from_secs(2);
+const STREAM_TIME: Duration = Duration::from_secs(3);
+/// TCP needs about ten round trips to open its window.
+const STREAM_WARM_UP: Duration = Duration::from_secs(2);
+const ROUNDS: usize = 3;
+const WANTED_MB_PER_SECOND: f64 = 100.0;
+/// Linux limits a send buffer to 4 MiB by default, which is less than 30 MB/s at 140 ms.
+const TCP_BUFFER_BYTES: usize = 64 << 20;
+/// With its defaults, a follower of Kafka fetches 1 MiB per round trip through a buffer of 64 KiB.
+const KAFKA_SETTINGS: &[&str] = &[
+    "socket.send.buffer.bytes=-1",
+    "socket.receive.buffer.bytes=-1",
+    "replica.socket.receive.buffer.bytes=-1",
+    "replica.fetch.max.bytes=50000000",
+    "replica.fetch.response.max.bytes=50000000",
+];
+const LINK: &str = "TCP alone";
+
+/// The quantities of a round.
+const P50: usize = 0;
+const P99: usize = 1;
+const RATE: usize = 2;
+
+fn run(lab: &mut Lab) -> Result<Outcome> {
+    lab.stop_all();
+    Network::with(|network| measure(lab, network))
+}
+
+fn measure(lab: &mut Lab, network: &Network) -> Result<Outcome> {
+    let mut outcome = Outcome::default();
+    separate(network, SHORT, LONG)?;
+    let (short_ms, long_ms) = (network.round_trip_ms(HOME, NEAR)?, network.round_trip_ms(HOME, FAR)?);
+    let (warm_up, time) = (lab.time(STREAM_WARM_UP), lab.time(STREAM_TIME));
+    let with_default_buffers = network.throughput(FAR, HOME, warm_up, time)?;
+    network.allow_buffers(TCP_BUFFER_BYTES)?;
+    let link = network.throughput(FAR, HOME, warm_up, time)?;
+
+    let options = Options { tables: &datacenters, kafka_settings: KAFKA_SETTINGS, ..Options::on(network) };
+    let peers = lab.present(&[Peer::Quorum, Peer::InSync, Peer::Kafka]);
+    let ours = Trio::launch_on(lab, Peer::Quorum, &options)?;
+    let kafka = peers.contains(&Peer::Kafka).then(|| Trio::launch_on(lab, Peer::Kafka, &options)).transpose()?;
+    let measured = turns(lab, &peers, ROUNDS, |lab, peer, round| {
+        if peer != Peer::Quorum && round > 0 {
+            return Ok([f64::NAN; 3]);
+        }
+        let trio = kafka.as_ref().filter(|_| peer == Peer::Kafka).unwrap_or(&ours);
+        let [p50, p99] = latency(lab, trio, peer).context("latency")?;
+        Ok([p50, p99, stream(lab, trio, peer).context("throughput")?])
+    })?;
+    drop(kafka);
+    separate(network, Path::DIRECT, Path::DIRECT)?;
+    let without_delay = stream(lab, &ours, Peer::Quorum).context("without delay")?;
+
+    outcome.row("round trip to the near site", "ms", vec![(LINK, single(short_ms))]);
+    outcome.row("round trip to the far site", "ms", vec![(LINK, single(long_ms))]);
+    outcome.row("sites 20 and 140 ms away: commit p50", "ms", measured.row(P50));
+    outcome.row("sites 20 and 140 ms away: commit p99", "ms", measured.row(P99));
+    outcome.row("one partition over 140 ms", "MB/s", [measured.row(RATE), vec![(LINK, single(link))]].concat());
+    outcome.row("the same with the system's default buffers", "MB/s", vec![(LINK, single(with_default_buffers))]);
+    outcome.row("the same without delay", "MB/s", vec![(Peer::Quorum.name(), single(without_delay))]);
+
+    let ratio = measured.of(Peer::Quorum, P50).values.iter().map(|p50| p50 / short_ms).collect();
+    let what = "sites 20 and 140 ms away: commit p50 relative to the nearer round trip";
+    outcome.claim(Claim::at_most("sites-commit", what, "×", ratio, 1.25, 1.1));
+    // The link carries each record twice.
+    let must = WANTED_MB_PER_SECOND.min(link / 2.0).min(without_delay).floor();
+    let (what, rates) = ("one partition over 140 ms", measured.of(Peer::Quorum, RATE).values);
+    outcome.claim(Claim::at_least("sites-throughput", what, "MB/s", rates, must, WANTED_MB_PER_SECOND));
+    outcome.remark(
+        "The limit of the throughput is 100 MB/s, or that of the machine if it is lower: the rate without delay, or half of \
+         that of TCP alone, as the leader sends to two followers.",
+    );
+    outcome.remark(format!(
+        "TCP's buffers may grow to 64 MiB (`tcp_wmem`, `tcp_rmem`), and packets have up to 65,000 bytes. The in-sync commit \
+         and Kafka have one round. Kafka has `{}`.",
+        KAFKA_SETTINGS.join("`, `")
+    ));
+    Ok(outcome)
+}
+
+fn separate(network: &Network, short: Path, long: Path) -> Result<()> {
+    network.connect(HOME, NEAR, short)?;
+    network.connect_to_others(FAR, long)
+}
+
+/// Returns the table of the node at this position.
+fn datacenters(at: usize) -> String {
+    let (local, remotes) = (SITES[at], Vec::from_iter(SITES.iter().filter(|site| **site != SITES[at])));
+    format!("\n[cluster.datacenters]\nlocal = \"{local}\"\nremotes = {remotes:?}\nreplication_mode = \"sync\"\n")
+}
+
+/// Creates one partition whose leader is in this site.
+fn topic(lab: &mut Lab, trio: &Trio, peer: Peer, site: usize) -> Result<Replicated> {
+    let name = lab.topic_name("sites");
+    if peer == Peer::Kafka {
+        return Replicated::on(trio, peer, &name, std::array::from_fn(|place| (site + place) % NODES));
+    }
+    Replicated::placed(trio, peer, &name, 1, &[("chronik.leader.datacenter", SITES[site])])?.warm()?.led_by(site)
+}
+
+/// Returns p50 and p99.
+fn latency(lab: &mut Lab, trio: &Trio, peer: Peer) -> Result<[f64; 2]> {
+    let load = ProduceLoad {
+        producers: PRODUCERS,
+        in_flight: 1,
+        rhythm: Rhythm::Rate(PRODUCERS as f64),
+        warm_up: lab.time(LATENCY_TIME / 4),
+        ..ProduceLoad::new(BatchShape::plain(1, RECORD_BYTES), Until::Time(lab.time(LATENCY_TIME)))
+    };
+    let topic = topic(lab, trio, peer, HOME)?;
+    let produced = topic.produce(&load)?;
+    topic.delete()?;
+    Ok(percentiles_ms(&produced))
+}
+
+/// Returns the MB/s of a partition that is led from the far site, so that every commit crosses the long link.
+fn stream(lab: &mut Lab, trio: &Trio, peer: Peer) -> Result<f64> {
+    let load = ProduceLoad {
+        producers: 64,
+        in_flight: 1,
+        warm_up: lab.time(STREAM_WARM_UP),
+        ..ProduceLoad::new(BatchShape::plain(LARGE_RECORDS, RECORD_BYTES), Until::Time(lab.time(STREAM_TIME)))
+    };
+    let topic = topic(lab, trio, peer, FAR)?;
+    let produced = topic.produce(&load)?;
+    topic.delete()?;
+    machine::settle();
+    trio.brokers().try_for_each(|node| node.wait_until_idle())?;
+    Ok(megabytes_per_second(&produced))
+}
+
+fn single(value: f64) -> Samples {
+    let mut samples = Samples::default();
+    samples.add(value);
+    samples
+}
