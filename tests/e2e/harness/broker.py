@@ -79,6 +79,8 @@ def in_use(port):
 class Broker(Process):
     """One broker on loopback. Data outlive `kill` and `stop`; `start` comes back on them, on the same port."""
 
+    host = "127.0.0.1"
+
     def __init__(self, directory, settings=None):
         """Settings go by Kafka's names; `advertised.listeners`, whatever its value, fixes the one listener as what is told."""
         self.directory = Path(directory)
@@ -90,7 +92,7 @@ class Broker(Process):
 
     @property
     def bootstrap(self):
-        return f"127.0.0.1:{self.port}"
+        return f"{self.host}:{self.port}"
 
     @property
     def node_id(self):
@@ -202,7 +204,7 @@ class Chronik(Broker):
         lines = [f"node_id = {self.node_id}"]
         lines += [f"{OWN_KEYS[name]} = {toml_value(value)}" for name, value in self.settings.items() if name in OWN_KEYS]
         # Released versions know the HTTP port as `search` only.
-        lines += ["[node.addresses]", f'kafka = "{self.bootstrap}"', f'search = "127.0.0.1:{self.http_port}"', *self._addresses()]
+        lines += ["[node.addresses]", f'kafka = "{self.bootstrap}"', f'search = "{self.host}:{self.http_port}"', *self._addresses()]
         if "advertised.listeners" in self.settings:
             lines += ["[node.advertise]", f'kafka = "{self.bootstrap}"']
         lines += ["[kafka]"]

@@ -22,13 +22,13 @@ class ChronikNode(Chronik):
         self.nodes = []
 
     def _addresses(self):
-        return [f'wal = "127.0.0.1:{self.wal_port}"', f'raft = "127.0.0.1:{self.raft_port}"']
+        return [f'wal = "{self.host}:{self.wal_port}"', f'raft = "{self.host}:{self.raft_port}"']
 
     def _peers(self):
         lines = []
         for node in self.nodes:
             lines += ["[[peers]]", f"id = {node.node_id}", f'kafka = "{node.bootstrap}"']
-            lines += [f'wal = "127.0.0.1:{node.wal_port}"', f'raft = "127.0.0.1:{node.raft_port}"']
+            lines += [f'wal = "{node.host}:{node.wal_port}"', f'raft = "{node.host}:{node.raft_port}"']
         return lines
 
 

@@ -21,9 +21,10 @@ def fault(function):
 class Trouble:
     """What a fault may use: the nodes, the network between them, dice, and somebody to ask whether records are acknowledged."""
 
-    def __init__(self, cluster, topic, flow, dice, prefix):
+    def __init__(self, cx, topic, flow, dice, prefix):
         """`prefix` begins the values of what others than `flow` send."""
-        self.cluster = cluster
+        self.cx = cx
+        self.cluster = cx.cluster
         self.topic = topic
         self.flow = flow
         self.dice = dice

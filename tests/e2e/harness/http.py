@@ -5,6 +5,8 @@ import json
 import time
 from collections import namedtuple
 
+from harness import wire
+
 Answer = namedtuple("Answer", "status type text")
 
 
@@ -27,7 +29,7 @@ def get(node, path, timeout_s=20):
 
 
 def request(node, path, timeout_s):
-    connection = http.client.HTTPConnection("127.0.0.1", node.http_port, timeout=timeout_s)
+    connection = http.client.HTTPConnection(wire.HOSTS.get(node.port, "127.0.0.1"), node.http_port, timeout=timeout_s)
     try:
         connection.request("GET", path)
         response = connection.getresponse()

@@ -122,7 +122,11 @@ class Network:
     def mute_records(self, node):
         """What the node sends to its followers does not arrive; all else does."""
         for other in self.others(node):
-            self.between[ids((node, other))].toxic(link(node, other, "wal"), "upstream", "timeout", timeout=0)
+            self.mute_records_between(node, other)
+
+    def mute_records_between(self, leader, follower):
+        """Drops the records that one node replicates to another."""
+        self.between[ids((leader, follower))].toxic(link(leader, follower, "wal"), "upstream", "timeout", timeout=0)
 
     def deafen(self, node):
         """The others hear the node, and it does not hear them."""

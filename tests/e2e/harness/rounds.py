@@ -9,7 +9,7 @@ import time
 from array import array
 from collections import Counter
 
-from harness import checker, disk, faults, frozen, wire
+from harness import checker, disk, faults, frozen, quorum_faults, voters, wire
 from harness.cluster import tolerant
 from harness.context import eventually
 from harness.flow import IDEMPOTENT, Flow, Follower, order, read_all, verdict
@@ -20,12 +20,15 @@ PARTITIONS = 3
 PER_SECOND = 2000
 # Who else produces in a round, beside librdkafka.
 GUESTS = (None, None, FranzGo, Java)
+# With quorum commit, each round whose number is a multiple of this has a fault of `quorum_faults`.
+QUORUM_FAULT_EVERY = 3
 
 
 class Rounds:
     def __init__(self, cx, seed):
         self.cx = cx
         self.seed = seed
+        self.is_quorum = cx.settings[voters.COMMIT] == "quorum"
         self.cluster = cx.new_cluster(proxied=True, hanging_disk=frozen.available()).start()
         self.own = Topic(cx, "librdkafka")
         self.guests = {kind: Topic(cx, kind.name) for kind in (FranzGo, Java)}
@@ -37,7 +40,7 @@ class Rounds:
         self.totals = Counter()
         self.longest_s = 0.0
         self.longest_disk_s = 0.0
-        self.deck = []
+        self.decks = {faults: [], quorum_faults: []}
 
     def run(self, count):
         """Lives through rounds 1 to `count`. What there is to say of them all."""
@@ -53,15 +56,18 @@ class Rounds:
     def round(self, number):
         started = time.monotonic()
         dice = random.Random(f"{self.seed}-{number}")
-        name = self.next_fault(number)
+        name, fault = self.next_fault(number)
+        if self.is_quorum:
+            for topic in self.topics:
+                voters.wait_until_all_vote(self.cluster, topic.name)
         # Each round in the rack of another node, from whose replicas it reads while they are in sync.
         near = {"client_rack": rack(number % 3 + 1), "socket_timeout_ms": 3000}
         reader = Follower(self.cx, self.own.name, PARTITIONS, self.own.ends(), **near).start()
         guest = self.invite(dice.choice(GUESTS), number)
         self.flow.go_on()
         self.flow.progress(100, f"before {name} records are acknowledged")
-        trouble = faults.Trouble(self.cluster, self.own.name, self.flow, dice, f"others-{number}")
-        faults.ALL[name](trouble)
+        trouble = faults.Trouble(self.cx, self.own.name, self.flow, dice, f"others-{number}")
+        fault(trouble)
         healed_s = self.settle(trouble)
         acked = self.look(reader, trouble.others_acked)
         if guest is not None:
@@ -79,11 +85,14 @@ class Rounds:
         )
 
     def next_fault(self, number):
-        """All faults before one comes again."""
-        if not self.deck:
-            self.deck = sorted(faults.ALL)
-            random.Random(f"{self.seed}-{number}-deck").shuffle(self.deck)
-        return self.deck.pop()
+        """Returns the name and the function of a fault. All faults of a module come before one comes again."""
+        module = quorum_faults if self.is_quorum and number % QUORUM_FAULT_EVERY == 0 else faults
+        deck = self.decks[module]
+        if not deck:
+            deck += sorted(module.ALL)
+            random.Random(f"{self.seed}-{number}-deck").shuffle(deck)
+        name = deck.pop()
+        return name, module.ALL[name]
 
     def invite(self, kind, number):
         if kind is None:
@@ -149,10 +158,12 @@ class Rounds:
 
     def sentence(self, count, took_s):
         totals = self.totals
+        behind = f"{totals['in sync and behind']} in-sync followers without acknowledged records, "
+        of_quorum = f"{behind}{totals['switch']} switches of the commit, " if self.is_quorum else ""
         return (
             f"{count} rounds, seed {self.seed}, {took_s:.0f} s: {totals['acknowledged']} records acknowledged, "
             f"{totals['kill -9']} nodes killed, {totals['SIGTERM']} stopped, {totals['SIGSTOP']} held still, "
-            f"{totals['network']} faults of the network, "
+            f"{totals['network']} faults of the network, {of_quorum}"
             f"{totals['disk']} disks frozen (written again after {self.longest_disk_s:.1f} s at most); whole again after {self.longest_s:.1f} s at most; "
             f"0 lost, 0 doubled, 0 reordered, 0 changed, replicas alike"
         )

@@ -7,6 +7,8 @@ from dataclasses import dataclass
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, API_VERSIONS, CREATE_TOPICS, DESCRIBE_QUORUM = 0, 1, 2, 3, 18, 19, 55
 CLIENT_ID = "raw"
+# The hosts of the nodes that are not on loopback, by port.
+HOSTS = {}
 
 
 def serves(port):
@@ -181,7 +183,7 @@ class Connection:
     """One socket to a broker."""
 
     def __init__(self, port, timeout_s=30):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout_s)
+        self.socket = socket.create_connection((HOSTS.get(port, "127.0.0.1"), port), timeout=timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.correlation_id = 0
 
