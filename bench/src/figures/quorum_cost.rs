@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use chronik_client::records::{BatchBuilder, Compression};
+use rustix::process::Signal;
 
 use crate::figure::{Claim, Figure, Measured, Outcome, turns};
 use crate::lab::Lab;
@@ -21,14 +22,15 @@ use crate::trio::{NODES, Options, Trio};
 pub(crate) const FIGURE: Figure = Figure {
     name: "quorum-cost",
     about: "a cluster of three healthy nodes for each kind of commit, in network namespaces, three replicas, acks=all: \
-            300 MB in batches of 100 KiB to six partitions; the time from kill -9 of a leader to the first acknowledged \
-            record; 10,000 idle partitions",
+            300 MB in batches of 100 KiB to six partitions; the time from kill -9 or SIGSTOP of a leader to the first \
+            acknowledged record; 10,000 idle partitions",
     run,
 };
 
 const PARTITIONS: usize = 6;
 const BATCHES: usize = 3_000;
 const ROUNDS: usize = 5;
+const KILL_ROUNDS: usize = 9;
 const IDLE_TOPICS: usize = 10;
 const IDLE_PARTITIONS_EACH: usize = 1_000;
 /// A node has then written its checkpoint, and has returned the memory for it.
@@ -48,15 +50,14 @@ fn run(lab: &mut Lab) -> Result<Outcome> {
         let launch = |lab: &mut Lab, peers: &[Peer]| -> Result<Clusters> {
             lab.present(peers).into_iter().map(|peer| Ok((peer, Trio::launch_on(lab, peer, &options)?))).collect()
         };
-        let mut clusters = launch(lab, &[Peer::Quorum, Peer::InSync, Peer::Kafka])?;
+        let clusters = launch(lab, &[Peer::Quorum, Peer::InSync, Peer::Kafka])?;
         produce(lab, &clusters, &mut outcome).context("producing")?;
-        failover(lab, &mut clusters, &mut outcome).context("failover")?;
-        drop(clusters);
+        failovers(lab, clusters, &mut outcome).context("failover")?;
         // New nodes have no memory left from the load.
         let clusters = launch(lab, &[Peer::Quorum, Peer::InSync])?;
         idle(lab, &clusters, &mut outcome).context("idle partitions")?;
         outcome.remark(
-            "The processor time of a run includes the time until both followers have all records. The killed leader is not \
+            "The processor time of a run includes the time until both followers have all records. The failed leader is not \
              the metadata leader. Kafka has one failover and no idle partitions here; the figure `cluster` has 1,000 of them.",
         );
         Ok(outcome)
@@ -92,29 +93,46 @@ fn produce(lab: &mut Lab, clusters: &Clusters, outcome: &mut Outcome) -> Result<
     Ok(())
 }
 
-fn failover(lab: &mut Lab, clusters: &mut Clusters, outcome: &mut Outcome) -> Result<()> {
-    let measured = turns(lab, &Vec::from_iter(clusters.keys().copied()), ROUNDS, |lab, peer, _| {
-        let Some(trio) = clusters.get_mut(&peer) else { return Ok([f64::NAN]) };
-        let [metadata_leader, leader, follower] = trio.metadata_leader_first()?;
-        let replicas = [leader, follower, metadata_leader];
-        let mut topic = Replicated::on(trio, peer, &lab.topic_name("failover"), replicas)?;
-        let mut sessions = [Session::open(trio.broker(follower))?, Session::open(trio.broker(metadata_leader))?];
-        let began = Instant::now();
-        trio.broker_mut(leader).kill()?;
-        first_acknowledgement(&mut sessions, topic.name())?;
-        let took_ms = began.elapsed().as_secs_f64() * 1e3;
-        if peer == Peer::Kafka {
-            clusters.remove(&peer);
-        } else {
-            trio.broker_mut(leader).launch_again()?;
-            trio.broker(leader).wait()?;
-            topic.wait_for_replicas()?;
-            topic.delete()?;
-        }
-        Ok([took_ms])
-    })?;
-    compare(outcome, &measured, 0, ["failover", "failover", "ms"]);
+/// The other nodes see at once that a killed process has ended, and wait for the session timeout of a stopped one.
+fn failovers(lab: &mut Lab, mut clusters: Clusters, outcome: &mut Outcome) -> Result<()> {
+    let peers = Vec::from_iter(clusters.keys().copied());
+    let ends = [
+        (Signal::KILL, KILL_ROUNDS, ["failover-killed", "failover after kill -9", "ms"]),
+        (Signal::STOP, ROUNDS, ["failover-silent", "failover from a silent leader", "ms"]),
+    ];
+    for (signal, rounds, names) in ends {
+        let measured = turns(lab, &peers, rounds, |lab, peer, _| {
+            let Some(trio) = clusters.get_mut(&peer) else { return Ok([f64::NAN]) };
+            let took_ms = failover_ms(trio, peer, &lab.topic_name("failover"), signal)?;
+            // Kafka waits for the session timeout in both cases, and takes long to start.
+            if peer == Peer::Kafka {
+                clusters.remove(&peer);
+            }
+            Ok([took_ms])
+        })?;
+        compare(outcome, &measured, 0, names);
+    }
     Ok(())
+}
+
+/// Returns the time from the signal to the first acknowledged record. A leader of ours is back in sync afterwards.
+fn failover_ms(trio: &mut Trio, peer: Peer, name: &str, signal: Signal) -> Result<f64> {
+    let [metadata_leader, leader, follower] = trio.metadata_leader_first()?;
+    let mut topic = Replicated::on(trio, peer, name, [leader, follower, metadata_leader])?;
+    let mut sessions = [Session::open(trio.broker(follower))?, Session::open(trio.broker(metadata_leader))?];
+    let began = Instant::now();
+    trio.broker(leader).signal(signal)?;
+    first_acknowledgement(&mut sessions, name)?;
+    let took_ms = began.elapsed().as_secs_f64() * 1e3;
+    if peer != Peer::Kafka {
+        let leader = trio.broker_mut(leader);
+        leader.kill()?;
+        leader.launch_again()?;
+        leader.wait()?;
+        topic.wait_for_replicas()?;
+        topic.delete()?;
+    }
+    Ok(took_ms)
 }
 
 /// Sends a record to the nodes in turn, until one of them acknowledges it.
@@ -129,7 +147,7 @@ fn first_acknowledgement(sessions: &mut [Session], topic: &str) -> Result<()> {
                 return Ok(());
             }
         }
-        ensure!(Instant::now() < deadline, "no node acknowledges a record {TIMEOUT:?} after the leader was killed");
+        ensure!(Instant::now() < deadline, "no node acknowledges a record {TIMEOUT:?} after the leader has failed");
         thread::sleep(RETRY_BACKOFF);
     }
 }
