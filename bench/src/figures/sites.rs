@@ -73,6 +73,9 @@ fn measure(lab: &mut Lab, network: &Network) -> Result<Outcome> {
     let peers = lab.present(&[Peer::Quorum, Peer::InSync, Peer::Kafka]);
     let ours = Trio::launch_on(lab, Peer::Quorum, &options)?;
     let kafka = peers.contains(&Peer::Kafka).then(|| Trio::launch_on(lab, Peer::Kafka, &options)).transpose()?;
+    if let Some(kafka) = &kafka {
+        stream(lab, kafka, Peer::Kafka).context("warming Kafka up")?;
+    }
     let measured = turns(lab, &peers, ROUNDS, |lab, peer, round| {
         if peer != Peer::Quorum && round > 0 {
             return Ok([f64::NAN; 3]);

@@ -32,7 +32,7 @@ const PRODUCERS: usize = 250;
 /// Longer than Chronik takes to fence a stopped node, so that the change of the voters is measured.
 const TIME: Duration = Duration::from_secs(5);
 const ROUNDS: usize = 3;
-const KAFKA_WARM_UP: usize = 3_000;
+const KAFKA_WARM_UP: usize = 15_000;
 const PAUSE: Duration = Duration::from_millis(200);
 const BETWEEN_PAUSES: Duration = Duration::from_millis(800);
 
