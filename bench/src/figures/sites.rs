@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use chronik_load::{BatchShape, ProduceLoad, Rhythm, Until};
 
 use super::streams::{LARGE_RECORDS, megabytes_per_second, percentiles_ms};
-use crate::figure::{Claim, Figure, Outcome, turns};
+use crate::figure::{Claim, Figure, Measured, Outcome};
 use crate::lab::Lab;
 use crate::machine;
 use crate::network::{Network, Path};
@@ -66,27 +66,26 @@ fn measure(lab: &mut Lab, network: &Network) -> Result<Outcome> {
     let (short_ms, long_ms) = (network.round_trip_ms(HOME, NEAR)?, network.round_trip_ms(HOME, FAR)?);
     let (warm_up, time) = (lab.time(STREAM_WARM_UP), lab.time(STREAM_TIME));
     let with_default_buffers = network.throughput(FAR, HOME, warm_up, time)?;
-    network.allow_buffers(TCP_BUFFER_BYTES)?;
-    let link = network.throughput(FAR, HOME, warm_up, time)?;
 
     let options = Options { tables: &datacenters, kafka_settings: KAFKA_SETTINGS, ..Options::on(network) };
-    let peers = lab.present(&[Peer::Quorum, Peer::InSync, Peer::Kafka]);
     let ours = Trio::launch_on(lab, Peer::Quorum, &options)?;
-    let kafka = peers.contains(&Peer::Kafka).then(|| Trio::launch_on(lab, Peer::Kafka, &options)).transpose()?;
-    if let Some(kafka) = &kafka {
-        stream(lab, kafka, Peer::Kafka).context("warming Kafka up")?;
-    }
-    let measured = turns(lab, &peers, ROUNDS, |lab, peer, round| {
-        if peer != Peer::Quorum && round > 0 {
-            return Ok([f64::NAN; 3]);
-        }
-        let trio = kafka.as_ref().filter(|_| peer == Peer::Kafka).unwrap_or(&ours);
-        let [p50, p99] = latency(lab, trio, peer).context("latency")?;
-        Ok([p50, p99, stream(lab, trio, peer).context("throughput")?])
-    })?;
-    drop(kafka);
+    let mut peers = vec![Peer::Quorum, Peer::InSync];
+    let rounds = lab.rounds(ROUNDS);
+    let mut samples = vec![sample(lab, &ours, Peer::Quorum, rounds)?, sample(lab, &ours, Peer::InSync, 1)?];
     separate(network, Path::DIRECT, Path::DIRECT)?;
     let without_delay = stream(lab, &ours, Peer::Quorum).context("without delay")?;
+    drop(ours);
+
+    separate(network, SHORT, LONG)?;
+    network.allow_buffers(TCP_BUFFER_BYTES)?;
+    let link = network.throughput(FAR, HOME, warm_up, time)?;
+    for peer in lab.present(&[Peer::Kafka]) {
+        let kafka = Trio::launch_on(lab, peer, &options)?;
+        stream(lab, &kafka, peer).context("warming Kafka up")?;
+        peers.push(peer);
+        samples.push(sample(lab, &kafka, peer, 1)?);
+    }
+    let measured = Measured::new(&peers, samples);
 
     outcome.row("round trip to the near site", "ms", vec![(LINK, single(short_ms))]);
     outcome.row("round trip to the far site", "ms", vec![(LINK, single(long_ms))]);
@@ -108,11 +107,21 @@ fn measure(lab: &mut Lab, network: &Network) -> Result<Outcome> {
          that of TCP alone, as the leader sends to two followers.",
     );
     outcome.remark(format!(
-        "TCP's buffers may grow to 64 MiB (`tcp_wmem`, `tcp_rmem`), and packets have up to 65,000 bytes. The in-sync commit \
-         and Kafka have one round. Kafka has `{}`.",
+        "Chronik runs with the system's default TCP buffers. For TCP alone, which is one connection, and for Kafka they may \
+         grow to 64 MiB (`tcp_wmem`, `tcp_rmem`), and Kafka has `{}`. The in-sync commit and Kafka have one round.",
         KAFKA_SETTINGS.join("`, `")
     ));
     Ok(outcome)
+}
+
+fn sample(lab: &mut Lab, trio: &Trio, peer: Peer, rounds: usize) -> Result<[Samples; 3]> {
+    let mut samples: [Samples; 3] = Default::default();
+    for _ in 0..rounds {
+        let [p50, p99] = latency(lab, trio, peer).with_context(|| format!("{}: latency", peer.name()))?;
+        let rate = stream(lab, trio, peer).with_context(|| format!("{}: throughput", peer.name()))?;
+        samples.iter_mut().zip([p50, p99, rate]).for_each(|(samples, value)| samples.add(value));
+    }
+    Ok(samples)
 }
 
 fn separate(network: &Network, short: Path, long: Path) -> Result<()> {
