@@ -14,6 +14,7 @@ from harness.discovery import OnLoopback
 from harness.flow import read_all
 from harness.groups import OFFSETS_TOPIC
 from harness.members import ElasticCluster, addresses
+from harness.node_security import Operator
 from harness.registry import breadth, case
 from harness.stage import with_flow
 
@@ -61,7 +62,20 @@ def leaders_and_consumers_stay_in_their_sites(cx):
 @breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def a_follower_in_another_site_gets_a_larger_window(cx):
-    cluster = in_sites(cx, "abc", replication=PATIENT)
+    fill_windows(cx, in_sites(cx, "abc", replication=PATIENT))
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def the_larger_window_works_over_tls(cx):
+    cluster, operator = in_sites(cx, "abc", replication=PATIENT), Operator(cx, "node1", "node2", "node3")
+    for node in cluster.nodes:
+        operator.secure(node, between_nodes="require")
+    fill_windows(cx, cluster)
+
+
+def fill_windows(cx, cluster):
+    """Writes while node 3 is stopped: through node 1 with the default window, and through node 2 with a small one."""
     cluster[2].tables["replication"] = {**PATIENT, "window": "2MiB"}
     cluster.start()
     if cluster.metadata_leader() is cluster[3]:
@@ -159,7 +173,8 @@ def a_rolling_restart_adds_sites(cx):
         cluster.command("rebalance")
         equal(spreads(cluster, stage.topic), {"abc"}, "the sites of the replicas")
         eventually(lambda: status(cluster)["verdict"] == "HEALTHY", "the cluster is healthy", timeout_s=60)
-        equal([it["needed_by_partitions"] for it in http.document(cluster[1], "/api/v1/cluster")["sites"]], [0] * 3)
+        _, document = http.document(cluster[1], "/api/v1/cluster")
+        equal([it["nodes"] for it in document["sites"]], [[1, 2, 3], [4], [5]], "the sites over HTTP")
 
     with_flow(cx, faults)
 

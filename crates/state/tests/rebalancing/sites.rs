@@ -66,7 +66,7 @@ fn new_partitions_are_even_and_no_site_gets_a_majority() {
         let mut cluster = in_sites("aabbcc", 6, 0);
         create(&mut cluster, 60, copies, None).unwrap();
         assert_shape(&cluster, expected);
-        assert!(spread(&cluster.replicas()) <= 2, "{:?}", cluster.replicas());
+        assert!(spread(&cluster.replicas()) <= 1, "{:?}", cluster.replicas());
         assert_eq!(cluster.leaders(), [10; 6]);
     }
     let mut cluster = in_sites("aabbcc", 6, 0);

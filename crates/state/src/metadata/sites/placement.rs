@@ -34,6 +34,8 @@ pub(crate) fn place_by_site(
     }
     let site_max = if image.has_sites() { replicas_per_site_max(copies) } else { copies };
     let mut held = vec![0usize; ring.len()];
+    // The leaders are fixed, so the followers make up for all of them from the start.
+    turns.clone().for_each(|turn| held[leaders[turn % leaders.len()]] += 1);
     let place = |turn: usize| {
         let mut chosen = vec![leaders[turn % leaders.len()]];
         while chosen.len() < copies {
@@ -55,7 +57,7 @@ pub(crate) fn place_by_site(
             }
             chosen.push(next);
         }
-        chosen.iter().for_each(|at| held[*at] += 1);
+        chosen[1..].iter().for_each(|at| held[*at] += 1);
         // A partition that starts while the site of its leader is down is led elsewhere, and returns.
         chosen.sort_by_key(|at| !is_in_leader_site(*at));
         Ok(chosen.into_iter().map(|at| ring[at].id).collect())
