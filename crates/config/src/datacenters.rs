@@ -4,7 +4,7 @@ use chronik_state::metadata::sites::Site;
 
 use crate::one_leader;
 use crate::problem::{Code, Problem};
-use crate::schema::datacenters::{LOCAL, REMOTES, REPLICATION_MODE};
+use crate::schema::datacenters::{LOCAL, REMOTES, REPLICATION_MODE, TABLE};
 use crate::schema::{Key, VOTERS};
 use crate::settings::{Settings, invalid, place_of, text};
 use crate::value::Value;
@@ -23,6 +23,10 @@ pub(crate) fn is_synchronous(settings: &Settings) -> bool {
 
 /// Returns the site of the node; none if it has none, or a problem was reported.
 pub(crate) fn site(settings: &Settings, problems: &mut Vec<Problem>) -> Option<Site> {
+    // A key whose value could not be read is not missing.
+    if problems.iter().any(|problem| problem.what.contains(&format!("`{TABLE}."))) {
+        return None;
+    }
     let first = KEYS.into_iter().find(|key| settings.entry(key).value.is_some())?;
     checked(settings, first).map_err(|problem| problems.push(*problem)).ok()
 }

@@ -7,16 +7,16 @@ from pathlib import Path
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewPartitions
-from harness import commands, http, wire
+from harness import checker, commands, http, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.discovery import OnLoopback
-from harness.flow import read_all
+from harness.flow import order, read_all, verdict
 from harness.groups import OFFSETS_TOPIC
 from harness.members import ElasticCluster, addresses
 from harness.node_security import Operator
 from harness.registry import breadth, case
-from harness.stage import with_flow
+from harness.stage import PARTITIONS, Stage
 
 from cases.cluster_quorum import PATIENT, create, produce, wait_for_voters
 
@@ -158,25 +158,26 @@ def nodes_with_other_sites_are_refused(cx):
 @case(nodes=5, only_chronik=True, timeout_s=400)
 def a_rolling_restart_adds_sites(cx):
     cluster = ElasticCluster(cx).start()
+    stage = Stage(cx)
+    create(cx, cluster.nodes[:3])
+    for node, local in zip(cluster.nodes, "aaabc", strict=True):
+        equal(node.stop(), 0, f"node {node.node_id} stopped")
+        node.tables[TABLE] = table(local)
+        node.prepare()
+        stage.back(node)
+        stage.flow.progress(100)
+    wait_for_metadata_voters(cluster, [1, 1, 1])
+    wait_for_voters(cluster, stage.topic, 3)
+    assert "could not lose site a" in cluster.command("status", code=10).stdout
+    cluster.command("rebalance")
+    equal(spreads(cluster, stage.topic), {"abc"}, "the sites of the replicas")
+    eventually(lambda: status(cluster)["verdict"] == "HEALTHY", "the cluster is healthy", timeout_s=60)
+    _, document = http.document(cluster[1], "/api/v1/cluster")
+    equal([it["nodes"] for it in document["sites"]], [[1, 2, 3], [4], [5]], "the sites over HTTP")
 
-    def faults(stage):
-        create(cx, cluster.nodes[:3])
-        for node, local in zip(cluster.nodes, "aaabc", strict=True):
-            equal(node.stop(), 0, f"node {node.node_id} stopped")
-            node.tables[TABLE] = table(local)
-            node.prepare()
-            stage.back(node)
-            stage.flow.progress(100)
-        wait_for_metadata_voters(cluster, [1, 1, 1])
-        wait_for_voters(cluster, stage.topic, 3)
-        assert "could not lose site a" in cluster.command("status", code=10).stdout
-        cluster.command("rebalance")
-        equal(spreads(cluster, stage.topic), {"abc"}, "the sites of the replicas")
-        eventually(lambda: status(cluster)["verdict"] == "HEALTHY", "the cluster is healthy", timeout_s=60)
-        _, document = http.document(cluster[1], "/api/v1/cluster")
-        equal([it["nodes"] for it in document["sites"]], [[1, 2, 3], [4], [5]], "the sites over HTTP")
-
-    with_flow(cx, faults)
+    sent, read = stage.flow.finish(), read_all(cx, stage.topic, PARTITIONS)
+    equal((stage.flow.errors, len(read)), ([], len(sent)), "errors of the producer, and records in the log")
+    verdict(checker.check(stage.flow.acked, read, sent=sent) + order(read) + checker.check_seen(stage.follower.finish(), read))
 
 
 @breadth
