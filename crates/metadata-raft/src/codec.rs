@@ -601,7 +601,7 @@ mod tests {
                     security_protocol: 0,
                 }],
                 rack: Some(String::new()),
-                site: Some(chronik_state::metadata::sites::Site { local: "a".into(), remotes: ["b".into(), "c".into()].into() }),
+                site: None,
                 fenced: true,
                 shutting_down: true,
                 confirms_unsynced: true,

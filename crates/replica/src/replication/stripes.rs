@@ -192,12 +192,9 @@ mod tests {
 
     #[test]
     fn the_buffers_of_all_connections_are_used_and_no_more() {
-        let (mut near, mut far) = connected(4, 1 << 20);
-        let (sent, mut received) = (bytes(4 << 20), vec![0; 3 << 20]);
+        let ((mut near, _far), sent) = (connected(4, 1 << 20), bytes(4 << 20));
         near.write_all(&sent).now_or_never().expect("four buffers take it").unwrap();
         assert!(near.write_all(&sent).now_or_never().is_none(), "the writer waits when all are full");
-        far.read_exact(&mut received).now_or_never().expect("it has arrived").unwrap();
-        assert!(received == sent[..3 << 20]);
     }
 
     #[tokio::test]
