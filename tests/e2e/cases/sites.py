@@ -7,15 +7,16 @@ from pathlib import Path
 
 from confluent_kafka import TopicPartition
 from confluent_kafka.admin import NewPartitions
-from harness import commands, http, wire
+from harness import checker, commands, http, wire
 from harness.cluster import tolerant
 from harness.context import equal, eventually
 from harness.discovery import OnLoopback
-from harness.flow import read_all
+from harness.flow import order, read_all, verdict
 from harness.groups import OFFSETS_TOPIC
 from harness.members import ElasticCluster, addresses
+from harness.node_security import Operator
 from harness.registry import breadth, case
-from harness.stage import with_flow
+from harness.stage import PARTITIONS, Stage
 
 from cases.cluster_quorum import PATIENT, create, produce, wait_for_voters
 
@@ -61,7 +62,20 @@ def leaders_and_consumers_stay_in_their_sites(cx):
 @breadth
 @case(nodes=3, only_chronik=True, timeout_s=200)
 def a_follower_in_another_site_gets_a_larger_window(cx):
-    cluster = in_sites(cx, "abc", replication=PATIENT)
+    fill_windows(cx, in_sites(cx, "abc", replication=PATIENT))
+
+
+@breadth
+@case(nodes=3, only_chronik=True, timeout_s=200)
+def the_larger_window_works_over_tls(cx):
+    cluster, operator = in_sites(cx, "abc", replication=PATIENT), Operator(cx, "node1", "node2", "node3")
+    for node in cluster.nodes:
+        operator.secure(node, between_nodes="require")
+    fill_windows(cx, cluster)
+
+
+def fill_windows(cx, cluster):
+    """Writes while node 3 is stopped: through node 1 with the default window, and through node 2 with a small one."""
     cluster[2].tables["replication"] = {**PATIENT, "window": "2MiB"}
     cluster.start()
     if cluster.metadata_leader() is cluster[3]:
@@ -144,24 +158,26 @@ def nodes_with_other_sites_are_refused(cx):
 @case(nodes=5, only_chronik=True, timeout_s=400)
 def a_rolling_restart_adds_sites(cx):
     cluster = ElasticCluster(cx).start()
+    stage = Stage(cx)
+    create(cx, cluster.nodes[:3])
+    for node, local in zip(cluster.nodes, "aaabc", strict=True):
+        equal(node.stop(), 0, f"node {node.node_id} stopped")
+        node.tables[TABLE] = table(local)
+        node.prepare()
+        stage.back(node)
+        stage.flow.progress(100)
+    wait_for_metadata_voters(cluster, [1, 1, 1])
+    wait_for_voters(cluster, stage.topic, 3)
+    assert "could not lose site a" in cluster.command("status", code=10).stdout
+    cluster.command("rebalance")
+    equal(spreads(cluster, stage.topic), {"abc"}, "the sites of the replicas")
+    eventually(lambda: status(cluster)["verdict"] == "HEALTHY", "the cluster is healthy", timeout_s=60)
+    _, document = http.document(cluster[1], "/api/v1/cluster")
+    equal([it["nodes"] for it in document["sites"]], [[1, 2, 3], [4], [5]], "the sites over HTTP")
 
-    def faults(stage):
-        create(cx, cluster.nodes[:3])
-        for node, local in zip(cluster.nodes, "aaabc", strict=True):
-            equal(node.stop(), 0, f"node {node.node_id} stopped")
-            node.tables[TABLE] = table(local)
-            node.prepare()
-            stage.back(node)
-            stage.flow.progress(100)
-        wait_for_metadata_voters(cluster, [1, 1, 1])
-        wait_for_voters(cluster, stage.topic, 3)
-        assert "could not lose site a" in cluster.command("status", code=10).stdout
-        cluster.command("rebalance")
-        equal(spreads(cluster, stage.topic), {"abc"}, "the sites of the replicas")
-        eventually(lambda: status(cluster)["verdict"] == "HEALTHY", "the cluster is healthy", timeout_s=60)
-        equal([it["needed_by_partitions"] for it in http.document(cluster[1], "/api/v1/cluster")["sites"]], [0] * 3)
-
-    with_flow(cx, faults)
+    sent, read = stage.flow.finish(), read_all(cx, stage.topic, PARTITIONS)
+    equal((stage.flow.errors, len(read)), ([], len(sent)), "errors of the producer, and records in the log")
+    verdict(checker.check(stage.flow.acked, read, sent=sent) + order(read) + checker.check_seen(stage.follower.finish(), read))
 
 
 @breadth
