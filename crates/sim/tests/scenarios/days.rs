@@ -18,6 +18,9 @@ const BOUNDS: Bounds = Bounds {
     quorum: false,
     switches: 0,
     handovers: 0,
+    short_disk: false,
+    deletes: false,
+    turns_durable: false,
     durable: false,
     eager: false,
 };
