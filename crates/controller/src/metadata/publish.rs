@@ -116,7 +116,9 @@ fn count_changes(metrics: &Metrics, node_id: BrokerId, before: &Image, records: 
             continue;
         }
         metrics.leader_changes.add(u64::from(known.leader_epoch != change.leader_epoch));
-        metrics.isr_shrinks.add(u64::from(change.in_sync.len() < known.in_sync.len()));
+        // With voters, a failed leader leaves the set in a record without a leader, so its successor counts that.
+        let has_lost_leader = known.voters().is_some() && !known.in_sync.contains(&known.latest_leader());
+        metrics.isr_shrinks.add(u64::from(has_lost_leader || change.in_sync.len() < known.in_sync.len()));
         metrics.isr_expands.add(u64::from(change.in_sync.len() > known.in_sync.len()));
     }
 }
