@@ -50,6 +50,10 @@ def a_stopped_follower_delays_no_commit_and_does_not_become_leader(cx):
     equal(len(cluster.partitions(quorum, leader)[0].in_sync), 3, "in-sync replicas")
     labels = {"topic": quorum, "partition": 0, "follower": stopped.node_id}
     assert http.scrape(leader)("chronik_replica_lag_committed_records", **labels) >= LARGE_RECORDS
+    eventually(
+        lambda: wire.fetch_from_replica(holder.port, quorum, 0, LARGE_RECORDS)[2],
+        "the other follower serves the last record",
+    )
 
     leader.kill()
     stopped.resume()

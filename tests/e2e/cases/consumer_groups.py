@@ -157,6 +157,7 @@ def the_level_is_not_lowered_while_a_consumer_group_exists(cx):
         with wire.Connection(cx.cluster.running()[0].port) as connection:
             return connection.request(UPDATE_FEATURES, 1, struct.pack(">xib", 30_000, 2) + update + bytes(2))[5:]
 
+    run(cx, "setting", "set", "--cluster", "chronik.commit=in-sync")
     group = Group(cx)
     new = group.add()
     group.settle(6)
