@@ -45,7 +45,8 @@ impl World {
         let outside = |ids: &[BrokerId]| ids.iter().filter(|id| !site.contains(id)).count();
         let survives = |partition: &Partition| match partition.voters() {
             Some(voters) => outside(&voters.members) >= voters.reports_needed && voters.crashed.is_empty(),
-            None => outside(&partition.in_sync) > 0 && partition.moving.is_none(),
+            // Nodes that restart leave the in-sync set down to its minimum, perhaps before the lost ones are fenced.
+            None => partition.replicas.len() - outside(&partition.replicas) <= 1,
         };
         // A proposal on its way may change the replicas that count.
         let mut running = self.nodes.values().filter_map(|node| node.running.as_ref());
