@@ -113,7 +113,10 @@ impl Survey {
             let log = self.current(image, log, partition, id).map(|received| &received.report);
             ReplicaReport { id, may_lead: image.is_active(id), log }
         };
-        Some(voters.count(partition, &Vec::from_iter(partition.replicas.iter().map(replica)), is_tiered(image, log)))
+        // A directory that an operator has given up never reports.
+        let has_directory = |id: BrokerId| image.broker(id).is_some_and(|broker| broker.raft_id().is_some());
+        let replicas = partition.replicas.iter().filter(|id| voters.includes(**id) || has_directory(**id));
+        Some(voters.count(partition, &Vec::from_iter(replicas.map(replica)), is_tiered(image, log)))
     }
 
     fn of<'a>(&'a self, image: &'a Image, log: LogId, partition: &'a Partition) -> Reports<'a> {
