@@ -130,12 +130,12 @@ fn slow_follower(id: BrokerId, delay_ms: u64, leaders: &BTreeSet<BrokerId>) -> P
         severity: Severity::Note,
         code: "SLOW_FOLLOWER",
         title: format!(
-            "node {id} is a slow follower: it delays writes with acks=all on {} by up to {delay_ms} ms",
+            "node {id} is a slow follower: it can delay writes with acks=all on {} by up to {delay_ms} ms",
             nodes_text(leaders)
         ),
         fix: format!(
-            "check the disk, the CPU and the network of node {id}. It stays in sync, so its leaders wait for it; if the other \
-             replicas meet min.insync.replicas, stopping node {id} ends the delay"
+            "check the disk, the CPU and the network of node {id}. It stays in sync, so writes with chronik.commit=in-sync \
+             wait for it; if the other replicas meet min.insync.replicas, stopping node {id} ends the delay"
         ),
         count: 1,
         examples: Vec::from([format!("node {id}")]),
