@@ -27,8 +27,9 @@ pub(crate) use self::forward::Path;
 use crate::sample::median;
 
 pub(crate) const MACHINES: usize = 3;
-/// About that of loopback, which the other figures use. Smaller packets would make the forwarding threads the limit.
-const MTU: usize = 65_000;
+/// Jumbo frames. Smaller packets would make the forwarding threads the limit. With larger ones, a new connection would
+/// start with a send buffer of megabytes, unlike on any real link.
+const MTU: usize = 9_000;
 const PINGS: usize = 9;
 
 pub(crate) struct Network {
