@@ -5,7 +5,7 @@ use chronik_state::metadata::LevelRange;
 /// Without its patch number.
 const THIS_VERSION: &str = concat!(env!("CARGO_PKG_VERSION_MAJOR"), ".", env!("CARGO_PKG_VERSION_MINOR"));
 /// When the version of the program is raised, the released one needs an entry of its own.
-const RELEASES: &[(&str, i16)] = &[("0.1", 0), ("0.7", 5), (THIS_VERSION, LevelRange::OURS.max)];
+const RELEASES: &[(&str, i16)] = &[("0.1", 0), ("0.7", 5), ("0.8", 6), (THIS_VERSION, LevelRange::OURS.max)];
 
 /// Returns the level of a version such as `0.7`, `0.7.0` or `v0.7.x`.
 ///
@@ -31,6 +31,11 @@ mod tests {
     #[test]
     fn this_version_is_listed_with_its_highest_level() {
         assert_eq!(level_of(env!("CARGO_PKG_VERSION")), Ok(LevelRange::OURS.max));
+    }
+
+    #[test]
+    fn the_release_before_quorum_commit_keeps_its_level() {
+        assert_eq!(level_of("0.8"), Ok(6));
     }
 
     #[test]
