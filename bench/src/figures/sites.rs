@@ -172,7 +172,8 @@ fn stream(lab: &mut Lab, trio: &Trio, peer: Peer) -> Result<f64> {
     topic.delete()?;
     machine::settle();
     trio.brokers().try_for_each(|node| node.wait_until_idle())?;
-    Ok(megabytes_per_second(&produced))
+    // The rate is 0/0 if the batches of the warm-up took the whole run.
+    Ok(megabytes_per_second(&produced).max(0.0))
 }
 
 fn single(value: f64) -> Samples {
