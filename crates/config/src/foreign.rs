@@ -70,7 +70,7 @@ pub(crate) static OLD_FLAGS: &[OldName] = &[
         "--file-metadata",
         Removed("metadata is always stored in the write-ahead log, which makes it durable and lets Raft replicate it"),
     ),
-    old("--version-compat", Sets("cluster.max_level", Part::Release, "`max_level` in [cluster] of the file (5 for version 0.7, 0 for 0.1)")),
+    old("--version-compat", Sets("cluster.max_level", Part::Release, "`max_level` in [cluster] of the file (6 for version 0.8, 5 for 0.7, 0 for 0.1)")),
     old("--metrics-port", Sets(LISTEN_METRICS, Part::Port, "`metrics` in [node.addresses] of the file")),
     old("--admin-port", Sets(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),
     old("--search-port", SetsQuietly(LISTEN_HTTP, Part::Port, "`http` in [node.addresses] of the file")),
