@@ -45,20 +45,20 @@ pub(crate) fn on_metadata_leader(test: impl AsyncFnOnce(&MetadataFixture, &Arc<C
         cluster: Some(cluster.clone()),
         ..testing::config(directories[index].path())
     });
-    let opened = configs.each_ref().map(testing::open_directory);
-    let join = async |index: usize| {
-        let (identity, storage) = &opened[index];
-        bootstrap(storage, &configs[index], &cluster, identity, false, &Arc::default(), &listeners[index])
-            .await
-            .unwrap()
+    // A node that has joined starts its control thread at once: the other one may still need its answer.
+    let start = |(config, listener): (Config, _)| {
+        let (identity, storage) = testing::open_directory(&config);
+        let transport = Arc::default();
+        let joining = bootstrap(&storage, &config, &cluster, &identity, false, &transport, &listener);
+        let Bootstrapped { cluster_id, members, .. } = event_loop().unwrap().block_on(joining).unwrap();
+        let member = MetadataFixture::member(config, storage, &Identity { cluster_id, ..identity }, members, listener);
+        let thread = spawn(&member.0, &member.1);
+        (member, thread)
     };
-    let joined: [_; 2] = event_loop().unwrap().block_on(async { tokio::join!(join(0), join(1)) }).into();
-    let parts = configs.into_iter().zip(opened).zip(joined).zip(listeners);
-    let members = parts.map(|(((config, (identity, storage)), Bootstrapped { cluster_id, members, .. }), listener)| {
-        MetadataFixture::member(config, storage, &Identity { cluster_id, ..identity }, members, listener)
+    let (members, threads): (Vec<_>, Vec<_>) = std::thread::scope(|scope| {
+        let starting = Vec::from_iter(configs.into_iter().zip(listeners).map(|node| scope.spawn(move || start(node))));
+        starting.into_iter().map(|node| node.join().unwrap()).unzip()
     });
-    let members: Vec<_> = members.collect();
-    let threads: Vec<_> = members.iter().map(|(fixture, cluster)| spawn(fixture, cluster)).collect();
     let (leader, cluster) = loop {
         let leads = |(fixture, cluster): &&(MetadataFixture, Arc<Cluster>)| {
             assert_eq!(fixture.shutdown.failure(), None);
