@@ -21,6 +21,7 @@ mod frame;
 mod guide;
 mod hand_off;
 mod observations;
+mod read_ahead;
 mod receiver;
 pub mod requests;
 mod round_trip;

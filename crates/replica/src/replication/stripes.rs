@@ -16,6 +16,8 @@ use std::time::{Duration, Instant};
 use bytes::{Buf, BufMut, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, Take};
 
+use super::read_ahead::ReadAhead;
+
 const HEADER_BYTES: usize = 8;
 const CHUNK_BYTES_MAX: usize = 128 << 10;
 /// Firewalls forget connections that are idle for some minutes.
@@ -34,7 +36,7 @@ pub(super) struct Striped<S> {
 
 struct Stripe<S> {
     /// Limited to the rest of the chunk that is being read.
-    stream: Take<S>,
+    stream: Take<ReadAhead<S>>,
     unsent: BytesMut,
     needs_flush: bool,
     header: [u8; HEADER_BYTES],
@@ -44,7 +46,7 @@ struct Stripe<S> {
 impl<S: AsyncRead + AsyncWrite + Unpin> Striped<S> {
     pub(super) fn new(streams: Vec<S>) -> Self {
         let stripe = |stream: S| Stripe {
-            stream: stream.take(0),
+            stream: ReadAhead::new(stream).take(0),
             unsent: BytesMut::new(),
             needs_flush: false,
             header: [0; HEADER_BYTES],
@@ -63,6 +65,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Striped<S> {
             }
         }
         Ok(free)
+    }
+
+    fn poll_in_order(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        if self.reading.is_none_or(|at| self.stripes[at].stream.limit() == 0) {
+            self.reading = None;
+            self.reading = ready!(self.poll_next_chunk(context))?;
+        }
+        match self.reading {
+            Some(at) => Pin::new(&mut self.stripes[at].stream).poll_read(context, buffer),
+            None => Poll::Ready(Ok(())),
+        }
+    }
+
+    /// Reads all connections while the next chunk is on its way. Returns whether any had bytes.
+    fn read_ahead(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
+        self.stripes.iter_mut().try_fold(false, |any, stripe| Ok(stripe.stream.get_mut().fill(context)? || any))
     }
 
     /// Waits for the header of the next chunk, and returns its stripe; none at the end of a connection.
@@ -97,13 +115,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Stripe<S> {
 
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.unsent.is_empty() {
-            match ready!(Pin::new(self.stream.get_mut()).poll_write(context, &self.unsent))? {
+            match ready!(Pin::new(&mut self.stream.get_mut().stream).poll_write(context, &self.unsent))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 count => self.unsent.advance(count),
             }
         }
         if self.needs_flush {
-            ready!(Pin::new(self.stream.get_mut()).poll_flush(context))?;
+            ready!(Pin::new(&mut self.stream.get_mut().stream).poll_flush(context))?;
             self.needs_flush = false;
         }
         Poll::Ready(Ok(()))
@@ -133,13 +151,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Striped<S> {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         this.send(context)?;
-        if this.reading.is_none_or(|at| this.stripes[at].stream.limit() == 0) {
-            this.reading = None;
-            this.reading = ready!(this.poll_next_chunk(context))?;
-        }
-        match this.reading {
-            Some(at) => Pin::new(&mut this.stripes[at].stream).poll_read(context, buffer),
-            None => Poll::Ready(Ok(())),
+        loop {
+            let read = this.poll_in_order(context, buffer);
+            if read.is_ready() || !this.read_ahead(context)? {
+                return read;
+            }
         }
     }
 }
@@ -168,7 +184,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Striped<S> {
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         for stripe in &mut self.get_mut().stripes {
             ready!(stripe.poll_send(context))?;
-            ready!(Pin::new(stripe.stream.get_mut()).poll_shutdown(context))?;
+            ready!(Pin::new(&mut stripe.stream.get_mut().stream).poll_shutdown(context))?;
         }
         Poll::Ready(Ok(()))
     }
@@ -217,6 +233,21 @@ mod tests {
         assert!(received == sent);
         drop(near.stripes.pop());
         assert_eq!(far.read(&mut received).await.unwrap(), 0, "the end of one connection ends the stream");
+    }
+
+    #[test]
+    fn later_chunks_are_read_while_an_earlier_one_is_missing_up_to_a_limit() {
+        let (mut near, mut far) = connected(2, 1 << 20);
+        // The first chunk never comes.
+        let _silent = near.stripes.remove(0);
+        near.next_written = 1;
+        let sent = bytes(512 << 10);
+        let taken = |_: &usize| {
+            assert!(far.read_u8().now_or_never().is_none());
+            near.write_all(&sent).now_or_never().is_some()
+        };
+        let parts = (0..100).take_while(taken).count();
+        assert!((9..=12).contains(&parts), "{parts} halves of a MiB");
     }
 
     #[tokio::test]
