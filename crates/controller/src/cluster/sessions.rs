@@ -117,6 +117,27 @@ impl Sessions {
         silent
     }
 
+    /// Returns the brokers of a site that is cut off: all of them are silent, and all other sites are heard. That is
+    /// certain sooner than the silence of one broker. Call it after [`Sessions::silent`], which begins the sessions.
+    pub(crate) fn silent_site(&self, image: &Image, timeout: Duration, now: Instant) -> Vec<(BrokerId, i64)> {
+        let mut sites: BTreeMap<&str, Vec<(BrokerId, i64)>> = BTreeMap::new();
+        for broker in image.brokers().filter(|broker| !broker.fenced) {
+            let Some(site) = broker.site_name() else { return Vec::new() };
+            sites.entry(site).or_default().push((broker.id, broker.epoch));
+        }
+        let silence = |id| self.by_broker.get(id).map_or(Duration::ZERO, |session| now.duration_since(session.heard));
+        // The election of this leader has already taken the time that a running broker needs to find it.
+        let patience = |id| timeout / if self.heard.contains_key(id) { 2 } else { 6 };
+        let is_heard = |id| self.heard.contains_key(id) && silence(id) < timeout / 4;
+        let mut unheard = sites.values().filter(|brokers| !brokers.iter().any(|(id, _)| is_heard(id)));
+        match (unheard.next(), unheard.next()) {
+            (Some(brokers), None) if sites.len() > 2 && brokers.iter().all(|(id, _)| silence(id) >= patience(id)) => {
+                brokers.clone()
+            }
+            _ => Vec::new(),
+        }
+    }
+
     /// Is this very incarnation being heard?
     pub(crate) fn is_alive(&self, broker: BrokerId, broker_epoch: i64, timeout: Duration, now: Instant) -> bool {
         self.by_broker
@@ -166,6 +187,7 @@ impl Sessions {
 mod tests {
     use super::*;
     use chronik_state::metadata::record::{BrokerRecord, Record};
+    use chronik_state::metadata::sites::Site;
 
     fn image(fenced: bool) -> Image {
         let mut image = Image::default();
@@ -203,6 +225,34 @@ mod tests {
         assert_eq!(sessions.silent(&image(true), timeout, begun + 2 * timeout), [], "it is fenced already");
         sessions.begin(2);
         assert_eq!(sessions.silent(&image(false), timeout, begun + 2 * timeout), [], "another leader");
+    }
+
+    #[test]
+    fn a_site_that_is_silent_alone_is_given_up_early() {
+        let mut sites = Image::default();
+        for (id, local) in (1..).zip(["a", "a", "b", "b", "c", "c"]) {
+            let site = Some(Site { local: local.into(), remotes: Default::default() });
+            sites.apply(&Record::Broker(BrokerRecord {
+                id,
+                site,
+                ..BrokerRecord::clone(image(false).broker(7).unwrap())
+            }));
+        }
+        let silent = |at_first: &[BrokerId], later: &[BrokerId], after_ms| {
+            let (mut sessions, begun, timeout) = (Sessions::default(), Instant::now(), Duration::from_secs(3));
+            let now = begun + Duration::from_millis(after_ms);
+            sessions.silent(&sites, timeout, begun);
+            at_first.iter().for_each(|id| sessions.heard(*id, 5, 0, begun));
+            later.iter().for_each(|id| sessions.heard(*id, 5, 0, now));
+            Vec::from_iter(sessions.silent_site(&sites, timeout, now).into_iter().map(|(id, _)| id))
+        };
+        let all = [1, 2, 3, 4, 5, 6];
+        assert_eq!(silent(&all, &[1, 3], 1_500), [5, 6]);
+        assert_eq!(silent(&all, &[1, 3], 1_499), []);
+        assert_eq!(silent(&all, &[1, 3, 5], 2_900), [], "one node of the site is heard");
+        assert_eq!(silent(&all, &[1], 2_900), [], "the leader's own site may be the one that is cut off");
+        assert_eq!(silent(&[], &[1, 3], 500), [5, 6], "a new leader");
+        assert_eq!(silent(&[], &[1, 3], 499), []);
     }
 
     #[test]

@@ -215,6 +215,7 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
         // An election among voters waits for the report after the sync.
         control.cluster.hurry_heartbeat();
     }
+    let mut leader = control.cluster.leader.subscribe();
     let response = match control.leader() {
         Leader::Me => metadata_leader::heartbeat(control, request).await,
         // Late is as good as not at all: the next one is due.
@@ -225,7 +226,12 @@ async fn beat(control: &Control, shuts_down: bool, synced: &mut Synced) -> Optio
                     .await
                     .unwrap_or_else(|_| Err(Status::deadline_exceeded("late")))
             };
-            asked(control, Rpc::Heartbeat, heard).await?
+            tokio::select! {
+                biased;
+                response = asked(control, Rpc::Heartbeat, heard) => response?,
+                // A leader that is cut off never answers, and its successor waits for the next heartbeat.
+                _ = leader.changed() => return None,
+            }
         }
         Leader::Nobody => return None,
     };

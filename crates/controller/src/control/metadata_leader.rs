@@ -13,6 +13,7 @@ use chronik_state::metadata::{
     members,
 };
 use chronik_state::partition::leader::{Outcome, Proposal};
+use futures_util::future::join_all;
 use tracing::{debug, info, warn};
 
 use super::{log_reports, peer_request};
@@ -297,8 +298,25 @@ pub(super) async fn watch_sessions(control: Rc<Control>) {
                 );
             }
         }
+        fence_silent_site(&control).await;
         replace_unheard(&control, &mut replaced_at, now).await;
     }
+}
+
+/// Fences the brokers of a site that is cut off, side by side: each commit takes a round trip between sites.
+async fn fence_silent_site(control: &Control) {
+    if control.config.site.is_none() {
+        return;
+    }
+    let image = control.cluster.known();
+    let silent = control.cluster.sessions.lock().silent_site(&image, control.session_timeout(), Instant::now());
+    let others = silent.into_iter().filter(|(id, _)| *id != control.node_config.node_id);
+    join_all(others.map(async |(id, epoch)| {
+        if fence(control, id, epoch).await {
+            warn!(node = id, site = image.site_of(id), "broker fenced: no node of its site sends heartbeats");
+        }
+    }))
+    .await;
 }
 
 /// Others lead in the place of those whose records do not arrive.
