@@ -248,11 +248,11 @@ mod tests {
         };
         let all = [1, 2, 3, 4, 5, 6];
         assert_eq!(silent(&all, &[1, 3], 1_500), [5, 6]);
-        assert_eq!(silent(&all, &[1, 3], 1_499), []);
-        assert_eq!(silent(&all, &[1, 3, 5], 2_900), [], "one node of the site is heard");
-        assert_eq!(silent(&all, &[1], 2_900), [], "the leader's own site may be the one that is cut off");
+        assert_eq!(silent(&all, &[1, 3], 1_499), [0; 0]);
+        assert_eq!(silent(&all, &[1, 3, 5], 2_900), [0; 0], "one node of the site is heard");
+        assert_eq!(silent(&all, &[1], 2_900), [0; 0], "the leader's own site may be the one that is cut off");
         assert_eq!(silent(&[], &[1, 3], 500), [5, 6], "a new leader");
-        assert_eq!(silent(&[], &[1, 3], 499), []);
+        assert_eq!(silent(&[], &[1, 3], 499), [0; 0]);
     }
 
     #[test]
