@@ -219,7 +219,7 @@ def changes_of_members_keep_the_sites_apart(cx):
     wait_for_leaders(cluster, topic, "c")
 
     refused = cluster.command("remove-node", 2, "--yes", code=commands.REFUSED)
-    assert "add a node in the site that lacks one" in " ".join(refused.stderr.split()), refused.stderr
+    assert "it is the last node of site b" in " ".join(refused.stderr.split()), refused.stderr
     cluster.remove(cluster[1])
     equal(spreads(cluster, topic), {"abc"}, "the sites of the replicas")
     cluster.wait_for_voters([2, 3, 4])
