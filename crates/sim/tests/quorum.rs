@@ -26,6 +26,13 @@ fn nothing_is_lost_while_members_change() {
     nothing_is_lost(&Plan::QUORUM_MEMBERS, "quorum-members", chronik_sim::seeds(10, 80));
 }
 
+/// A third disk of five is lost while the voters are few; an election has a replica whose node was removed by force.
+#[test]
+fn rare_seeds_recover_in_time() {
+    assert_eq!(cluster::run(12_532, &Plan::QUORUM).broken, None);
+    assert_eq!(cluster::run(4_581, &Plan::QUORUM_MEMBERS).broken, None);
+}
+
 #[test]
 fn rules_are_missed() {
     let is_missed = |rule: &Rule| match rule {

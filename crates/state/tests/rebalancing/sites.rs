@@ -280,5 +280,9 @@ fn the_last_node_of_the_third_site_is_not_removed() {
     let refusal = in_sites("aabc", 4, 0).command(remove(4)).unwrap_err();
     assert!(refusal.why.contains("the last node of site c"), "{refusal}");
     in_sites("aabc", 4, 0).command(remove(2)).unwrap();
+    let mut cluster = in_sites("aaabbc", 6, 0);
+    create(&mut cluster, 1, 5, None).unwrap();
+    let refusal = cluster.command(crate::cluster::remove(5)).unwrap_err();
+    assert!(refusal.fix.contains("the site that lacks one"), "{refusal}");
     in_sites("abcd", 4, 0).command(remove(4)).unwrap();
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use chronik_log::ReadError;
 use chronik_state::ids::BrokerId;
+use chronik_state::metadata::quorum::Voters;
 use chronik_state::partition::leader::Confirmation;
 
 use super::healing::contents;
@@ -96,7 +97,10 @@ impl World {
     /// One more may be lost.
     pub(super) fn every_copy_is_good(&self, id: BrokerId) -> bool {
         let has_quorum = if self.members.is_some() { self.quorum_survives_loss_of(id) } else { self.everybody_is_a_member() };
-        self.everybody_is_in_sync() && has_quorum && self.nodes.values().all(|node| !node.rots)
+        // Replicas that have replaced lost disks are in sync a moment before they vote.
+        let can_elect = |voters: &Voters| voters.members.iter().filter(|member| **member != id).count() >= voters.reports_needed;
+        let has_voters = self.agreed.image().partitions().all(|(_, partition)| partition.voters().is_none_or(can_elect));
+        self.everybody_is_in_sync() && has_quorum && has_voters && self.nodes.values().all(|node| !node.rots)
     }
 
     /// The node comes back with an empty disk, and an operator lets it in as another member.

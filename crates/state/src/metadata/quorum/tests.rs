@@ -274,6 +274,31 @@ fn too_few_voters_elect_only_if_the_loss_is_accepted() {
 }
 
 #[test]
+fn no_election_waits_for_a_directory_that_was_given_up() {
+    let leader = |has_voters: bool, is_given_up: bool| {
+        let mut cluster = Cluster::of(3);
+        cluster.start(3, Restart::Damage).fence(3).start(1, Restart::Crash).start(2, Restart::Crash);
+        if !has_voters {
+            let candidates = Arc::<[BrokerId]>::from([1]);
+            let (eligible_leaders, crashed, quorum) = (candidates.clone(), candidates, Quorum::default());
+            let before = Partition { min_in_sync_replicas: 2, in_sync: Arc::default(), ..cluster.partition().clone() };
+            let after = Partition { eligible_leaders, crashed, quorum, ..before };
+            cluster.apply([Record::Partition(after.to_record(LOG.topic, 0))].into());
+        }
+        if is_given_up {
+            let replace = Command::ReplaceNode { id: 3, accept_data_loss: false };
+            let replaced = cluster.controller.change_members(&replace, None, &[]);
+            assert_eq!(replaced.reply, Ok(()));
+            cluster.apply(replaced.records);
+        }
+        cluster.report(1, 10).report(2, 5).leader()
+    };
+    for has_voters in [true, false] {
+        assert_eq!([leader(has_voters, false), leader(has_voters, true)], [NO_LEADER, 1], "voters: {has_voters}");
+    }
+}
+
+#[test]
 fn a_preferred_election_names_the_successor() {
     let mut cluster = Cluster::of(3);
     cluster.start(1, Restart::Clean);

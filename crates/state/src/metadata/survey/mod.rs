@@ -284,7 +284,12 @@ impl Reports<'_> {
     }
 
     fn missing(&self) -> impl Iterator<Item = BrokerId> {
-        self.partition.replicas.iter().copied().filter(|id| self.received.iter().all(|(other, _)| other != id))
+        // A directory that an operator has given up never reports.
+        let is_given_up =
+            |id: BrokerId| self.image.broker(id).is_some_and(|node| node.fenced && node.raft_id().is_none());
+        let awaited =
+            self.partition.replicas.iter().filter(move |id| self.partition.is_candidate(**id) || !is_given_up(**id));
+        awaited.copied().filter(|id| self.received.iter().all(|(other, _)| other != id))
     }
 }
 
