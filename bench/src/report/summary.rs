@@ -127,6 +127,17 @@ const SECTIONS: &[Section] = &[
         ],
     },
     Section {
+        heading: "Quorum commit",
+        lines: &[
+            line("slow-follower", "all healthy: p99", "ms", "all healthy, p99"),
+            line("slow-follower", "a follower is stopped: p99", "ms", "a follower is stopped, p99"),
+            line("slow-follower", "a follower is 500 ms away: p99", "ms", "a follower is 500 ms away, p99"),
+            line("sites", "sites 20 and 140 ms away: commit p50", "ms", "sites 20 and 140 ms away, p50"),
+            line("sites", "one partition over 140 ms", "MB/s", "one partition over 140 ms"),
+            line("quorum-cost", "failover after kill", "ms", "failover after `kill -9`"),
+        ],
+    },
+    Section {
         heading: "Transactions and groups",
         lines: &[
             line("transactions", "small transactions, 16", "commits/s", "16 producers, one record per transaction"),
