@@ -118,7 +118,7 @@ impl Sessions {
     }
 
     /// Returns the brokers of a site that is cut off: all of them are silent, and all other sites are heard. That is
-    /// certain sooner than the silence of one broker. Call it after [`Sessions::silent`], which begins the sessions.
+    /// stronger evidence than one silent broker. Call it after [`Sessions::silent`], which begins the sessions.
     pub(crate) fn silent_site(&self, image: &Image, timeout: Duration, now: Instant) -> Vec<(BrokerId, i64)> {
         let mut sites: BTreeMap<&str, Vec<(BrokerId, i64)>> = BTreeMap::new();
         for broker in image.brokers().filter(|broker| !broker.fenced) {

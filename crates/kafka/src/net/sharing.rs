@@ -1,6 +1,6 @@
 //! Limits how much a connection sends before the other connections of its reactor run.
 //!
-//! Sending a megabyte takes about as long as a commit. Small portions cost a tenth of a consumer's throughput, so a reactor
+//! Sending a megabyte takes about as long as a commit. Small portions need more system calls, so a reactor
 //! uses them only while it also sends many small responses, such as those to producers.
 
 use std::cell::Cell;

@@ -48,7 +48,7 @@ pub struct Voters {
     pub successor: Option<BrokerId>,
 }
 
-/// What a leader's proposal does to the voters.
+/// The change of the voters that a leader proposes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub enum VoterChange {
     /// They stay, or there stay none.

@@ -16,7 +16,7 @@ use crate::metadata::Partition;
 use crate::metadata::quorum::Voters;
 use crate::rule::{Rule, upheld};
 
-/// What the metadata leader knows of one replica of a partition without a leader.
+/// One replica of a partition without a leader, with the log that it has reported to the metadata leader.
 #[derive(Debug, Clone, Copy)]
 pub struct ReplicaReport<'a> {
     pub id: BrokerId,

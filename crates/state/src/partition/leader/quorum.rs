@@ -15,7 +15,7 @@ use crate::metadata::quorum::{Quorum, VoterChange, Voters};
 use crate::metadata::{Move, Partition};
 use crate::rule::{Rule, upheld};
 
-/// What a leader needs of its partition's record for quorum commit. The default is the in-sync commit.
+/// The fields of a partition's record that its leader uses for quorum commit. The default is the in-sync commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct AgreedQuorum {
     quorum: Quorum,
