@@ -1,0 +1,154 @@
+//! Records as they come in, and the one walk over their contents that the matcher, the index and the facets share.
+//!
+//! A batch arrives in Kafka's encoding, so that the prefilter can pass over it without finding its records first.
+//! Record: `varint length, int8 attributes, varint timestamp delta, varint offset delta, key, value, varint count of
+//! headers, headers`. Key, value, header name and header value are a varint length (−1: null) and the bytes.
+
+use std::ops::{ControlFlow, Range};
+
+use crate::json::{Scalar, Walker};
+
+/// A batch of data records that is not aborted.
+#[derive(Debug, Clone)]
+pub struct Batch<'a> {
+    /// From its base offset to after its last offset. After compaction, not every offset has a record.
+    pub offsets: Range<i64>,
+    /// The timestamp to which the records add their deltas.
+    pub base_timestamp: i64,
+    /// No record has a later timestamp.
+    pub max_timestamp: i64,
+    /// Whether every record has the timestamp `max_timestamp` (`LogAppendTime`).
+    pub has_append_time: bool,
+    /// The bytes after the header of the batch, decompressed.
+    pub records: &'a [u8],
+}
+
+impl<'a> Batch<'a> {
+    /// Returns the position of the record at `at` without its length; `None` if the batch ends within it.
+    #[inline]
+    pub(crate) fn body_at(&self, at: usize) -> Option<Range<usize>> {
+        let mut rest = self.records.get(at..)?;
+        let length = usize::try_from(take_varint(&mut rest)?).ok().filter(|&length| length <= rest.len())?;
+        let start = self.records.len() - rest.len();
+        Some(start..start + length)
+    }
+
+    /// Returns the record with this body; `None` if it is malformed.
+    #[inline]
+    pub(crate) fn record(&self, body: Range<usize>) -> Option<Record<'a>> {
+        let mut rest = self.records.get(body)?.get(1..)?;
+        let timestamp = self.base_timestamp.wrapping_add(take_varint(&mut rest)?);
+        let offset = self.offsets.start.checked_add(take_varint(&mut rest)?)?;
+        let (key, value) = (take_bytes(&mut rest)?, take_bytes(&mut rest)?);
+        take_varint(&mut rest)?;
+        let timestamp = if self.has_append_time { self.max_timestamp } else { timestamp };
+        self.offsets.contains(&offset).then_some(Record { offset, timestamp, key, value, headers: rest })
+    }
+}
+
+/// A record within its batch.
+#[derive(Debug, Clone, Copy)]
+pub struct Record<'a> {
+    /// Its offset in the partition.
+    pub offset: i64,
+    /// Milliseconds since 1970.
+    pub timestamp: i64,
+    /// `None` if it is null.
+    pub key: Option<&'a [u8]>,
+    /// `None` for a tombstone.
+    pub value: Option<&'a [u8]>,
+    /// The encoded headers, without their count.
+    pub(crate) headers: &'a [u8],
+}
+
+impl<'a> Record<'a> {
+    /// Returns the names and values of the headers, in their order. A name may occur several times.
+    pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)> + use<'a> {
+        let mut rest = self.headers;
+        std::iter::from_fn(move || Some((take_bytes(&mut rest)??, take_bytes(&mut rest)?)))
+    }
+}
+
+/// Reads values that were written with a schema.
+pub trait Decoder {
+    /// Identifies the rules of decoding, and is not 0. A run is used only with the version that built it.
+    fn version(&self) -> u32;
+
+    /// Whether the value has the framing of a schema. Other values are searched as JSON or text. The scan asks this for
+    /// every record.
+    fn claims(&self, record: &Record<'_>) -> bool;
+
+    /// Visits each scalar of a claimed value with its path (names joined by dots), until `visit` breaks.
+    ///
+    /// # Errors
+    ///
+    /// The schema cannot be had at present. The answer then lists the record as missing.
+    fn walk(
+        &self,
+        record: &Record<'_>,
+        visit: &mut dyn FnMut(&[u8], Scalar<'_>) -> ControlFlow<()>,
+    ) -> Result<(), SchemaUnavailable>;
+}
+
+/// The schema of a record cannot be had at present.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the schema of the record is not available")]
+pub struct SchemaUnavailable;
+
+/// The part of a record that contains a scalar.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place<'a> {
+    Key,
+    /// With the name of the header.
+    Header(&'a [u8]),
+    /// With the path, which is empty for a value that is only text.
+    Value(&'a [u8]),
+}
+
+/// Visits the key, the headers and the scalars of the value, until `visit` breaks.
+#[inline]
+pub(crate) fn walk(
+    record: &Record<'_>,
+    walker: &mut Walker,
+    decoder: Option<&dyn Decoder>,
+    mut visit: impl FnMut(Place<'_>, Scalar<'_>) -> ControlFlow<()>,
+) -> Result<(), SchemaUnavailable> {
+    let headers = record.headers().map(|(name, value)| (Place::Header(name), value));
+    for (place, bytes) in std::iter::once((Place::Key, record.key)).chain(headers) {
+        if visit(place, bytes.map_or(Scalar::Null, Scalar::Text)).is_break() {
+            return Ok(());
+        }
+    }
+    let Some(value) = record.value else { return Ok(()) };
+    let mut visit = |path: &[u8], scalar: Scalar<'_>| visit(Place::Value(path), scalar);
+    match decoder.filter(|decoder| decoder.claims(record)) {
+        Some(decoder) => decoder.walk(record, &mut visit),
+        None => {
+            let _ = walker.walk(value, &mut visit);
+            Ok(())
+        }
+    }
+}
+
+/// The outer option is `None` for malformed bytes, the inner one for null.
+#[inline]
+fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+    match take_varint(bytes)? {
+        -1 => Some(None),
+        length => bytes.split_off(..usize::try_from(length).ok()?).map(Some),
+    }
+}
+
+#[inline]
+fn take_varint(bytes: &mut &[u8]) -> Option<i64> {
+    let (mut value, mut shift) = (0_u64, 0);
+    while shift < 64 {
+        let byte = *bytes.split_off_first()?;
+        value |= u64::from(byte & 0x7f) << shift;
+        if byte < 0x80 {
+            return Some((value >> 1) as i64 ^ -((value & 1) as i64));
+        }
+        shift += 7;
+    }
+    None
+}
