@@ -5,19 +5,28 @@
 //! - `limits`, `number`, `time`, `words`
 //! - `glob`, `json`
 //! - `record`
-//! - `query`
-//! - `parse`
+//! - `query`, `terms`
+//! - `clues`, `highlight`, `matcher`, `parse`
+//! - `explain`, `prefilter`
 
+mod clues;
+mod explain;
 mod glob;
+mod highlight;
 mod json;
 pub mod limits;
+mod matcher;
 mod number;
 mod parse;
+mod prefilter;
 mod query;
 mod record;
+mod terms;
 mod time;
 mod words;
 
+pub use explain::Explanation;
+pub use highlight::{Highlight, Location};
 pub use json::Scalar;
 pub use parse::QueryError;
 pub use query::Query;

@@ -1,0 +1,101 @@
+//! Finds the places in a hit that made it one.
+
+use std::ops::{ControlFlow, Range};
+
+use crate::json::{Scalar, Walker};
+use crate::query::{Expr, Field, Query, Scratch, Test};
+use crate::record::{self, Decoder, Place, Record};
+
+/// The scalars of a record that get highlights, and the places within one.
+const HIGHLIGHTS_MAX: usize = 64;
+
+/// A scalar that passes a condition of the query.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Highlight {
+    /// The part of the record.
+    pub location: Location,
+    /// The scalar, with escapes resolved and with U+FFFD for bytes that are not UTF-8.
+    pub text: String,
+    /// The matching bytes of `text`, in order and without overlaps.
+    pub spans: Vec<Range<usize>>,
+}
+
+/// A part of a record.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Location {
+    /// The key.
+    Key,
+    /// The header with this name.
+    Header(String),
+    /// The field of the value with this path, which is empty for a value that is only text.
+    Value(String),
+}
+
+impl Query {
+    /// Returns up to 64 scalars of `record` that pass a condition that is not negated.
+    pub fn highlights(&self, record: &Record<'_>, decoder: Option<&dyn Decoder>) -> Vec<Highlight> {
+        let mut clauses = Vec::new();
+        add_positive(&self.root, false, &mut clauses);
+        let (mut highlights, mut scratch) = (Vec::new(), Scratch::default());
+        // Without its schema, a value has no highlights.
+        let _ = record::walk(record, &mut Walker::default(), decoder, |place, scalar| {
+            let passes = |(field, test): &&(&Field, &Test)| {
+                field.contains(place) && test.passes(scalar, &mut scratch) == Some(true)
+            };
+            let tests: Vec<&Test> = clauses.iter().filter(passes).map(|(_, test)| *test).collect();
+            if !tests.is_empty() {
+                highlights.extend(highlight(place, scalar, &tests));
+            }
+            if highlights.len() < HIGHLIGHTS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        highlights
+    }
+}
+
+fn add_positive<'a>(expr: &'a Expr, is_negated: bool, clauses: &mut Vec<(&'a Field, &'a Test)>) {
+    match expr {
+        Expr::All(parts) | Expr::Any(parts) => parts.iter().for_each(|part| add_positive(part, is_negated, clauses)),
+        Expr::Not(inner) => add_positive(inner, !is_negated, clauses),
+        Expr::Content(field, test) if !is_negated && !matches!(test, Test::Exists) => clauses.push((field, test)),
+        _ => {}
+    }
+}
+
+fn highlight(place: Place<'_>, scalar: Scalar<'_>, tests: &[&Test]) -> Option<Highlight> {
+    let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let text = match scalar {
+        Scalar::Text(text) | Scalar::Number(text) => lossy(text),
+        Scalar::Bool(value) => value.to_string(),
+        Scalar::Null => return None,
+    };
+    let mut spans = Vec::new();
+    for test in tests {
+        match (test, scalar) {
+            (Test::Phrase(phrase), Scalar::Text(_)) => {
+                let next = |from: usize| {
+                    phrase
+                        .find(&text.as_bytes()[from..], &mut Vec::new())
+                        .map(|span| from + span.start..from + span.end)
+                };
+                spans.extend(std::iter::successors(next(0), |last| next(last.end)).take(HIGHLIGHTS_MAX));
+            }
+            (Test::Pattern(pattern), Scalar::Text(_)) => {
+                spans.extend(pattern.regex.find_iter(&text).take(HIGHLIGHTS_MAX).map(|found| found.range()));
+            }
+            _ => spans.push(0..text.len()),
+        }
+    }
+    spans.retain(|span| !span.is_empty());
+    spans.sort_by_key(|span| span.start);
+    spans.dedup_by(|next, last| {
+        let overlaps = next.start <= last.end;
+        last.end = if overlaps { last.end.max(next.end) } else { last.end };
+        overlaps
+    });
+    let location = match place {
+        Place::Key => Location::Key,
+        Place::Header(name) => Location::Header(lossy(name)),
+        Place::Value(path) => Location::Value(lossy(path)),
+    };
+    Some(Highlight { location, text, spans })
+}
