@@ -4,13 +4,14 @@
 //!
 //! - `limits`, `number`, `time`, `words`
 //! - `glob`, `json`
-//! - `record`
+//! - `fields`, `record`
 //! - `query`, `terms`
 //! - `clues`, `highlight`, `matcher`, `parse`
-//! - `explain`, `prefilter`
+//! - `explain`, `prefilter`, `run`
 
 mod clues;
 mod explain;
+mod fields;
 mod glob;
 mod highlight;
 mod json;
@@ -21,13 +22,16 @@ mod parse;
 mod prefilter;
 mod query;
 mod record;
+mod run;
 mod terms;
 mod time;
 mod words;
 
 pub use explain::Explanation;
+pub use fields::{Fields, Types};
 pub use highlight::{Highlight, Location};
 pub use json::Scalar;
 pub use parse::QueryError;
 pub use query::Query;
 pub use record::{Batch, Decoder, Record, SchemaUnavailable};
+pub use run::{Run, RunBuilder, RunError, RunFile, RunInfo, RunOptions, RunOwner, merge_runs, runs_to_merge};
