@@ -2,36 +2,61 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `limits`, `number`, `time`, `words`
+//! - `limits`, `number`, `offsets`, `time`, `words`
 //! - `glob`, `json`
-//! - `fields`, `record`
-//! - `query`, `terms`
+//! - `fields`, `record`, `topics`
+//! - `hit`, `query`, `terms`
 //! - `clues`, `highlight`, `matcher`, `parse`
-//! - `explain`, `prefilter`, `run`
+//! - `aggregate`, `explain`, `prefilter`, `run`
+//! - `request`, `source`
+//! - `cursor`
+//! - `partial`
+//! - `answer`, `transfer`
+//! - `scan`
 
+mod aggregate;
+mod answer;
 mod clues;
+mod cursor;
 mod explain;
 mod fields;
 mod glob;
 mod highlight;
+mod hit;
 mod json;
 pub mod limits;
 mod matcher;
 mod number;
+mod offsets;
 mod parse;
+mod partial;
 mod prefilter;
 mod query;
 mod record;
+mod request;
 mod run;
+mod scan;
+mod source;
 mod terms;
 mod time;
+mod topics;
+mod transfer;
 mod words;
 
+pub use aggregate::{Aggregation, Tally, Value};
+pub use answer::{Answer, Missing};
+pub use cursor::{Cursor, CursorError, Extent, OPEN_END};
 pub use explain::Explanation;
 pub use fields::{Fields, Types};
 pub use highlight::{Highlight, Location};
+pub use hit::{Hit, HitKey, Order, PartitionId};
 pub use json::Scalar;
 pub use parse::QueryError;
+pub use partial::{Cost, Partial, PartialError};
 pub use query::Query;
 pub use record::{Batch, Decoder, Record, SchemaUnavailable};
+pub use request::{Request, RequestError};
 pub use run::{Run, RunBuilder, RunError, RunFile, RunInfo, RunOptions, RunOwner, merge_runs, runs_to_merge};
+pub use scan::search;
+pub use source::{Item, Reason, Source};
+pub use topics::{UnknownTopic, select_topics};

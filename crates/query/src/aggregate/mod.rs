@@ -1,0 +1,46 @@
+//! Facets, histograms and statistics over all hits of a search.
+
+mod collect;
+mod interval;
+mod tally;
+
+pub(crate) use self::collect::Collector;
+pub(crate) use self::interval::Interval;
+pub(crate) use self::tally::{Bucket, Statistics};
+pub use self::tally::{Tally, Value};
+use crate::query::{Coordinate, Target};
+
+/// A summary that a request asks for. It makes the search read every hit.
+#[derive(Debug, Clone)]
+pub struct Aggregation {
+    pub(crate) target: Target,
+    pub(crate) kind: Kind,
+    /// The aggregations within each bucket.
+    pub(crate) children: Vec<Aggregation>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Kind {
+    Facet,
+    Histogram(Interval),
+    Statistics,
+}
+
+impl Aggregation {
+    /// Counts the hits for each value of a field, which is named as in a query.
+    pub fn facet(field: &str) -> Self {
+        Self { target: Target::named(field), kind: Kind::Facet, children: Vec::new() }
+    }
+
+    /// Counts the hits by their timestamps. Without an interval, it takes the shortest round one with at most 120 bars.
+    pub fn histogram(interval_ms: Option<i64>) -> Self {
+        let interval =
+            interval_ms.map_or(Interval::Automatic, |ms| Interval::Fixed { length_ms: ms.max(1), shift_ms: 0 });
+        Self { target: Target::Position(Coordinate::Timestamp), kind: Kind::Histogram(interval), children: Vec::new() }
+    }
+
+    /// Returns the number of aggregations, with those within them.
+    pub(crate) fn count(all: &[Self]) -> usize {
+        all.iter().map(|aggregation| 1 + Self::count(&aggregation.children)).sum()
+    }
+}
