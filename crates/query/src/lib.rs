@@ -1,4 +1,13 @@
-//! Searches records, without I/O and without a clock.
+//! Searches records, without I/O and without a clock ([ADR 0053](../../../docs/adr/0053-search.md)).
+//!
+//! One matcher decides whether a record is a hit. The index and the prefilter only exclude records that cannot be one.
+//!
+//! 1. [`Query::parse`] and [`Request::new`] give the request; [`elastic`] translates that of Elasticsearch.
+//! 2. [`Cursor::start`] names the partitions, and [`Cursor::split`] divides them among nodes and threads.
+//! 3. [`search`] reads each partition through a [`Source`], and returns a [`Partial`].
+//! 4. [`Partial::merge`] adds these up, and [`Partial::finish`] returns the [`Answer`].
+//!
+//! [`RunBuilder`] and [`merge_runs`] return the files of the index, and [`Run::open`] reads them.
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
@@ -12,12 +21,13 @@
 //! - `cursor`
 //! - `partial`
 //! - `answer`, `transfer`
-//! - `scan`
+//! - `elastic`, `scan`
 
 mod aggregate;
 mod answer;
 mod clues;
 mod cursor;
+pub mod elastic;
 mod explain;
 mod fields;
 mod glob;
