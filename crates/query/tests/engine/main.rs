@@ -1,0 +1,11 @@
+//! Tests of the engine through its public interface.
+//!
+//! The seeded tests run a few seeds; with `TEST_ALL_SEEDS`, fifty times as many. `SEARCH_SEEDS=100..200` names the seeds.
+
+mod agreement;
+mod answers;
+mod elastic;
+mod fuzz;
+mod language;
+mod runs;
+mod support;
