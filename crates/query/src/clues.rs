@@ -103,16 +103,22 @@ impl fmt::Display for Lookup {
 }
 
 /// Bytes that a hit contains apart from ASCII case, unless it hides them in an escape or behind an exponent.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Needle {
     pub(crate) bytes: Vec<u8>,
     /// Whether the bytes may be part of the canonical spelling of a number.
     pub(crate) may_be_number: bool,
+    /// If the bytes end the name of a field: the lowest and the highest number that a hit has in it.
+    pub(crate) numbers: Option<[f64; 2]>,
 }
 
 impl fmt::Display for Needle {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{:?}", String::from_utf8_lossy(&self.bytes))
+        let text = String::from_utf8_lossy(&self.bytes);
+        match self.numbers {
+            Some([low, high]) => write!(out, "\"{text} from {low} to {high}"),
+            None => write!(out, "{text:?}"),
+        }
     }
 }
 
@@ -121,7 +127,9 @@ pub(crate) fn lookups(expr: &Expr) -> Tree<Lookup> {
 }
 
 pub(crate) fn needles(expr: &Expr) -> Tree<Needle> {
-    Tree::of(expr, |field, test| Tree::all([needles_of_test(test), needles_of_name(field, 1)]))
+    Tree::of(expr, |field, test| {
+        needle_of_range(field, test).unwrap_or_else(|| Tree::all([needles_of_test(test), needles_of_name(field, 1)]))
+    })
 }
 
 /// Returns what every record with this field contains: a word of each of the last `segments` names of its path.
@@ -137,9 +145,7 @@ fn lookups_of_clause(field: &Field, test: &Test) -> Tree<Lookup> {
         (Field::Key, Test::Equals(literal)) => term(Term::Key(literal.bytes.clone())),
         (Field::Header(_) | Field::AnyHeader, Test::Equals(literal)) => term(Term::Header(literal.bytes.clone())),
         (Field::Path(path), Test::Range(Range::Numbers(low, high))) => {
-            let end =
-                |limit: &Option<Limit<Number>>, open| limit.as_ref().map_or(open, |limit| limit.value.approximate);
-            let (low, high) = (end(low, f64::NEG_INFINITY), end(high, f64::INFINITY));
+            let [low, high] = approximate_ends(low, high);
             Tree::Clue(Lookup::Numbers { path: path.clone(), low, high })
         }
         _ => match Evidence::of(test) {
@@ -169,6 +175,20 @@ fn terms_of(words: &[Glob]) -> Tree<Lookup> {
     Tree::all(pairs.take(WORDS_USED_MAX).chain(singles))
 }
 
+/// Returns the end of the field's name with its closing quote, for a range of numbers.
+fn needle_of_range(field: &Field, test: &Test) -> Option<Tree<Needle>> {
+    let (Field::Path(path), Test::Range(Range::Numbers(low, high))) = (field, test) else { return None };
+    let end = path.rsplit(|character: char| !character.is_ascii_alphanumeric()).next().filter(|end| !end.is_empty())?;
+    let numbers = Some(approximate_ends(low, high));
+    Some(Tree::Clue(Needle { bytes: format!("{end}\"").into(), may_be_number: false, numbers }))
+}
+
+/// Rounding keeps the order, so these ends, both included, hold the approximation of every number of the range.
+fn approximate_ends(low: &Option<Limit<Number>>, high: &Option<Limit<Number>>) -> [f64; 2] {
+    let end = |limit: &Option<Limit<Number>>, open| limit.as_ref().map_or(open, |limit| limit.value.approximate);
+    [end(low, f64::NEG_INFINITY), end(high, f64::INFINITY)]
+}
+
 fn needles_of_test(test: &Test) -> Tree<Needle> {
     let Evidence { words, number, may_be_number } = Evidence::of(test);
     let as_number = number.map(|number| number.canonical.trim_start_matches('-').as_bytes());
@@ -190,7 +210,7 @@ fn needle(word: &[u8], may_be_number: bool) -> Tree<Needle> {
     let word = String::from_utf8_lossy(word);
     let stable = word.split(|character: char| !character.is_ascii() && !is_caseless(character));
     match stable.max_by_key(|part| part.len()) {
-        Some(part) if !part.is_empty() => Tree::Clue(Needle { bytes: part.into(), may_be_number }),
+        Some(part) if !part.is_empty() => Tree::Clue(Needle { bytes: part.into(), may_be_number, numbers: None }),
         _ => Tree::OPEN,
     }
 }

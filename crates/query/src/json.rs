@@ -55,7 +55,7 @@ impl Walker {
     }
 
     /// Returns `None` at an error.
-    #[inline]
+    #[inline(never)]
     fn document(
         &mut self,
         bytes: &[u8],
@@ -124,7 +124,7 @@ impl Walker {
         }
         self.path.extend_from_slice(name);
         let colon = after_space(bytes, end);
-        (*bytes.get(colon)? == b':').then(|| after_space(bytes, colon + 1))
+        if *bytes.get(colon)? == b':' { Some(after_space(bytes, colon + 1)) } else { None }
     }
 }
 
@@ -161,8 +161,8 @@ fn string<'a>(bytes: &'a [u8], start: usize, unescaped: &'a mut Vec<u8>) -> Opti
 #[inline(always)]
 fn quote_or_backslash(bytes: &[u8], mut at: usize) -> Option<usize> {
     const ONES: u64 = u64::MAX / 255;
-    while let Some(chunk) = bytes.get(at..at + 8) {
-        let word = u64::from_le_bytes(chunk.try_into().ok()?);
+    for chunk in bytes.get(at..)?.as_chunks::<8>().0 {
+        let word = u64::from_le_bytes(*chunk);
         let borrows = |byte: u8| (word ^ (ONES * u64::from(byte))).wrapping_sub(ONES);
         // The lowest mark is exact; the subtraction can set wrong ones only above it.
         let marks = (borrows(b'"') | borrows(b'\\')) & !word & (ONES << 7);
@@ -213,8 +213,12 @@ pub(crate) fn escaped_character(bytes: &[u8]) -> Option<(char, usize)> {
 }
 
 #[inline(always)]
-fn after_space(bytes: &[u8], mut at: usize) -> usize {
-    while bytes.get(at).is_some_and(|&byte| byte <= b' ' && matches!(byte, b' ' | b'\n' | b'\r' | b'\t')) {
+pub(crate) fn after_space(bytes: &[u8], mut at: usize) -> usize {
+    // Most documents have no spaces.
+    if bytes.get(at).is_some_and(|&byte| byte > b' ') {
+        return at;
+    }
+    while matches!(bytes.get(at), Some(b' ' | b'\n' | b'\r' | b'\t')) {
         at += 1;
     }
     at

@@ -11,7 +11,7 @@
 //!
 //! Modules, lowest first. Each may import only from the lines before its own:
 //!
-//! - `limits`, `number`, `offsets`, `time`, `words`
+//! - `limits`, `number`, `offsets`, `time`, `vector`, `words`
 //! - `glob`, `json`
 //! - `fields`, `record`, `topics`
 //! - `hit`, `query`, `terms`
@@ -51,6 +51,7 @@ mod terms;
 mod time;
 mod topics;
 mod transfer;
+mod vector;
 mod words;
 
 pub use aggregate::{Aggregation, Tally, Value};

@@ -6,7 +6,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use crate::json::Walker;
 use crate::query::{Coordinate, Expr, Field, Query, Scratch, Test};
-use crate::record::{self, Decoder, Record};
+use crate::record::{self, Decoder, PathLengths, Record};
 
 /// The result for one record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +27,7 @@ pub(crate) struct Matcher<'q> {
     /// The clauses that met a value that is too large for them.
     undecided: Vec<usize>,
     has_positions: bool,
+    lengths: PathLengths,
     walker: Walker,
     scratch: Scratch,
 }
@@ -55,18 +56,19 @@ impl<'q> Matcher<'q> {
         let mut has_positions = false;
         query.root.for_each_clause(&mut |clause| has_positions |= !matches!(clause, Expr::Content(..)));
         let results = vec![Truth::Unknown; clauses.len()];
+        let lengths = clauses.iter().fold(PathLengths::NONE, |lengths, (field, _)| field.add_lengths(lengths));
         let (walker, scratch) = Default::default();
-        Self { root, clauses, results, undecided: Vec::new(), has_positions, walker, scratch }
+        Self { root, clauses, results, undecided: Vec::new(), has_positions, lengths, walker, scratch }
     }
 
     pub(crate) fn decide(&mut self, partition: i32, record: &Record<'_>, decoder: Option<&dyn Decoder>) -> Verdict {
-        let Self { root, clauses, results, undecided, has_positions, walker, scratch } = self;
+        let Self { root, clauses, results, undecided, has_positions, lengths, walker, scratch } = self;
         results.fill(Truth::Unknown);
         undecided.clear();
         let mut truth = if *has_positions { root.truth(partition, record, results) } else { Truth::Unknown };
         let mut walked = Ok(());
         if truth == Truth::Unknown {
-            walked = record::walk(record, walker, decoder, |place, scalar| {
+            walked = record::walk_some(record, walker, decoder, *lengths, &mut |place, scalar| {
                 for (index, (field, test)) in clauses.iter().enumerate() {
                     if !field.contains(place) || results[index] == Truth::True {
                         continue;

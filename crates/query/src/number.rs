@@ -33,7 +33,7 @@ impl Number {
 }
 
 /// Returns the length of the number at the start of `text`.
-#[inline]
+#[inline(always)]
 pub(crate) fn length(text: &[u8]) -> Option<usize> {
     let digits_from = |start: usize| {
         let mut end = start;
@@ -88,10 +88,26 @@ pub(crate) fn canonical<'a>(text: &'a [u8], buffer: &'a mut Vec<u8>) -> &'a [u8]
 
 /// Returns the nearest `f64`; an infinity beyond its range.
 pub(crate) fn approximate(text: &[u8]) -> f64 {
-    if text.len() <= 15 && text.iter().all(u8::is_ascii_digit) {
-        return text.iter().fold(0_i64, |value, digit| value * 10 + i64::from(digit - b'0')) as f64;
+    if text.len() <= 15
+        && let Some(value) = short_decimal(text)
+    {
+        return value;
     }
     str::from_utf8(text).ok().and_then(|text| text.parse().ok()).unwrap_or(0.0)
+}
+
+/// Reads digits with an optional point. Both operands of the division are exact, so its result is the nearest float.
+#[inline]
+fn short_decimal(text: &[u8]) -> Option<f64> {
+    let (mut digits, mut divisor) = (0_i64, 0_i64);
+    for &byte in text {
+        match byte {
+            b'0'..=b'9' => (digits, divisor) = (digits * 10 + i64::from(byte - b'0'), divisor * 10),
+            b'.' => divisor = 1,
+            _ => return None,
+        }
+    }
+    Some(digits as f64 / divisor.max(1) as f64)
 }
 
 /// Compares two numbers exactly.
@@ -169,6 +185,13 @@ mod tests {
             for spelling in spellings {
                 assert_eq!(Number::parse(spelling.as_bytes()).unwrap().canonical, expected, "{spelling}");
             }
+        }
+    }
+
+    #[test]
+    fn short_numbers_have_the_float_of_the_standard_library() {
+        for text in ["0", "0.1", "0.3", "299.99", "1234567.8901234", "0.0000000000007", "999999999999999"] {
+            assert_eq!(approximate(text.as_bytes()), text.parse::<f64>().unwrap(), "{text}");
         }
     }
 

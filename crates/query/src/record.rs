@@ -105,13 +105,36 @@ pub(crate) enum Place<'a> {
     Value(&'a [u8]),
 }
 
+/// The lengths of the paths that a walk is for, as a bit for each length modulo 64. Most scalars fail this one test.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PathLengths(u64);
+
+impl PathLengths {
+    pub(crate) const ANY: Self = Self(u64::MAX);
+    pub(crate) const NONE: Self = Self(0);
+
+    pub(crate) fn with(self, path: &str) -> Self {
+        Self(self.0 | 1 << (path.len() % 64))
+    }
+}
+
 /// Visits the key, the headers and the scalars of the value, until `visit` breaks.
-#[inline]
 pub(crate) fn walk(
     record: &Record<'_>,
     walker: &mut Walker,
     decoder: Option<&dyn Decoder>,
     mut visit: impl FnMut(Place<'_>, Scalar<'_>) -> ControlFlow<()>,
+) -> Result<(), SchemaUnavailable> {
+    walk_some(record, walker, decoder, PathLengths::ANY, &mut visit)
+}
+
+/// As [`walk`], without the scalars of the value whose paths have other lengths.
+pub(crate) fn walk_some(
+    record: &Record<'_>,
+    walker: &mut Walker,
+    decoder: Option<&dyn Decoder>,
+    lengths: PathLengths,
+    visit: &mut dyn FnMut(Place<'_>, Scalar<'_>) -> ControlFlow<()>,
 ) -> Result<(), SchemaUnavailable> {
     let headers = record.headers().map(|(name, value)| (Place::Header(name), value));
     for (place, bytes) in std::iter::once((Place::Key, record.key)).chain(headers) {
@@ -119,8 +142,11 @@ pub(crate) fn walk(
             return Ok(());
         }
     }
-    let Some(value) = record.value else { return Ok(()) };
-    let mut visit = |path: &[u8], scalar: Scalar<'_>| visit(Place::Value(path), scalar);
+    let Some(value) = record.value.filter(|_| lengths.0 != 0) else { return Ok(()) };
+    let mut visit = |path: &[u8], scalar: Scalar<'_>| match lengths.0 >> (path.len() % 64) & 1 {
+        0 => ControlFlow::Continue(()),
+        _ => visit(Place::Value(path), scalar),
+    };
     match decoder.filter(|decoder| decoder.claims(record)) {
         Some(decoder) => decoder.walk(record, &mut visit),
         None => {
@@ -131,7 +157,7 @@ pub(crate) fn walk(
 }
 
 /// The outer option is `None` for malformed bytes, the inner one for null.
-#[inline]
+#[inline(always)]
 fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     match take_varint(bytes)? {
         -1 => Some(None),
@@ -139,7 +165,7 @@ fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     }
 }
 
-#[inline]
+#[inline(always)]
 fn take_varint(bytes: &mut &[u8]) -> Option<i64> {
     let (mut value, mut shift) = (0_u64, 0);
     while shift < 64 {

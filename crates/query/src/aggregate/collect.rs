@@ -9,7 +9,10 @@ use crate::json::{Scalar, Walker};
 use crate::limits::{BUCKETS_MAX, FACET_VALUE_BYTES_MAX, VALUES_PER_RECORD_MAX};
 use crate::number;
 use crate::query::{Coordinate, Target};
-use crate::record::{self, Decoder, Record};
+use crate::record::{self, Decoder, PathLengths, Record};
+
+/// A bucket counts once more for each so many bytes of its value, which bounds the memory of a facet.
+const BUCKET_BYTES: usize = 128;
 
 pub(crate) struct Collector<'a> {
     aggregations: &'a [Aggregation],
@@ -60,20 +63,18 @@ impl<'a> Collector<'a> {
 
     fn read_inputs(&mut self, partition: i32, record: &Record<'_>, decoder: Option<&dyn Decoder>) {
         let Self { inputs, walker, buffer, .. } = self;
-        let mut needs_walk = false;
+        let mut lengths = None;
         for input in inputs.iter_mut() {
             input.values.clear();
             input.left_out = 0;
             match input.target {
                 Target::Position(Coordinate::Timestamp) => input.values.push(Value::Time(record.timestamp)),
                 Target::Position(other) => input.values.push(Value::Number(other.of(partition, record).to_string())),
-                Target::Content(_) => needs_walk = true,
+                Target::Content(field) => lengths = Some(field.add_lengths(lengths.unwrap_or(PathLengths::NONE))),
             }
         }
-        if !needs_walk {
-            return;
-        }
-        let walked = record::walk(record, walker, decoder, |place, scalar| {
+        let Some(lengths) = lengths else { return };
+        let walked = record::walk_some(record, walker, decoder, lengths, &mut |place, scalar| {
             for input in inputs.iter_mut() {
                 if matches!(input.target, Target::Content(field) if field.contains(place)) {
                     input.push(scalar, buffer);
@@ -142,9 +143,10 @@ fn add_to(tally: &mut Tally, aggregation: &Aggregation, inputs: &[Input<'_>], ro
 fn count(tally: &mut Tally, value: &Value, aggregation: &Aggregation, inputs: &[Input<'_>], room: &mut usize) {
     let bucket = match tally.buckets.get_mut(value) {
         Some(bucket) => bucket,
-        None if *room == 0 => return tally.left_out += 1,
         None => {
-            *room -= 1;
+            let bytes = if let Scalar::Text(text) | Scalar::Number(text) = scalar_of(value) { text.len() } else { 0 };
+            let Some(rest) = room.checked_sub(1 + bytes / BUCKET_BYTES) else { return tally.left_out += 1 };
+            *room = rest;
             tally.buckets.entry(value.clone()).or_insert(Bucket::empty(aggregation))
         }
     };

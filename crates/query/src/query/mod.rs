@@ -10,7 +10,7 @@ use std::ops::RangeInclusive;
 pub(crate) use self::condition::{Limit, Literal, Pattern, Range, Scratch, Test};
 pub(crate) use self::phrase::Phrase;
 use crate::limits::{CLAUSES_MAX, PATTERNS_MAX};
-use crate::record::Place;
+use crate::record::{PathLengths, Place};
 
 /// A valid query. `Display` writes it in the query language, with every operator and absolute times.
 #[derive(Debug, Clone)]
@@ -154,7 +154,7 @@ pub(crate) enum Field {
 }
 
 impl Field {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn contains(&self, place: Place<'_>) -> bool {
         match (self, place) {
             (Self::Path(wanted), Place::Value(path)) => wanted.as_bytes() == path,
@@ -164,6 +164,15 @@ impl Field {
                 parent.is_empty() || matches!(path.strip_prefix(parent.as_bytes()), Some([] | [b'.', ..]))
             }
             _ => false,
+        }
+    }
+
+    /// Returns `lengths` with those of the paths of this field.
+    pub(crate) fn add_lengths(&self, lengths: PathLengths) -> PathLengths {
+        match self {
+            Self::Path(path) => lengths.with(path),
+            Self::Any | Self::Below(_) => PathLengths::ANY,
+            Self::Key | Self::Header(_) | Self::AnyHeader => lengths,
         }
     }
 

@@ -64,7 +64,7 @@ impl Scan<'_> {
         }
         self.watch.look_at_batch(batch, offsets, decoder);
         let bytes = batch.records;
-        self.prefilter.load(bytes);
+        self.prefilter.reset();
         let mut candidate = self.prefilter.next(bytes, 0, bytes.len());
         let (mut at, mut next_offset) = (0, offsets.start);
         while at < bytes.len() && (candidate != NOWHERE || decoder.is_some()) {

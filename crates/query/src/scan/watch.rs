@@ -71,7 +71,7 @@ impl FieldWatch {
         let names = || Tree::any(self.unseen.iter().map(|(_, field)| clues::needles_of_name(field, SEGMENTS)));
         let mut prefilter = self.prefilter.take().unwrap_or_else(|| Prefilter::new(&names()));
         let unseen_before = self.unseen.len();
-        prefilter.load(batch.records);
+        prefilter.reset();
         let mut is_sample = self.samples < SAMPLES;
         self.samples += 1;
         let mut at = 0;

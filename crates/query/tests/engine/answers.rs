@@ -55,6 +55,8 @@ fn the_prefilter_keeps_records_without_the_words_from_the_matcher() {
         ("note:refund", 0),
         ("refund OR /chargeback-[0-9]/", 0),
         ("absent:>1", 0),
+        ("amount:>300", 0),
+        ("number:[1000005 TO 1000009]", 5),
     ] {
         let cost = answer(&request(query), &logs).cost;
         assert_eq!((cost.examined_records, cost.scanned_bytes), (examined, logs[0].size_bytes()), "{query}");
@@ -177,6 +179,9 @@ fn a_facet_with_too_many_values_says_how_many_it_has_left_out() {
     let aggregations = vec![Aggregation::facet("n"), Aggregation::facet("rest")];
     let tallies = answer(&Request { aggregations, limit: 0, ..request("") }, &logs).tallies;
     assert_eq!((tallies[0].counts().count(), tallies[0].left_out(), tallies[1].left_out()), (10_000, 50, 0));
+    let long = [Log::of_values((0..1300).map(|number| format!("{number:x<1000}")))];
+    let facet = &answer(&Request { aggregations: vec![Aggregation::facet("value")], ..request("") }, &long).tallies[0];
+    assert_eq!((facet.counts().count(), facet.left_out()), (1250, 50));
     let [zero, one, two] = ["0", "1", "2"].map(|text| Value::Number(text.to_owned()));
     assert_eq!(tallies[1].top(3), [(&zero, 2513), (&one, 2513), (&two, 2512)]);
 }

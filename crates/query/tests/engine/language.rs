@@ -126,7 +126,7 @@ fn explain_names_the_terms_the_needles_and_the_conditions_without_an_index() {
 index      pair cust 42 AND word cust AND word 42 AND (prefix decl OR word decl) AND amount from 100 to inf
 unindexed  NOT status:"paid"
 unindexed  *cline*
-prefilter  "cust" AND "42" AND "id" AND "decl" AND "amount" AND "cline"
+prefilter  "cust" AND "42" AND "id" AND "decl" AND "amount" from 100 to inf AND "cline"
 "#;
     assert_eq!(explained.to_string(), expected);
     let explained = request("timeout OR -x").query.explain();

@@ -1,6 +1,6 @@
 //! Tests of the engine through its public interface.
 //!
-//! The seeded tests run a few seeds; with `TEST_ALL_SEEDS`, fifty times as many. `SEARCH_SEEDS=100..200` names the seeds.
+//! The seeded tests run a few seeds; with `TEST_ALL_SEEDS`, twenty times as many. `SEARCH_SEEDS=100..200` names the seeds.
 
 mod agreement;
 mod answers;

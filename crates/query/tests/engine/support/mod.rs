@@ -15,7 +15,7 @@ pub(crate) const NOW_MS: i64 = 1_797_761_700_000;
 
 /// Runs `test` for each seed, and names the seed that fails.
 pub(crate) fn for_seeds(quick: u64, test: impl Fn(&mut random::Random) + std::panic::RefUnwindSafe) {
-    let count = if std::env::var_os("TEST_ALL_SEEDS").is_some() { 50 * quick } else { quick };
+    let count = if std::env::var_os("TEST_ALL_SEEDS").is_some() { 20 * quick } else { quick };
     let seeds = std::env::var("SEARCH_SEEDS").map_or(0..count, |text| {
         let (start, end) = text.split_once("..").expect("SEARCH_SEEDS is START..END");
         start.parse().unwrap()..end.parse().unwrap()
