@@ -105,7 +105,7 @@ pub(crate) fn ends_pair(word: &[u8]) -> bool {
 }
 
 /// Returns the first four characters of a folded word, if they are letters.
-#[inline]
+#[inline(always)]
 pub(crate) fn prefix_of(word: &[u8]) -> Option<&[u8]> {
     let mut end = 0;
     for _ in 0..PREFIX_LETTERS {

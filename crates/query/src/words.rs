@@ -106,11 +106,13 @@ pub(crate) fn character_at(text: &[u8], at: usize) -> Option<char> {
 }
 
 /// Returns `text` without case. Bytes that are not UTF-8 stay as they are.
-#[inline]
+#[inline(always)]
 pub(crate) fn fold<'a>(text: &'a [u8], buffer: &'a mut Vec<u8>) -> &'a [u8] {
-    if text.iter().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase()) {
-        return text;
-    }
+    // Small letters and digits have the case bit, and not the highest one.
+    if text.iter().all(|byte| byte & 0xa0 == 0x20) { text } else { fold_into(text, buffer) }
+}
+
+fn fold_into<'a>(text: &[u8], buffer: &'a mut Vec<u8>) -> &'a [u8] {
     buffer.clear();
     if text.is_ascii() {
         buffer.extend(text.iter().map(u8::to_ascii_lowercase));

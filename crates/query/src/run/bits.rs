@@ -13,7 +13,7 @@ impl<'a> BitWriter<'a> {
     }
 
     /// Writes the lowest `count` bits of `value`, at most 32.
-    #[inline]
+    #[inline(always)]
     pub(super) fn bits(&mut self, value: u64, count: u32) {
         self.pending |= (value & mask(count)) << self.pending_bits;
         self.pending_bits += count;
@@ -25,20 +25,20 @@ impl<'a> BitWriter<'a> {
     }
 
     /// Writes `value >> shift` as that many zeros and a one, and then the lowest `shift` bits.
-    #[inline]
+    #[inline(always)]
     pub(super) fn rice(&mut self, value: u64, shift: u32) {
         self.unary(value >> shift);
         self.bits(value, shift);
     }
 
     /// Writes a value from 1 to below 2^33: the position of its highest bit in unary, and then the bits below it.
-    #[inline]
+    #[inline(always)]
     pub(super) fn gamma(&mut self, value: u64) {
         self.unary(value.ilog2().into());
         self.bits(value, value.ilog2());
     }
 
-    #[inline]
+    #[inline(always)]
     fn unary(&mut self, mut zeros: u64) {
         while zeros >= 32 {
             self.bits(0, 32);
@@ -64,24 +64,24 @@ impl<'a> BitReader<'a> {
         Self { bytes, position: 0 }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn bits(&mut self, count: u32) -> Option<u64> {
         let value = self.peek() & mask(count);
         self.advance(count).map(|()| value)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn rice(&mut self, shift: u32) -> Option<u64> {
         self.unary()?.checked_mul(1 << shift)?.checked_add(self.bits(shift)?)
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn gamma(&mut self) -> Option<u64> {
         let count = u32::try_from(self.unary()?).ok().filter(|&count| count <= 32)?;
         Some(1 << count | self.bits(count)?)
     }
 
-    #[inline]
+    #[inline(always)]
     fn unary(&mut self) -> Option<u64> {
         let mut zeros = 0;
         loop {
@@ -95,7 +95,7 @@ impl<'a> BitReader<'a> {
     }
 
     /// Returns at least the next 32 bits, with zeros after the end.
-    #[inline]
+    #[inline(always)]
     fn peek(&self) -> u64 {
         let rest = self.bytes.get(self.position / 8..).unwrap_or_default();
         let word = match rest.first_chunk() {
@@ -105,14 +105,14 @@ impl<'a> BitReader<'a> {
         word >> (self.position % 8)
     }
 
-    #[inline]
+    #[inline(always)]
     fn advance(&mut self, count: u32) -> Option<()> {
         self.position += count as usize;
         (self.position <= self.bytes.len() * 8).then_some(())
     }
 }
 
-#[inline]
+#[inline(always)]
 fn mask(count: u32) -> u64 {
     (1 << count) - 1
 }

@@ -9,6 +9,13 @@ pub(super) fn posting(hash: u32, block: u32) -> Posting {
     u64::from(hash) << 32 | u64::from(block)
 }
 
+/// Returns the number of distinct hashes of sorted postings.
+pub(super) fn count_terms(postings: &[Posting]) -> u64 {
+    let changes =
+        postings.iter().zip(postings.iter().skip(1)).map(|(left, right)| u64::from(left >> 32 != right >> 32));
+    changes.sum::<u64>() + u64::from(!postings.is_empty())
+}
+
 /// The parameters of the code, from the header of a run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Code {
@@ -31,13 +38,12 @@ impl Code {
 
     /// Appends the bucket with these postings, which are cut, sorted and distinct. Returns the number of its terms.
     pub(super) fn write(self, postings: &[Posting], out: &mut Vec<u8>) -> u64 {
-        let terms = || postings.chunk_by(|left, right| left >> 32 == right >> 32);
-        let count = terms().count() as u64;
+        let count = count_terms(postings);
         let mut writer = BitWriter::new(out);
         writer.gamma(count + 1);
         let hash_shift = shift_for(self.span(), count);
         let mut lowest = 0;
-        for term in terms() {
+        for term in postings.chunk_by(|left, right| left >> 32 == right >> 32) {
             let hash = (term[0] >> (64 - self.hash_bits)) & (self.span() - 1);
             writer.rice(hash - lowest, hash_shift);
             lowest = hash + 1;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::ops::{ControlFlow, Range};
 
-use super::bucket::{Posting, posting};
+use super::bucket::{Posting, count_terms, posting};
 use super::layout::{self, Block, COLUMNS_MAX, HASH_BITS, NO_TIMES, RunOwner};
 use super::write::{Column, Contents, NO_NUMBERS, widen};
 use crate::fields::Types;
@@ -121,7 +121,7 @@ impl<'a> RunBuilder<'a> {
         (self.contents.offsets.end, self.contents.last_epoch) = (end, last_epoch);
         self.paths.seen.iter().for_each(|seen| self.contents.fields.add(&seen.path, seen.types));
         self.postings.sort_unstable();
-        let terms = self.postings.chunk_by(|left, right| left >> 32 == right >> 32).count() as u64;
+        let terms = count_terms(&self.postings);
         let hash_bits = self.options.hash_bits.clamp(*HASH_BITS.start(), *HASH_BITS.end());
         let Ok(file) = self.contents.write(hash_bits, terms, |buckets| {
             self.postings.iter().for_each(|&posting| buckets.add((posting >> 32) as u32, posting as u32));

@@ -99,21 +99,12 @@ fn merge_columns(contents: &mut Contents, runs: &[&Run], new_numbers: &[Vec<u32>
 fn merge_terms(runs: &[&Run], new_numbers: &[Vec<u32>], buckets: &mut Buckets) -> Result<(), RunError> {
     let mut inputs: Vec<Postings<'_>> =
         runs.iter().map(|run| Postings { run, next_bucket: 0, loaded: Vec::new(), taken: 0 }).collect();
-    loop {
-        let mut lowest = None;
-        for input in &mut inputs {
-            if let Some((hash, _)) = input.peek()? {
-                lowest = Some(lowest.map_or(hash, |lowest: u32| lowest.min(hash)));
-            }
-        }
-        let Some(lowest) = lowest else { return Ok(()) };
+    for last in buckets.last_hashes() {
         for (input, numbers) in inputs.iter_mut().zip(new_numbers) {
-            while let Some((hash, block)) = input.peek()?.filter(|(hash, _)| *hash == lowest) {
-                buckets.add(hash, numbers[block as usize]);
-                input.taken += 1;
-            }
+            input.take_until(last, |hash, block| buckets.add(hash, numbers[block as usize]))?;
         }
     }
+    Ok(())
 }
 
 /// The hashes and blocks of a run, in order.
@@ -125,14 +116,20 @@ struct Postings<'a> {
 }
 
 impl Postings<'_> {
-    #[inline]
-    fn peek(&mut self) -> Result<Option<(u32, u32)>, RunError> {
-        while self.taken == self.loaded.len() && self.next_bucket < 1 << self.run.header.bucket_bits {
+    /// Visits the next postings, up to the hash `last`.
+    fn take_until(&mut self, last: u32, mut visit: impl FnMut(u32, u32)) -> Result<(), RunError> {
+        loop {
+            let rest = &self.loaded[self.taken..];
+            let count = rest.partition_point(|(hash, _)| *hash <= last);
+            rest[..count].iter().for_each(|&(hash, block)| visit(hash, block));
+            self.taken += count;
+            if self.taken < self.loaded.len() || self.next_bucket == 1 << self.run.header.bucket_bits {
+                return Ok(());
+            }
             self.loaded.clear();
             self.taken = 0;
             self.run.bucket(self.next_bucket, u32::MAX, &mut 0, |hash, block| self.loaded.push((hash, block)))?;
             self.next_bucket += 1;
         }
-        Ok(self.loaded.get(self.taken).copied())
     }
 }

@@ -50,7 +50,7 @@ impl Contents {
     }
 
     /// Returns the run with the most bits per hash that fits its share. `feed` adds all postings in the order of their
-    /// hashes, once for each attempt. `terms` is about the number of distinct hashes.
+    /// buckets, once for each attempt. `terms` is about the number of distinct hashes.
     pub(super) fn write<E>(
         mut self,
         mut hash_bits: u32,
@@ -160,7 +160,7 @@ impl Contents {
     }
 }
 
-/// Collects postings in the order of their hashes, and encodes one bucket at a time.
+/// Collects postings in the order of their buckets, and encodes one bucket at a time.
 pub(super) struct Buckets {
     code: Code,
     open: Vec<Posting>,
@@ -171,7 +171,13 @@ pub(super) struct Buckets {
 }
 
 impl Buckets {
-    #[inline]
+    /// Returns the highest hash of each bucket.
+    pub(super) fn last_hashes(&self) -> impl Iterator<Item = u32> + use<> {
+        let bits = self.code.bucket_bits;
+        (1..=1_u64 << bits).map(move |end| ((end << (32 - bits)) - 1) as u32)
+    }
+
+    #[inline(always)]
     pub(super) fn add(&mut self, hash: u32, block: u32) {
         let bucket = self.code.bucket_of(hash) as usize;
         if bucket >= self.starts.len() {
