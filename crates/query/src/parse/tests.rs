@@ -17,6 +17,7 @@ fn queries_are_understood_as_written_on_the_right() {
             r#"key:=cust-4* AND headers.trace-id:="ab12" AND key:="\x00\x0a""#,
         ),
         ("value.key:a value:b value:null value:*", r#"value.key:"a" AND value:"b" AND value:null AND NOT value:null"#),
+        ("value.:*", "NOT value:null"),
         ("partition:3 offset:[100 TO 200}", "partition:3 AND offset:[100 TO 199]"),
         ("timestamp:>-15m", "timestamp:[2026-12-20T10:00:00.001Z TO *]"),
         ("timestamp:2026-12-20", "timestamp:[2026-12-20T00:00:00.000Z TO 2026-12-20T23:59:59.999Z]"),

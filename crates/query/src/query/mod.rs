@@ -90,7 +90,7 @@ impl Expr {
     pub(crate) fn exists(field: Field) -> Self {
         match field {
             Field::Any => Self::EVERYTHING,
-            Field::Below(path) if path.is_empty() => Self::Tombstone.negated(),
+            Field::Path(path) | Field::Below(path) if path.is_empty() => Self::Tombstone.negated(),
             Field::Path(path) => Self::Content(Field::Below(path), Test::Exists),
             field => Self::Content(field, Test::Exists),
         }

@@ -127,16 +127,18 @@ fn any_text_is_a_query_or_an_error_within_it() {
                     "{text}"
                 );
             });
+            // A negation has neither terms nor needles, so this is the matcher alone, on the query as it is printed.
+            let negated = native.as_ref().ok().map(|request| format!("NOT (NOT ({}) OR offset:<0)", request.query));
+            if let (Ok(request), Some(Ok(negated))) = (&native, negated.map(|text| Query::parse(&text, 0))) {
+                assert_eq!(
+                    offsets_of(&answer(&Request::new(negated), &scanned)),
+                    offsets_of(&answer(request, &scanned)),
+                    "{text}"
+                );
+            }
             for request in native.into_iter().chain(lucene) {
                 let hits = answer(&request, &scanned).hits;
                 assert_eq!(answer(&request, &indexed).hits, hits, "{text}");
-                // A negation has neither terms nor needles, so this is the matcher alone.
-                let negated = format!("NOT (NOT ({}) OR offset:<0)", request.query.explain().query);
-                if let Some(query) =
-                    Query::parse(&negated, 0).ok().filter(|_| !text.contains('?') && request.limit == 50)
-                {
-                    assert_eq!(answer(&Request::new(query), &scanned).hits, hits, "{text}");
-                }
                 hits.iter().for_each(|hit| drop(request.query.highlights(&hit.record(), None)));
             }
         }
