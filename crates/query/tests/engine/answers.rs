@@ -185,3 +185,22 @@ fn a_facet_with_too_many_values_says_how_many_it_has_left_out() {
     let [zero, one, two] = ["0", "1", "2"].map(|text| Value::Number(text.to_owned()));
     assert_eq!(tallies[1].top(3), [(&zero, 2513), (&one, 2513), (&two, 2512)]);
 }
+
+#[test]
+fn the_append_time_of_a_batch_replaces_the_times_of_its_records() {
+    let mut log = Log::new("t", 0);
+    log.append(&[Produced::new(9, "x"), Produced::new(1, "x")]);
+    log.batches[0].has_append_time = true;
+    for log in [log.clone(), log.indexed(RunOptions::default())] {
+        assert_eq!(offsets_of(&answer(&request("timestamp:9"), &[log])), [1, 0]);
+    }
+}
+
+#[test]
+fn very_many_unreadable_batches_are_all_within_a_bounded_list() {
+    let mut logs = [Log::of_values(vec!["x"; 3000])];
+    logs[0].batches.iter_mut().step_by(2).for_each(|batch| batch.failure = Some(Reason::Damaged));
+    let answer = answer(&Request { limit: 0, ..request("x") }, &logs);
+    assert!(answer.missing.len() <= 1000 && answer.count == 1500 && !answer.is_count_exact);
+    assert!((0..3000).step_by(2).all(|offset| answer.missing.iter().any(|missing| missing.offsets.contains(&offset))));
+}

@@ -44,6 +44,7 @@ fn each_form_finds_its_records_with_and_without_the_index() {
         ("value.key:inner tags:b", &[1]),
         ("decl* *cline* d*d", &[0]),
         ("/ref-[0-9]+/ ok:true", &[2]),
+        ("/timeouts?/ /timeouts*/ /timeouts{0}/ /timeouts+{0}/ /(?i)TIMEOUT/ /never|timeout/", &[3, 5]),
         ("100 amount:100.0 amount:=1E2", &[0]),
         ("amount:12.50", &[1, 2]),
         ("amount:12", &[1]),

@@ -96,13 +96,12 @@ fn numbers_of_fields_beyond_the_columns_are_found_also_after_a_merge() {
     let wide = |first: usize| {
         format!("{{{}}}", (first..first + 40).map(|field| format!(r#""f{field}":1"#)).collect::<Vec<_>>().join(","))
     };
-    let mut log = Log::of_values([wide(0), wide(20), r#"{"f0":1,"f70":1}"#.to_owned()]);
+    let mut log = Log::of_values([r#"{"f0":1,"f59":1}"#.to_owned(), wide(20), wide(0)]);
     let runs: Vec<_> = (0..3).map(|offset| open(log.run_file(offset..offset + 1, SMALL_BLOCKS))).collect();
     let merged = open(merge_runs(&[&runs[0], &runs[1], &runs[2]], SMALL_BLOCKS).unwrap());
     for runs in [runs, vec![merged]] {
         log.runs = runs;
-        for (query, expected) in
-            [("f0:>0", &[2, 0][..]), ("f25:>0", &[1, 0]), ("f39:>0", &[1, 0]), ("f59:>0", &[1]), ("f70:>0", &[2])]
+        for (query, expected) in [("f0:>0", &[2, 0][..]), ("f25:>0", &[2, 1]), ("f39:>0", &[2, 1]), ("f59:>0", &[1, 0])]
         {
             assert_eq!(offsets_of(&answer(&request(query), std::slice::from_ref(&log))), expected, "{query}");
         }

@@ -33,6 +33,7 @@ pub(crate) struct StoredBatch {
     /// The latest timestamp of this batch and all before it.
     latest_so_far: i64,
     pub(crate) bytes: Vec<u8>,
+    pub(crate) has_append_time: bool,
     pub(crate) failure: Option<Reason>,
 }
 
@@ -45,7 +46,7 @@ impl StoredBatch {
                 offsets,
                 base_timestamp,
                 max_timestamp,
-                has_append_time: false,
+                has_append_time: self.has_append_time,
                 records: &self.bytes,
             }),
         }
@@ -105,7 +106,14 @@ impl Log {
         let offsets = self.offsets.end..self.offsets.end + records.len() as i64;
         self.offsets.end = offsets.end;
         let latest_so_far = self.batches.last().map_or(i64::MIN, |last| last.latest_so_far).max(*timestamps.end());
-        self.batches.push(StoredBatch { offsets, timestamps, latest_so_far, bytes, failure: None });
+        self.batches.push(StoredBatch {
+            offsets,
+            timestamps,
+            latest_so_far,
+            bytes,
+            has_append_time: false,
+            failure: None,
+        });
     }
 
     pub(crate) fn size_bytes(&self) -> u64 {
