@@ -1,0 +1,199 @@
+//! A parsed schema of any format.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::avro::{Avro, Form};
+use crate::comparison::{Budget, Comparison, Reasons, TooComplex};
+use crate::error::{RecordError, SchemaError};
+use crate::framing::{Framed, SchemaId};
+use crate::json::{Json, Style};
+use crate::json_schema::{self, JsonSchema};
+use crate::limits::{SCHEMA_BYTES_MAX, TOTAL_BYTES_MAX};
+use crate::protobuf::Protobuf;
+use crate::source::{Dependency, Validation};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Format {
+    #[default]
+    Avro,
+    Json,
+    Protobuf,
+}
+
+#[derive(Debug)]
+pub struct Schema {
+    text: String,
+    parsed: Parsed,
+}
+
+#[derive(Debug)]
+enum Parsed {
+    Avro(Avro),
+    Json(JsonSchema),
+    Protobuf(Protobuf),
+}
+
+impl Schema {
+    /// Parses a schema. `dependencies` has all schemas that it reaches, each after those that it uses itself.
+    pub fn parse(
+        format: Format,
+        text: &str,
+        dependencies: &[Dependency],
+        validation: Validation,
+    ) -> Result<Self, SchemaError> {
+        check_length(text)?;
+        if text.len() + dependencies.iter().map(|dependency| dependency.text.len()).sum::<usize>() > TOTAL_BYTES_MAX {
+            return Err(SchemaError::new(format!(
+                "the schema and its references have more than {TOTAL_BYTES_MAX} bytes"
+            )));
+        }
+        let (text, parsed) = match format {
+            Format::Avro => {
+                let avro = Avro::parse(text, dependencies, validation)?;
+                (avro.print(Form::Plain)?, Parsed::Avro(avro))
+            }
+            Format::Json => {
+                let json = JsonSchema::parse(text, dependencies, validation)?;
+                (json.print(false), Parsed::Json(json))
+            }
+            Format::Protobuf => {
+                Protobuf::parse(text, dependencies).map(|(file, text)| (text, Parsed::Protobuf(file)))?
+            }
+        };
+        check_length(&text).map(|()| Self { text, parsed })
+    }
+
+    pub fn format(&self) -> Format {
+        match self.parsed {
+            Parsed::Avro(_) => Format::Avro,
+            Parsed::Json(_) => Format::Json,
+            Parsed::Protobuf(_) => Format::Protobuf,
+        }
+    }
+
+    /// Returns the text that a registry stores and returns. Two schemas with the same references are the same schema if
+    /// their texts are equal. It has no comments, and parses to the same text again.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Returns a text that is also the same for schemas that differ only in an order or a spelling without meaning.
+    pub fn normalized(&self) -> Result<String, SchemaError> {
+        let text = match &self.parsed {
+            Parsed::Avro(avro) => avro.print(Form::Normalized)?,
+            Parsed::Json(json) => json.print(true),
+            Parsed::Protobuf(protobuf) => protobuf.normalized(),
+        };
+        check_length(&text).map(|()| text)
+    }
+
+    /// Returns [`Schema::resolved`] in normalized form. Java's serializers send a schema without its references, and
+    /// it must find the version that has them.
+    pub fn expanded(&self) -> Option<String> {
+        if let Parsed::Avro(avro) = &self.parsed { avro.print(Form::Expanded).ok() } else { None }
+    }
+
+    /// Returns the text of an Avro schema with all referenced types in place.
+    pub fn resolved(&self) -> Option<String> {
+        if let Parsed::Avro(avro) = &self.parsed { avro.print(Form::Resolved).ok() } else { None }
+    }
+
+    /// Returns the `FileDescriptorProto` of a Protobuf schema in base64.
+    pub fn serialized(&self) -> Option<String> {
+        if let Parsed::Protobuf(protobuf) = &self.parsed { Some(protobuf.serialized()) } else { None }
+    }
+
+    pub fn has_top_level_field(&self, name: &str) -> bool {
+        match &self.parsed {
+            Parsed::Avro(avro) => avro.has_top_level_field(name),
+            Parsed::Json(json) => json.has_top_level_field(name),
+            Parsed::Protobuf(protobuf) => protobuf.has_top_level_field(name),
+        }
+    }
+
+    /// Appends the JSON of a record that was written with this schema, on one line. After an error, `out` is unchanged.
+    pub fn decode(&self, record: &Framed, out: &mut String) -> Result<(), RecordError> {
+        let start = out.len();
+        let result = match &self.parsed {
+            Parsed::Avro(avro) => avro.decode(record.body, out),
+            Parsed::Json(_) => json_schema::decode(record.body, out),
+            Parsed::Protobuf(protobuf) => protobuf.decode(record, out),
+        };
+        result.inspect_err(|_| out.truncate(start))
+    }
+
+    /// Returns the key or value of a record, beginning with `id`. `message` names a Protobuf message other than the
+    /// first. JSON that does not fit the schema is an error.
+    pub fn encode(&self, id: SchemaId, json: &str, message: Option<&str>) -> Result<Vec<u8>, RecordError> {
+        let value = Json::parse(json).map_err(|error| RecordError::new(error.locate(json).to_string()))?;
+        let budget = Budget::for_input(json.len());
+        let mut out = Vec::new();
+        id.write(&mut out);
+        match &self.parsed {
+            Parsed::Protobuf(protobuf) => protobuf.encode(&value, message, &mut out)?,
+            _ if message.is_some() => return Err(RecordError::new("only a Protobuf schema has messages")),
+            Parsed::Avro(avro) => avro.encode(&value, budget, &mut out)?,
+            Parsed::Json(schema) => {
+                schema.validate(&value, budget)?;
+                out.extend(value.print(Style::AS_WRITTEN).bytes());
+            }
+        }
+        Ok(out)
+    }
+
+    /// Returns the reasons why this schema cannot read all records of `writer`.
+    pub(crate) fn compare(
+        &self,
+        writer: &Self,
+        is_lenient: bool,
+        mut comparison: Comparison,
+    ) -> Result<Reasons, TooComplex> {
+        match (&self.parsed, &writer.parsed) {
+            (Parsed::Avro(reader), Parsed::Avro(writer)) => reader.compare(writer, comparison),
+            (Parsed::Json(reader), Parsed::Json(writer)) => reader.compare(writer, is_lenient, comparison),
+            (Parsed::Protobuf(reader), Parsed::Protobuf(writer)) => reader.compare(writer, comparison),
+            _ => {
+                let (format, written, Comparison { reader, writer, .. }) =
+                    (self.format(), writer.format(), &comparison);
+                let description = format!("The {reader} schema is {format}, and the {writer} schema is {written}");
+                Ok(vec![comparison.reason("SCHEMA_TYPE_CHANGED", "", description)])
+            }
+        }
+    }
+}
+
+fn check_length(text: &str) -> Result<(), SchemaError> {
+    if text.len() > SCHEMA_BYTES_MAX { Err(SchemaError::TooLarge { bytes: text.len() }) } else { Ok(()) }
+}
+
+impl Format {
+    pub const ALL: [Self; 3] = [Self::Json, Self::Protobuf, Self::Avro];
+
+    /// Returns the `schemaType` of Confluent's API.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Avro => "AVRO",
+            Self::Json => "JSON",
+            Self::Protobuf => "PROTOBUF",
+        }
+    }
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the schema type must be AVRO, JSON or PROTOBUF")]
+pub struct UnknownFormat;
+
+impl FromStr for Format {
+    type Err = UnknownFormat;
+
+    fn from_str(name: &str) -> Result<Self, UnknownFormat> {
+        Self::ALL.into_iter().find(|format| format.name().eq_ignore_ascii_case(name)).ok_or(UnknownFormat)
+    }
+}
