@@ -1,0 +1,76 @@
+//! Confluent's REST API: finds the route of a request, checks its rights, and calls its handler.
+
+mod call;
+mod compatibility;
+mod ids;
+mod listings;
+mod routes;
+mod settings;
+mod versions;
+
+use percent_encoding::percent_decode_str;
+
+use crate::decide::Decider;
+use crate::error::{ApiError, Code};
+use crate::message::Request;
+use crate::options::Options;
+use crate::rights::Operation;
+use crate::subject::{DEFAULT_CONTEXT, Subject};
+use call::Call;
+pub(crate) use call::Reply;
+pub use routes::{Access, ROUTES, Route};
+
+/// Returns whether a path belongs to the registry on a port that serves other things too. The API answers those that
+/// it does not serve with a 404 in JSON, which serializers expect.
+pub fn is_registry_path(path: &str) -> bool {
+    let mut segments = path.split('/').filter(|segment| !segment.is_empty());
+    match segments.next().unwrap_or_default() {
+        "subjects" | "schemas" | "config" | "mode" | "compatibility" | "contexts" => true,
+        "associations" | "associations:batch" | "exporters" | "dek-registry" => true,
+        "v1" => segments.next() == Some("metadata"),
+        _ => false,
+    }
+}
+
+pub(crate) fn handle(decider: Decider, options: &Options, request: &Request) -> Result<Reply, ApiError> {
+    let decoded = request.path.split('/').filter(|segment| !segment.is_empty()).map(|segment| {
+        percent_decode_str(segment).decode_utf8().map_err(|_| Code::BadRequest.because("The path is not UTF-8."))
+    });
+    let decoded = decoded.collect::<Result<Vec<_>, _>>()?;
+    let segments: Vec<&str> = decoded.iter().map(|segment| &**segment).collect();
+    // A client chooses a context by its base URL.
+    let (context, segments) = match &segments[..] {
+        ["contexts", context, rest @ ..] if !rest.is_empty() => (Some(Subject::parse_context(context)?.context), rest),
+        all => (None, all),
+    };
+    let route = routes::find(request.method, segments)?;
+    request.check_content_type()?;
+    let parameters: Vec<_> = route.segments().zip(segments.iter().copied()).collect();
+    let named = parameters.iter().find(|(name, _)| *name == "{subject}").map_or("", |&(_, subject)| subject);
+    let subject = Subject::parse_in(context.as_deref().unwrap_or(DEFAULT_CONTEXT), named)?;
+    let subject = authorize(&decider, route.access, subject)?;
+    let query = form_urlencoded::parse(request.query.as_bytes()).collect();
+    (route.handler)(&Call { decider, options, context, subject, parameters, query, body: request.body })
+}
+
+/// Checks the right before anything is looked up. Returns the subject that the request is about, which for an alias is
+/// its target; the caller needs the right on both.
+fn authorize(decider: &Decider, access: Access, subject: Subject) -> Result<Subject, ApiError> {
+    let rights = decider.rights;
+    let check = |subject: &Subject| match access {
+        Access::Open | Access::Listed | Access::ById => Ok(()),
+        Access::Read => rights.check_read(subject),
+        Access::Write => rights.check(Operation::Write, subject),
+        Access::Delete => rights.check(Operation::Delete, subject),
+        Access::ReadSettings if subject.is_context() || rights.allows(Operation::AlterConfigs, subject) => Ok(()),
+        Access::ReadSettings => rights.check_read(subject),
+        Access::AlterSettings if subject.is_context() => rights.check_cluster("Changing a context"),
+        Access::AlterSettings => rights.check(Operation::AlterConfigs, subject),
+    };
+    check(&subject)?;
+    let follows_alias = matches!(access, Access::Read | Access::Write | Access::Delete);
+    match call::alias_target(decider.state, &subject).filter(|_| follows_alias) {
+        Some(target) => check(&target).map(|()| target),
+        None => Ok(subject),
+    }
+}

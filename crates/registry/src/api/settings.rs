@@ -1,0 +1,87 @@
+//! `/config`, `/mode` and the deletion of a context. Without a subject, the first two are about the context.
+
+use chronik_schema::Level;
+use serde_json::{Map, Value, json};
+
+use super::call::{Call, Reply};
+use crate::error::{ApiError, Code};
+use crate::settings::{Config, Mode};
+use crate::subject::{DEFAULT_CONTEXT, GLOBAL_CONTEXT, Subject};
+
+pub(super) fn config(call: &Call) -> Result<Reply, ApiError> {
+    let subject = &call.subject;
+    let config = if call.flag("defaultToGlobal") { Some(call.decider.config(subject)) } else { own_config(call) };
+    let message = || format!("Subject '{subject}' does not have subject-level compatibility configured");
+    Ok(Reply::json(&config.ok_or_else(|| Code::ConfigNotSet.because(message()))?))
+}
+
+/// Answers with the values of the request.
+pub(super) fn update_config(call: &Call) -> Result<Reply, ApiError> {
+    let mut update: Map<String, Value> = call.body()?;
+    // The level has one name in this request, and another in the answer to `GET`.
+    if let Some(level) = update.remove("compatibility") {
+        update.insert("compatibilityLevel".to_owned(), level);
+    }
+    let level = update.get("compatibilityLevel").filter(|level| !level.is_null());
+    if let Some(Err(levels)) = level.map(|level| level.as_str().unwrap_or_default().parse::<Level>()) {
+        return Err(Code::InvalidLevel.because(format!("Invalid compatibility level: {levels}.")));
+    }
+    let changes = call.decider.update_config(&call.subject, update.clone())?;
+    let mut accepted = json!(serde_json::from_value::<Config>(Value::Object(update)).unwrap_or_default());
+    if let Some(level) = accepted.as_object_mut().and_then(|values| values.remove("compatibilityLevel")) {
+        accepted["compatibility"] = level;
+    }
+    Ok(Reply::json(&accepted).after(changes))
+}
+
+/// Answers with the configuration that is deleted.
+pub(super) fn delete_config(call: &Call) -> Result<Reply, ApiError> {
+    let config = own_config(call).ok_or_else(|| ApiError::subject_not_found(&call.subject))?;
+    Ok(Reply::json(&config).after(call.decider.delete_config(&call.subject)?))
+}
+
+pub(super) fn mode(call: &Call) -> Result<Reply, ApiError> {
+    let subject = &call.subject;
+    let mode = if call.flag("defaultToGlobal") { Some(call.state().mode_in_effect(subject)) } else { own_mode(call) };
+    let message = || format!("Subject '{subject}' does not have subject-level mode configured");
+    Ok(Reply::json(&json!({ "mode": mode.ok_or_else(|| Code::ModeNotSet.because(message()))? })))
+}
+
+pub(super) fn set_mode(call: &Call) -> Result<Reply, ApiError> {
+    let body: Map<String, Value> = call.body()?;
+    let name = body.get("mode").and_then(Value::as_str).unwrap_or_default().to_ascii_uppercase();
+    let mode: Mode = serde_json::from_value(name.into()).map_err(|_| {
+        Code::InvalidMode.because("Invalid mode: the modes are READWRITE, READONLY, READONLY_OVERRIDE, IMPORT.")
+    })?;
+    Ok(Reply::json(&json!({ "mode": mode })).after(call.decider.set_mode(&call.subject, mode, call.flag("force"))?))
+}
+
+/// Answers with the mode that is deleted.
+pub(super) fn delete_mode(call: &Call) -> Result<Reply, ApiError> {
+    let (mode, is_recursive) = (own_mode(call), call.flag("recursive"));
+    if mode.is_none() && !is_recursive {
+        return Err(ApiError::subject_not_found(&call.subject));
+    }
+    Ok(Reply::json(&json!({ "mode": mode })).after(call.decider.delete_mode(&call.subject, is_recursive)))
+}
+
+pub(super) fn delete_context(call: &Call) -> Result<Reply, ApiError> {
+    let context = Subject::parse_context(call.parameter("{context}").unwrap_or_default())?;
+    Ok(Reply::text(String::new()).after(call.decider.delete_context(&context)?))
+}
+
+/// Returns the values that are set for the subject, with the level that is in effect.
+fn own_config(call: &Call) -> Option<Config> {
+    let own = call.state().configs.get(&call.subject).cloned().or_else(|| is_top_level(call).then(Config::default))?;
+    Some(Config { compatibility_level: call.decider.config(&call.subject).compatibility_level, ..own })
+}
+
+fn own_mode(call: &Call) -> Option<Mode> {
+    let own = call.state().modes.get(&call.subject).copied();
+    own.or_else(|| is_top_level(call).then(|| call.state().mode_in_effect(&call.subject)))
+}
+
+/// The registry as a whole always has a configuration and a mode.
+fn is_top_level(call: &Call) -> bool {
+    call.subject.is_context() && matches!(&*call.subject.context, DEFAULT_CONTEXT | GLOBAL_CONTEXT)
+}

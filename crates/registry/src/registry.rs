@@ -1,0 +1,133 @@
+//! One node's copy of the registry.
+
+use std::sync::Arc;
+
+use chronik_schema::{Schema, SchemaId};
+
+use crate::api::{self, Reply};
+use crate::decide::Decider;
+use crate::error::{ApiError, Code};
+use crate::message::{Outcome, Request, Response};
+use crate::options::Options;
+use crate::parsed::Cache;
+use crate::record::{Change, InvalidRecord, Record};
+use crate::resolve::Holders;
+use crate::rights::Rights;
+use crate::state::{State, Wanted};
+use crate::subject::Subject;
+
+/// The keys and values of one [`Outcome::Append`]. The topic must accept a batch of this size, with its framing.
+pub const BATCH_BYTES_MAX: usize = 8 << 20;
+
+pub struct Registry {
+    options: Options,
+    state: State,
+    cache: Cache,
+    end_offset: i64,
+}
+
+impl Registry {
+    /// Returns the registry of an empty topic.
+    pub fn new(options: Options) -> Self {
+        Self { options, state: State::default(), cache: Cache::default(), end_offset: 0 }
+    }
+
+    /// Returns the offset from which the node reads the topic on.
+    pub fn end_offset(&self) -> i64 {
+        self.end_offset
+    }
+
+    /// Applies a committed record. One that was applied before is ignored. After an error the registry stays in front
+    /// of the record, so none of its appends succeeds.
+    pub fn apply(&mut self, offset: i64, key: &[u8], value: Option<&[u8]>) -> Result<(), InvalidRecord> {
+        if offset < self.end_offset {
+            return Ok(());
+        }
+        let change = Change::decode(key, value).map_err(|cause| InvalidRecord { offset, cause: cause.to_string() })?;
+        if let Some(Change::Version(key, new)) = &change
+            && let Some(old) = self.state.entry(key)
+            && new.as_ref().is_none_or(|new| new.content != old.version.content)
+        {
+            // Other schemas may have been parsed with this one.
+            self.cache.clear();
+        }
+        change.into_iter().for_each(|change| self.state.apply(change));
+        self.end_offset = offset + 1;
+        Ok(())
+    }
+
+    /// Passes offsets whose records compaction has removed.
+    pub fn skip_to(&mut self, offset: i64) {
+        self.end_offset = self.end_offset.max(offset);
+    }
+
+    /// Decides a request. The node first applies the topic up to a high watermark that it has learned from the leader
+    /// after the request arrived: otherwise the answer may lack a version that another node has acknowledged.
+    pub fn handle(&self, request: &Request, rights: Rights, now_ms: i64) -> Outcome {
+        match self.decide(request, rights, now_ms) {
+            Ok((response, records, _)) if records.is_empty() => Outcome::Answer(response),
+            Ok((response, records, _)) => Outcome::Append { end_offset: self.end_offset, records, response },
+            Err(error) => Outcome::Answer(request.refuse(&error)),
+        }
+    }
+
+    /// Answers the lookup of a known id or GUID, which needs no leader and no further record. Returns `None` for all other
+    /// requests.
+    pub fn handle_known_id(&self, request: &Request, rights: Rights) -> Option<Response> {
+        let is_lookup = request.method == "GET"
+            && ["/schemas/ids/", "/schemas/guids/"].iter().any(|part| request.path.contains(part));
+        let (response, _, is_final) = is_lookup.then(|| self.decide(request, rights, 0))?.ok()?;
+        is_final.then_some(response)
+    }
+
+    /// Returns the schema of a record. `subject` is that of the record's key or value, and chooses between contexts.
+    pub fn schema(&self, id: SchemaId, subject: &Subject) -> Result<Arc<Schema>, ApiError> {
+        let holders = Holders::find(&self.state, id, subject);
+        let entry = holders.and_then(|holders| holders.named.or_else(|| holders.all().next()));
+        Ok(self.cache.parse(&self.state, entry.ok_or_else(|| ApiError::schema_not_found(Some(&id)))?)?.schema)
+    }
+
+    /// Returns the id and the schema of a version, or of the latest one.
+    pub fn version(&self, subject: &Subject, number: Option<i32>) -> Result<(i32, Arc<Schema>), ApiError> {
+        let entry = self.state.find(subject, number.map_or(Wanted::Latest, Wanted::Number), false)?;
+        Ok((entry.version.id, self.cache.parse(&self.state, entry)?.schema))
+    }
+
+    /// Returns the ids and GUIDs of the subject's versions that are not deleted, sorted: those that a topic with
+    /// validation accepts.
+    pub fn ids(&self, subject: &Subject) -> Vec<SchemaId> {
+        let versions = self.state.live_versions(subject).map(|entry| entry.version);
+        let mut ids: Vec<_> =
+            versions.flat_map(|version| [SchemaId::Id(version.id), SchemaId::Guid(version.guid)]).collect();
+        ids.sort_unstable();
+        ids.dedup();
+        ids
+    }
+
+    /// Returns whether both registries have the same subjects, versions, ids and settings.
+    pub fn has_same_state(&self, other: &Self) -> bool {
+        self.state == other.state
+    }
+
+    /// Returns the response, the records, and whether the response is final.
+    fn decide(
+        &self,
+        request: &Request,
+        rights: Rights,
+        now_ms: i64,
+    ) -> Result<(Response, Vec<Record>, bool), ApiError> {
+        let content_type = request.response_type()?;
+        let (state, cache, default_level) = (&self.state, &self.cache, self.options.default_level);
+        let decider = Decider { state, cache, default_level, rights, now_ms };
+        let Reply { body, changes, is_final } = api::handle(decider, &self.options, request)?;
+        let records: Vec<Record> = changes.iter().map(Change::encode).collect();
+        let bytes: usize =
+            records.iter().map(|record| record.key.len() + record.value.as_ref().map_or(0, Vec::len)).sum();
+        if bytes > BATCH_BYTES_MAX {
+            let message =
+                format!("The change has {bytes} bytes, and the limit is {BATCH_BYTES_MAX}; make it in smaller steps.");
+            return Err(Code::SchemaTooLarge.because(message));
+        }
+        Ok((Response { status: if body.is_empty() { 204 } else { 200 }, content_type, body }, records, is_final))
+    }
+}
