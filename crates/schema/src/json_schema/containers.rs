@@ -176,6 +176,9 @@ impl Checker<'_> {
             add(&mut reasons, self.item(index, reader, writer)?);
         }
         add(&mut reasons, self.rest("ITEMS", reader.rest, writer.rest)?);
+        if let (Some(rest), Some(written)) = (reader.idle_rest, writer.idle_rest) {
+            add(&mut reasons, self.rest("ITEMS", rest, written)?);
+        }
         if reader.is_unique && !writer.is_unique {
             add(&mut reasons, self.differs("UNIQUE_ITEMS_ADDED", "uniqueItems", "uniqueItems", "true", "false"));
         }

@@ -87,6 +87,8 @@ pub(super) enum Shape {
 pub(super) struct ArrayRules {
     pub(super) prefix: Vec<NodeId>,
     pub(super) rest: Rest,
+    /// `additionalItems` without a list in `items`. It restricts no value, and Confluent's registry compares it.
+    pub(super) idle_rest: Option<Rest>,
     pub(super) contains: Option<NodeId>,
     pub(super) is_unique: bool,
 }

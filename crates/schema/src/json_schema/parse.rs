@@ -1,6 +1,6 @@
 //! Builds the graph of rules, and checks the value of each keyword. Unknown keywords are annotations.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 
 use indexmap::{IndexMap, IndexSet};
 
@@ -229,6 +229,11 @@ impl<'a> Parser<'a> {
         Ok(ArrayRules {
             prefix: self.list(place, prefix)?.unwrap_or_default(),
             rest: self.rest(place, rest, "unevaluatedItems")?,
+            idle_rest: if is_old_tuple {
+                None
+            } else {
+                Some(self.rest(place, "additionalItems", "additionalItems")?)
+            },
             contains: self.child(place, "contains")?,
             is_unique: keyword(place.json, "uniqueItems", "true or false", Json::as_bool)?.unwrap_or(false),
         })
@@ -280,7 +285,10 @@ impl<'a> Parser<'a> {
 
     fn list(&mut self, place: Place<'a>, key: &str) -> Result<Option<Vec<NodeId>>, TextError> {
         let items = keyword(place.json, key, "an array of schemas", Json::as_array)?;
-        items.map(|items| items.iter().map(|json| self.schema(place.at(json))).collect()).transpose()
+        let mut seen = HashSet::new();
+        // A repeated member of these two adds no rule.
+        let counts = |json: &&Json| !matches!(key, "allOf" | "anyOf") || seen.insert(canonical(json));
+        items.map(|items| items.iter().filter(counts).map(|json| self.schema(place.at(json))).collect()).transpose()
     }
 
     fn map(&mut self, place: Place<'a>, key: &str) -> Result<IndexMap<String, NodeId>, TextError> {

@@ -132,6 +132,8 @@ fn arrays_and_combinations_are_compared_member_by_member() {
          {'anyOf':[{'type':'null'},{'type':'string'}]} => {'oneOf':[{'type':'null'},{'type':'string'}]} => COMBINED_TYPE_CHANGED
          {'type':['null','number']} => {'type':['null','integer']} => COMBINED_TYPE_SUBSCHEMAS_CHANGED TYPE_NARROWED
          {'allOf':[{'minimum':1}]} => {'allOf':[{'minimum':1},{'maximum':2}]} => PRODUCT_TYPE_EXTENDED
+         {'allOf':[{'minimum':1}]} => {'allOf':[{'minimum':1},{'minimum':1.0}]} =>
+         {'additionalItems':true} => {'additionalItems':false} => ADDITIONAL_ITEMS_REMOVED
          {'not':{'type':'number'}} => {'not':{'type':'integer'}} =>
          {'not':{'type':'integer'}} => {'not':{'type':'number'}} => NOT_TYPE_EXTENDED",
     );
