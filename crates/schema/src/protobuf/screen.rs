@@ -10,6 +10,9 @@ use crate::limits::{DEPTH_MAX, NAME_BYTES_MAX};
 /// The reserved and extension ranges of a message or an enum. Each field or value is compared with all of them.
 const RANGES_MAX: usize = 1000;
 
+/// The enum fields with a default. The library searches all values of the enum for each.
+const ENUM_DEFAULTS_MAX: usize = 1000;
+
 /// The options of an element, as far as they are still text.
 macro_rules! written {
     ($element:expr) => {
@@ -42,6 +45,11 @@ pub(super) fn screen(file: &FileDescriptorProto) -> Result<bool, SchemaError> {
     if found.most_ranges > RANGES_MAX {
         return Err(SchemaError::new(format!("a type has more than {RANGES_MAX} ranges of numbers; join them")));
     }
+    if found.enum_defaults > ENUM_DEFAULTS_MAX {
+        return Err(SchemaError::new(format!(
+            "more than {ENUM_DEFAULTS_MAX} enum fields have a default; split the file"
+        )));
+    }
     if found.longest_name_bytes > NAME_BYTES_MAX {
         return Err(SchemaError::new(format!("a full name has more than {NAME_BYTES_MAX} bytes")));
     }
@@ -56,6 +64,7 @@ pub(super) fn screen(file: &FileDescriptorProto) -> Result<bool, SchemaError> {
 struct Found<'a> {
     longest_name_bytes: usize,
     most_ranges: usize,
+    enum_defaults: usize,
     options: Vec<&'a UninterpretedOption>,
 }
 
@@ -87,6 +96,7 @@ impl<'a> Found<'a> {
     fn field(&mut self, scope: usize, field: &'a FieldDescriptorProto) {
         self.name(scope, field.name());
         self.name(0, field.type_name());
+        self.enum_defaults += usize::from(field.type_name.is_some() && field.default_value.is_some());
         self.options.extend(written!(field));
     }
 

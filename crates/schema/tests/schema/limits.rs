@@ -38,7 +38,7 @@ fn nesting_is_accepted_up_to_its_limit() {
 }
 
 #[test]
-fn deep_options_and_long_names_are_refused() {
+fn deep_options_long_names_and_long_lists_are_refused() {
     let header = "import 'google/protobuf/descriptor.proto'; message M { optional M m = 1; optional string s = 2; }
                   extend google.protobuf.FileOptions { optional M o = 5000; }";
     for option in [nested("{ s: '}' m ", "{}", "}", 20_000), format!("{{ {} }}", nested("m <", "", ">", 20_000))] {
@@ -51,6 +51,11 @@ fn deep_options_and_long_names_are_refused() {
     let ranges = list(1001, |index| (2 * index + 1).to_string());
     assert!(refusal(Protobuf, &format!("message M {{ reserved {ranges}; }}")).contains("more than 1000 ranges"));
     assert!(refusal(Protobuf, &format!("package a{};", ".a".repeat(32))).contains("more than 32 parts"));
+    let fields: String = (1..=1001).map(|number| format!("optional E f{number} = {number} [default = A];")).collect();
+    assert!(
+        refusal(Protobuf, &format!("enum E {{ A = 0; }} message M {{ {fields} }}"))
+            .contains("more than 1000 enum fields")
+    );
     let long = "n".repeat(2000);
     assert!(refusal(Json, &quotes(&format!("{{'required':['{long}']}}"))).contains("more than 1024 bytes"));
     assert!(refusal(Protobuf, &format!("package {long};")).contains("more than 1024 bytes"));
