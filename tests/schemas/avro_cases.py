@@ -212,7 +212,7 @@ class Values:
             return tuple([item[form] for item in items] for form in range(3))
         if schema["type"] == "map":
             # Java writes several entries in the order of its hash table.
-            members = {"ké": self.of(schema["values"], depth + 1) for _ in range(random.randint(0, 1))}
+            members = {key: self.of(schema["values"], depth + 1) for key in random.choice([[], ["ké"]])}
         elif schema["type"] == "record":
             members = {field["name"]: self.of(field["type"], depth + 1) for field in schema["fields"]}
         else:

@@ -91,6 +91,10 @@ def avro(tally, ours, source, count):
             tally.same("Avro pairs with an invalid schema", "error" in mine, "error" in theirs, (question, mine, theirs))
             continue
         tally.same("Avro texts", mine["text"], theirs["text"], question)
+        if theirs["reasons"][:1] == [["EXCEPTION", ""]] and not mine["reasons"]:
+            # Java throws if a field's aliases match two fields, even in a union's branch that has another name and is never read.
+            tally.counts["Avro pairs that are accepted here, and for which Java has no verdict"] += 1
+            continue
         verdict = "incompatible" if theirs["reasons"] else "compatible"
         tally.same(f"Avro pairs that are {verdict}", bool(mine["reasons"]), bool(theirs["reasons"]), question)
         if theirs["reasons"] and theirs["reasons"][0][0] != "EXCEPTION":
