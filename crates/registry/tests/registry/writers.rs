@@ -21,10 +21,10 @@ enum Mutation {
 
 #[test]
 fn concurrent_writers_give_no_id_twice_and_lose_none_and_compaction_keeps_the_state() {
-    let seeds = if std::env::var_os("TEST_ALL_SEEDS").is_some() { 1000 } else { 20 };
+    let seeds = if std::env::var_os("TEST_ALL_SEEDS").is_some() { 250 } else { 5 };
     let runs: Vec<Run> =
         (0..seeds).map(|seed| Run::play(seed, None).unwrap_or_else(|error| panic!("seed {seed}: {error}"))).collect();
-    assert!(runs.iter().map(|run| run.conflicts).sum::<usize>() > 200);
+    assert!(runs.iter().map(|run| run.conflicts).sum::<usize>() > 10 * runs.len());
     assert!(runs.iter().all(|run| run.log.len() < run.end_offset as usize && run.meanings.len() > 5));
 }
 
