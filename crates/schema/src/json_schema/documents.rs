@@ -1,6 +1,6 @@
 //! Finds the target of a `$ref` in a schema and its dependencies.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use percent_encoding::percent_decode_str;
@@ -88,14 +88,20 @@ impl<'a> Documents<'a> {
         if REFERENCES.iter().any(|key| json.get(key).is_some()) {
             self.bases.insert(place.key(), base.clone());
         }
-        for (key, value) in json.as_object().into_iter().flatten().filter(|(key, _)| !DATA.contains(&key.as_str())) {
-            match value.as_object().filter(|_| MAPS.contains(&key.as_str())) {
-                Some(map) => map.values().try_for_each(|member| self.index(place.at(member), &base))?,
+        for (key, value) in sorted_members(json).filter(|(key, _)| !DATA.contains(key)) {
+            match value.as_object().filter(|_| MAPS.contains(&key)) {
+                Some(_) => sorted_members(value).try_for_each(|(_, member)| self.index(place.at(member), &base))?,
                 None => self.index(place.at(value), &base)?,
             }
         }
         Ok(())
     }
+}
+
+/// Of two equal ids or anchors the first counts, and normalization, which sorts the keys, must not choose the other.
+fn sorted_members(json: &Json) -> impl Iterator<Item = (&str, &Json)> {
+    let members = json.as_object().into_iter().flatten().map(|(key, value)| (key.as_str(), value));
+    members.collect::<BTreeMap<_, _>>().into_iter()
 }
 
 /// Returns the address and the fragment of `$id`, or of draft 4's `id`.

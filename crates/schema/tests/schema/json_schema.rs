@@ -68,6 +68,14 @@ fn a_ref_finds_names_ids_pointers_and_anchors() {
 }
 
 #[test]
+fn normalization_keeps_the_target_of_a_repeated_anchor() {
+    let text =
+        "{'items':{'$ref':'#n'},'$defs':{'b':{'$anchor':'n','type':'null'},'a':{'$anchor':'n','type':'string'}}}";
+    let schema = parse(Json, &quotes(text));
+    assert_eq!(kinds(&schema, &parse(Json, &schema.normalized().unwrap())), "");
+}
+
+#[test]
 fn scalars_may_only_be_widened() {
     check_changes(
         Json,
