@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use chronik_registry::{Options, Outcome, Record, Registry, Response, Rights};
+use chronik_schema_registry::{Options, Outcome, Record, Registry, Response, Rights};
 use fastrand::Rng;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
-use chronik_registry::Operation::{self, AlterConfigs, Delete, Read, Write};
-use chronik_registry::Resource::{self, Cluster, Topic};
-use chronik_registry::{ROUTES, Response, Rights, Subject};
+use chronik_schema_registry::Operation::{self, AlterConfigs, Delete, Read, Write};
+use chronik_schema_registry::Resource::{self, Cluster, Topic};
+use chronik_schema_registry::{ROUTES, Response, Rights, Subject};
 use serde_json::{Value, json};
 
 use crate::{NO_BODY, Node, avro, error_code, referring, with};

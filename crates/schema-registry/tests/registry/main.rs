@@ -10,7 +10,7 @@ mod rights;
 mod versions;
 mod writers;
 
-use chronik_registry::{Options, Outcome, Record, Registry, Request, Response, Rights};
+use chronik_schema_registry::{Options, Outcome, Record, Registry, Request, Response, Rights};
 use serde_json::{Value, json};
 
 /// A single node with its topic.

@@ -1,4 +1,4 @@
-use chronik_registry::{REFERENCES_MAX, Subject};
+use chronik_schema_registry::{REFERENCES_MAX, Subject};
 use serde_json::json;
 
 use crate::{NO_BODY, Node, avro, referring, with};

@@ -1,4 +1,4 @@
-use chronik_registry::Rights;
+use chronik_schema_registry::Rights;
 use serde_json::json;
 
 use crate::{NO_BODY, Node, avro, referring};

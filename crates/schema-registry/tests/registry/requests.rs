@@ -1,4 +1,4 @@
-use chronik_registry::{Outcome, ROUTES, Request, Response, Rights, is_registry_path};
+use chronik_schema_registry::{Outcome, ROUTES, Request, Response, Rights, is_registry_path};
 use fastrand::Rng;
 use serde_json::{Value, json};
 

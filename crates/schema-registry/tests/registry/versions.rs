@@ -1,4 +1,4 @@
-use chronik_registry::{Rights, Subject};
+use chronik_schema_registry::{Rights, Subject};
 use chronik_schema::SchemaId;
 use serde_json::json;
 
