@@ -6,7 +6,7 @@
 //! - `arguments`, `exit`, `hangup`, `patterns`, `position`, `private`, `text`
 //! - `interrupt`, `print`
 //! - `connection`
-//! - `broker_error`, `confirm`, `files`, `listing`, `nearest`, `outcome`, `store`
+//! - `broker_error`, `confirm`, `files`, `http`, `listing`, `nearest`, `outcome`, `store`
 //! - `named_topics`
 
 pub mod arguments;
@@ -16,6 +16,7 @@ pub mod connection;
 pub mod exit;
 pub mod files;
 pub mod hangup;
+pub mod http;
 pub mod interrupt;
 pub mod listing;
 pub mod named_topics;

@@ -18,7 +18,7 @@ const KEY: &[&str] = &["ssl.keystore.key", "ssl.keystore.location", "ssl.key.pem
 const HOST_CHECK: &str = "ssl.endpoint.identification.algorithm";
 const CIPHERS: &str = "ssl.cipher.suites";
 
-pub(super) fn config(properties: &Properties) -> Result<Arc<ClientConfig>, Problem> {
+pub(crate) fn config(properties: &Properties) -> Result<Arc<ClientConfig>, Problem> {
     let passwords = Passwords {
         store: password(properties, "ssl.keystore.password"),
         key: password(properties, "ssl.key.password"),
