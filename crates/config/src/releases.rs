@@ -5,7 +5,8 @@ use chronik_state::metadata::LevelRange;
 /// Without its patch number.
 const THIS_VERSION: &str = concat!(env!("CARGO_PKG_VERSION_MAJOR"), ".", env!("CARGO_PKG_VERSION_MINOR"));
 /// When the version of the program is raised, the released one needs an entry of its own.
-const RELEASES: &[(&str, i16)] = &[("0.1", 0), ("0.7", 5), ("0.8", 6), (THIS_VERSION, LevelRange::OURS.max)];
+const RELEASES: &[(&str, i16)] =
+    &[("0.1", 0), ("0.7", 5), ("0.8", 6), ("0.9", 7), (THIS_VERSION, LevelRange::OURS.max)];
 
 /// Returns the level of a version such as `0.7`, `0.7.0` or `v0.7.x`.
 ///
@@ -34,8 +35,10 @@ mod tests {
     }
 
     #[test]
-    fn the_release_before_quorum_commit_keeps_its_level() {
+    fn earlier_releases_keep_their_levels() {
+        assert_eq!(level_of("0.1"), Ok(0));
         assert_eq!(level_of("0.8"), Ok(6));
+        assert_eq!(level_of("0.9"), Ok(7));
     }
 
     #[test]
@@ -43,7 +46,7 @@ mod tests {
         for version in ["0.7", "0.7.0", "v0.7", "v0.7.x", "0.7.12"] {
             assert_eq!(level_of(version), Ok(5), "{version}");
         }
-        for version in ["0.70", "0.7.", "0.10", "0.6", "5", "v1.x", ""] {
+        for version in ["0.70", "0.7.", "0.11", "0.6", "5", "v1.x", ""] {
             assert!(level_of(version).is_err(), "{version}");
         }
     }

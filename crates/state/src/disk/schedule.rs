@@ -38,13 +38,15 @@ pub enum IoClass {
     Upload,
     /// A partition is copied to another node.
     Move,
+    /// Records are read for the search index, or its files are written.
+    Index,
     /// Segments are checked for damage.
     Scrub,
 }
 
 impl IoClass {
     /// All classes, in the order of their numbers.
-    pub const ALL: [IoClass; 10] = [
+    pub const ALL: [IoClass; 11] = [
         IoClass::Commit,
         IoClass::Replication,
         IoClass::ColdRead,
@@ -54,6 +56,7 @@ impl IoClass {
         IoClass::Release,
         IoClass::Upload,
         IoClass::Move,
+        IoClass::Index,
         IoClass::Scrub,
     ];
 
@@ -69,6 +72,7 @@ impl IoClass {
             IoClass::Release => "release",
             IoClass::Upload => "upload",
             IoClass::Move => "move",
+            IoClass::Index => "index",
             IoClass::Scrub => "scrub",
         }
     }
@@ -79,7 +83,7 @@ impl IoClass {
             IoClass::Commit | IoClass::Replication => 32,
             IoClass::ColdRead | IoClass::SegmentWrite | IoClass::Checkpoint => 4,
             IoClass::Compaction | IoClass::Release | IoClass::Upload | IoClass::Move => 2,
-            IoClass::Scrub => 1,
+            IoClass::Index | IoClass::Scrub => 1,
         }
     }
 }

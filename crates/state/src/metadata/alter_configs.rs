@@ -135,6 +135,7 @@ impl Controller {
             self.validate_configs(resource, &configs)?;
             self.check_commit_config(resource, self.current_configs(resource).get(COMMIT_CONFIG), &configs)?;
             if resource.kind == ConfigResourceKind::Topic {
+                self.check_search_config(&configs)?;
                 records.extend(self.change_leader_site(&resource.name, &configs)?);
             }
             records.extend(self.close_tiered_topic(resource, &configs));

@@ -198,7 +198,11 @@ impl Controller {
             return Some("Topics use remote storage, which needs level 5. Switch it off or delete them first.".into());
         }
         let has_site = self.image.brokers().any(|broker| broker.site.is_some());
-        if has_site || self.image.topics().any(|topic| topic.configs.contains_key(super::sites::LEADER_SITE_CONFIG)) {
+        let is_set = |name| self.image.topics().any(|topic| topic.configs.contains_key(name));
+        if level < 8 && is_set(super::SEARCH_CONFIG) {
+            return Some("The search index needs level 8. Delete chronik.search.enable from the topics first.".into());
+        }
+        if level < super::sites::LEVEL && (has_site || is_set(super::sites::LEADER_SITE_CONFIG)) {
             return Some("Sites need level 7. Delete chronik.leader.datacenter from the topics, and restart the nodes without [cluster.datacenters] first.".into());
         }
         let topics = [topic_name::TRANSACTION_STATE, topic_name::SHARE_GROUP_STATE];

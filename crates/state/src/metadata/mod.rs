@@ -24,6 +24,7 @@ pub mod quorum;
 mod reassign;
 pub mod record;
 mod replicas;
+mod search;
 mod shared_map;
 pub mod sites;
 pub mod succession;
@@ -46,6 +47,7 @@ pub use image::{Image, Move, Partition, Topic};
 pub use producer_ids::{PRODUCER_IDS_PER_BLOCK, ProducerIdBlock};
 pub use reassign::Reassignment;
 pub use replicas::ElectionType;
+pub use search::SEARCH_CONFIG;
 pub use shared_map::SharedMap;
 pub use topics::{
     CreatableTopic, CreatePartitions, CreateTopics, CreatedTopic, PartitionAssignment, TopicCreation, TopicKey,

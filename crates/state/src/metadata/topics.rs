@@ -316,6 +316,7 @@ impl CreationPart<'_, '_> {
         self.controller.check_tiering(&topic.name, &configs)?;
         let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.name.clone() };
         self.controller.check_commit_config(&resource, None, &configs)?;
+        self.controller.check_search_config(&configs)?;
         self.controller.change_leader_site(&topic.name, &configs)?;
         let replicas = self.replicas(topic, configs.get(LEADER_SITE_CONFIG).map(String::as_str))?;
         crate::backup::check_restore_config(&self.controller.image, &topic.name, &configs)?;

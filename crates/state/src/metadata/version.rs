@@ -10,6 +10,7 @@
 //!   level 5            users, ACLs, quotas, named listeners, and object storage
 //!   level 6            elections by log ends, and more broker settings that change while a node runs
 //!   level 7            quorum commit, and sites
+//!   level 8            search across nodes, its index, and the schema registry
 //! ```
 //! Whatever is new asks [`Image::chronik_version`] before it is written or sent. `docs/format.md` lists what each level adds.
 
@@ -37,7 +38,7 @@ impl LevelRange {
     /// Of the released version, which does not say.
     pub const RELEASED: LevelRange = LevelRange { min: 0, max: 0 };
     /// Of this program.
-    pub const OURS: LevelRange = LevelRange { min: 0, max: 7 };
+    pub const OURS: LevelRange = LevelRange { min: 0, max: 8 };
 
     /// Is a level one of them?
     pub fn contains(self, level: i16) -> bool {
@@ -71,6 +72,11 @@ impl Image {
         self.chronik_version() >= 6
     }
 
+    /// Returns whether all nodes know the records and requests of level 8.
+    pub fn is_level_8(&self) -> bool {
+        self.chronik_version() >= 8
+    }
+
     /// May logs be compacted?
     pub fn allows_compaction(&self) -> bool {
         self.is_level_4()
@@ -99,6 +105,7 @@ impl Record {
             Record::Tier(_) => 5,
             Record::Broker(broker) if broker.site.is_some() => sites::LEVEL,
             Record::Config(config) if config.name == sites::LEADER_SITE_CONFIG => sites::LEVEL,
+            Record::Config(config) if config.name == super::SEARCH_CONFIG => 8,
             Record::Broker(broker) if broker.transition.is_some() => members::LEVEL,
             Record::UnregisterBroker(_) | Record::Rebalance(_) | Record::MoveOrigin(_) => members::LEVEL,
             Record::FeatureLevel(feature) if implied_level(&feature.name) > 0 => 4,

@@ -107,6 +107,8 @@ pub static TOPIC_CONFIGS: &[TopicConfig] = &[
         .doc("The site in which the leaders of the topic run, as named in [cluster.datacenters]. While that site is down, another one leads."),
     key(crate::backup::RESTORE_CONFIG, String, "", Any).internal()
         .doc("Set by chronik-server backup restore until the topic is complete. Clients cannot produce or fetch while it is set."),
+    key(crate::metadata::SEARCH_CONFIG, Boolean, "false", Any).internal()
+        .doc("Whether each replica builds a search index of its records, including those that it already has. A topic without an index can be searched too, by reading its records."),
     key("chronik.sync", String, "commit", OneOf(SYNC_POLICIES))
         .from(&[same("chronik.sync")])
         .doc("When a write is acknowledged. With commit, after the records are synced to disk. With interval, after they are written to the page cache, which is synced at regular intervals; a power failure can then lose acknowledged records."),
